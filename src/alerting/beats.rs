@@ -121,9 +121,9 @@ pub(super) fn reason(check: &CheckPolicy) -> String {
 pub(super) struct Beats {
     took_over: Now,
     latest: BTreeMap<Name, Now>,
-    /// For checks without a beat here, their waits.
+    /// The waits of the checks that have had no beat during this mastership.
     waits: BTreeMap<Name, Wait>,
-    /// For checks with a start or a log line.
+    /// The progress of the jobs that have reported a start or a log line.
     runs: BTreeMap<Name, RunProgress>,
     /// Whether this node saw no master shortly before it took over, as after a restart of all nodes.
     follows_vacancy: bool,
@@ -131,7 +131,7 @@ pub(super) struct Beats {
     knows_bounds: Option<bool>,
 }
 
-/// A time that may be before this mastership.
+/// A wait that may have begun before this mastership.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     from: WallTime,
@@ -145,34 +145,91 @@ impl Wait {
     }
 }
 
+/// The wait for the next beat of a check.
+struct NextBeat {
+    wait: Wait,
+    /// When the beat is due, if the check has a schedule.
+    due: Option<WallTime>,
+    last: LastBeat,
+}
+
+impl NextBeat {
+    fn is_late(&self, limit: Duration, now: Now) -> bool {
+        let until_due = self.due.map_or(Duration::ZERO, |due| due.since(self.wait.from));
+        self.wait.length(now) > until_due + limit
+    }
+}
+
+/// What this master knows of the last beat of a check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LastBeat {
+    /// The check has never had a beat.
+    Never,
+    /// The beat has arrived here, or the recorded one is recent enough.
+    Known,
+    /// The check is in time only if an earlier master had a beat that is not recorded (M29).
+    Assumed,
+}
+
+impl LastBeat {
+    fn verdict_if_in_time(self) -> CheckVerdict {
+        match self {
+            Self::Never => CheckVerdict::Unknown,
+            Self::Known | Self::Assumed => CheckVerdict::Up,
+        }
+    }
+}
+
+/// Whether the next beat of a check is late.
+#[derive(Clone, Copy)]
+enum Punctuality {
+    InTime,
+    /// The beat is late, but a node may still deliver one that it took while there was no master.
+    PerhapsLate,
+    Late,
+}
+
 #[derive(Clone, Debug)]
 struct RunProgress {
     /// The start that has no result yet.
     started: Option<Wait>,
     log: Option<Arc<str>>,
-    /// How often these may still be recorded, and until when.
-    allowance: (u8, LocalTime),
+    /// How many more starts and log lines may be recorded before `allowance_ends`.
+    allowance: u8,
+    allowance_ends: LocalTime,
 }
 
 impl RunProgress {
+    /// Copies a new start or log line into `state`, as far as the allowance permits (M24).
     fn record(&mut self, state: &mut SubjectState, now: Now) {
         let started = self.started.map(|it| it.from);
         let is_news =
             started.is_some() != state.beat_started.is_some() || self.log != state.beat_log;
-        if is_news && now.local >= self.allowance.1 {
-            self.allowance = (PROGRESS_MAX, now.local.after(RECORD_INTERVAL));
+        if !is_news {
+            return;
         }
-        if is_news && self.allowance.0 > 0 && keeps(MonitorRule::StartRecorded) {
-            (state.beat_started, state.beat_log) = (started, self.log.clone());
-            self.allowance.0 -= 1;
+        if now.local >= self.allowance_ends {
+            self.allowance = PROGRESS_MAX;
+            self.allowance_ends = now.local.after(RECORD_INTERVAL);
+        }
+        if self.allowance > 0 && keeps(MonitorRule::StartRecorded) {
+            state.beat_started = started;
+            state.beat_log = self.log.clone();
+            self.allowance -= 1;
         }
     }
 }
 
 impl Beats {
     pub(super) fn new(took_over: Now) -> Self {
-        let (latest, waits, runs) = Default::default();
-        Self { took_over, latest, waits, runs, follows_vacancy: false, knows_bounds: None }
+        Self {
+            took_over,
+            latest: BTreeMap::new(),
+            waits: BTreeMap::new(),
+            runs: BTreeMap::new(),
+            follows_vacancy: false,
+            knows_bounds: None,
+        }
     }
 
     /// Takes what this node knows of the voters and of the previous master.
@@ -197,15 +254,12 @@ impl Beats {
         if let Some(run) = self.runs.get_mut(name) {
             run.started = None;
         }
-        state.beat_bound.take_if(|_| keeps(MonitorRule::BeatLiftsBound));
-        let now = now.wall;
-        let is_covered = state.beat.is_some_and(|last| {
-            let covered = due_after(check, last).max(Some(last.after(RECORD_INTERVAL)));
-            now.since(last) < RECORD_INTERVAL
-                && (due_after(check, now) <= covered || !keeps(MonitorRule::ScheduledBeatRecorded))
-        });
+        if keeps(MonitorRule::BeatLiftsBound) {
+            state.beat_bound = None;
+        }
+        let is_covered = state.beat.is_some_and(|recorded| covers(check, recorded, now.wall));
         if !is_covered || state.state != CheckState::Up || failure != state.beat_failure {
-            state.beat = Some(now);
+            state.beat = Some(now.wall);
             state.beat_failure = failure;
         }
     }
@@ -220,7 +274,8 @@ impl Beats {
     pub(super) fn start(&mut self, name: &Name, state: &mut SubjectState, now: Now) {
         let run = self.run(name, state, now);
         if run.started.is_none() || !keeps(MonitorRule::FirstStartCounts) {
-            (run.started, run.log) = (Some(Wait { from: now.wall, seen: now }), None);
+            run.started = Some(Wait { from: now.wall, seen: now });
+            run.log = None;
             // The recorded start would limit this run after a failover.
             state.beat_started = None;
             run.record(state, now);
@@ -243,69 +298,130 @@ impl Beats {
         limit: Duration,
         now: Now,
     ) -> CheckVerdict {
-        // Nodes deliver the beats that they took while there was no master.
-        let is_settling = now.local < self.took_over.local.after(SILENT_AFTER);
-        if state.beat_started.is_some() || self.runs.contains_key(name) {
-            let run = self.run(name, state, now);
-            if run
-                .started
-                .take_if(|it| !is_settling && it.length(now) > check.beat.run_max)
-                .is_some()
-            {
-                state.beat_started = None;
-                state.beat_failure.get_or_insert_with(|| overrun(check, run.log.as_deref()));
-            }
-            run.record(state, now);
-        }
+        self.follow_run(name, state, check, now);
         let lacks_zone = check.beat.schedule.as_ref().is_some_and(|it| it.calendar.is_none());
         if state.beat_failure.is_some() || lacks_zone {
             return CheckVerdict::Down;
         }
-        // Whether the check is in time only if an earlier master had a beat that is not recorded.
-        let mut is_assumed = false;
-        let (wait, due, in_time) = match (state.beat, self.latest.get(name)) {
-            // A longer period is no recovery.
-            (_, Some(seen)) if state.is_failing && Some(&seen.wall) < state.changes.last() => {
-                return CheckVerdict::Down;
-            }
-            (Some(_), Some(&seen)) => {
-                (Wait { from: seen.wall, seen }, due_after(check, seen.wall), CheckVerdict::Up)
-            }
-            (recorded, _) if state.is_failing && recorded <= state.changes.last().copied() => {
-                return CheckVerdict::Down;
-            }
-            (Some(recorded), None) => {
-                let covered = recorded.after(RECORD_INTERVAL);
-                let last = self.latest_possible(state, covered);
-                is_assumed = now.wall.since(due_after(check, recorded).unwrap_or(recorded)) > limit;
-                let due = due_after(check, last).min(Some(covered)).max(due_after(check, recorded));
-                (self.wait(name, last, now), due, CheckVerdict::Up)
-            }
-            (None, _) if state.state == CheckState::Unreachable => return CheckVerdict::Down,
-            (None, _) => {
-                let due = due_after(check, state.since);
-                (self.wait(name, state.since, now), due, CheckVerdict::Unknown)
-            }
+        let Some(next) = self.next_beat(name, state, check, limit, now) else {
+            return CheckVerdict::Down;
         };
-        let until_due = due.map_or(Duration::ZERO, |due| due.since(wait.from));
-        let is_late = wait.length(now) > until_due + limit;
-        let is_running = self.runs.get(name).is_some_and(|run| run.started.is_some())
-            && keeps(MonitorRule::RunningIsNotLate);
-        let is_assumed = is_assumed && keeps(MonitorRule::AssumedBeatIsUnknown);
-        let is_unwitnessed = self.follows_vacancy || state.state == CheckState::Unknown;
-        if is_running && !state.is_failing && state.state != CheckState::Unreachable {
-            in_time
-        } else if is_assumed && state.state == CheckState::Unreachable {
-            if is_settling { CheckVerdict::Undecided } else { CheckVerdict::Down }
-        } else if is_assumed && is_unwitnessed && (!is_late || is_settling) {
-            CheckVerdict::Unknown
-        } else if !is_late {
-            in_time
-        } else if is_settling {
-            CheckVerdict::Undecided
-        } else {
-            CheckVerdict::Down
+        let is_unreachable = state.state == CheckState::Unreachable;
+        if self.is_running(name) && !state.is_failing && !is_unreachable {
+            return next.last.verdict_if_in_time();
         }
+
+        // An assumed beat does not end a failure behind a dependency.
+        let is_assumed = next.last == LastBeat::Assumed;
+        let is_late = next.is_late(limit, now) || (is_assumed && is_unreachable);
+        let punctuality = if !is_late {
+            Punctuality::InTime
+        } else if self.is_settling(now) {
+            Punctuality::PerhapsLate
+        } else {
+            Punctuality::Late
+        };
+        match punctuality {
+            Punctuality::Late => CheckVerdict::Down,
+            Punctuality::InTime | Punctuality::PerhapsLate
+                if is_assumed && self.doubts_assumed_beat(state) =>
+            {
+                CheckVerdict::Unknown
+            }
+            Punctuality::PerhapsLate => CheckVerdict::Undecided,
+            Punctuality::InTime => next.last.verdict_if_in_time(),
+        }
+    }
+
+    /// Whether an assumed beat makes the state unknown, because there may have been no master to
+    /// take that beat (M29). A check that is unreachable stays so.
+    fn doubts_assumed_beat(&self, state: &SubjectState) -> bool {
+        if state.state == CheckState::Unreachable {
+            return false;
+        }
+        self.follows_vacancy || state.state == CheckState::Unknown
+    }
+
+    /// Whether nodes may still deliver the beats that they took while there was no master.
+    fn is_settling(&self, now: Now) -> bool {
+        now.local < self.took_over.local.after(SILENT_AFTER)
+    }
+
+    /// Whether the job has reported a start, and no result yet (M24).
+    fn is_running(&self, name: &Name) -> bool {
+        self.runs.get(name).is_some_and(|run| run.started.is_some())
+            && keeps(MonitorRule::RunningIsNotLate)
+    }
+
+    /// Fails a run that takes too long, and records the progress that had to wait (M24).
+    fn follow_run(&mut self, name: &Name, state: &mut SubjectState, check: &CheckPolicy, now: Now) {
+        if state.beat_started.is_none() && !self.runs.contains_key(name) {
+            return;
+        }
+        let is_settling = self.is_settling(now);
+        let run = self.run(name, state, now);
+        let is_too_long = run.started.is_some_and(|it| it.length(now) > check.beat.run_max);
+        if is_too_long && !is_settling {
+            run.started = None;
+            state.beat_started = None;
+            state.beat_failure.get_or_insert_with(|| overrun(check, run.log.as_deref()));
+        }
+        run.record(state, now);
+    }
+
+    /// The wait for the next beat; none if the check has failed and has had no beat since. Only a
+    /// beat ends a failure: a longer period in cluster.yaml does not.
+    fn next_beat(
+        &mut self,
+        name: &Name,
+        state: &mut SubjectState,
+        check: &CheckPolicy,
+        limit: Duration,
+        now: Now,
+    ) -> Option<NextBeat> {
+        let last_change = state.changes.last().copied();
+        if let Some(&seen) = self.latest.get(name) {
+            if state.is_failing && last_change.is_some_and(|failed| seen.wall < failed) {
+                return None;
+            }
+            if state.beat.is_some() {
+                return Some(NextBeat {
+                    wait: Wait { from: seen.wall, seen },
+                    due: due_after(check, seen.wall),
+                    last: LastBeat::Known,
+                });
+            }
+        }
+        let Some(recorded) = state.beat else {
+            if state.is_failing || state.state == CheckState::Unreachable {
+                return None;
+            }
+            return Some(NextBeat {
+                wait: self.wait(name, state.since, now),
+                due: due_after(check, state.since),
+                last: LastBeat::Never,
+            });
+        };
+        if state.is_failing && last_change.is_some_and(|failed| recorded <= failed) {
+            return None;
+        }
+
+        // An earlier master has recorded that beat, and may have had more until `covered`.
+        let covered = recorded.after(RECORD_INTERVAL);
+        let latest = self.latest_possible(state, covered);
+        let due_by_record = due_after(check, recorded);
+        let due_by_latest = due_after(check, latest).map(|due| due.min(covered));
+        let is_late_by_record = now.wall.since(due_by_record.unwrap_or(recorded)) > limit;
+        let last = if is_late_by_record && keeps(MonitorRule::AssumedBeatIsUnknown) {
+            LastBeat::Assumed
+        } else {
+            LastBeat::Known
+        };
+        Some(NextBeat {
+            wait: self.wait(name, latest, now),
+            due: due_by_latest.max(due_by_record),
+            last,
+        })
     }
 
     /// Forgets the checks that no longer wait for beats.
@@ -317,7 +433,9 @@ impl Beats {
 
     /// Forgets the log lines, for which the record has no room.
     pub(super) fn forget_logs(&mut self) {
-        self.runs.values_mut().for_each(|run| run.log = None);
+        for run in self.runs.values_mut() {
+            run.log = None;
+        }
     }
 
     pub(super) fn rename(&mut self, renames: &Renames) {
@@ -355,11 +473,24 @@ impl Beats {
         self.runs.entry(name.clone()).or_insert_with(|| RunProgress {
             started: state.beat_started.map(|from| Wait { from, seen: now }),
             log: state.beat_log.clone(),
-            allowance: (0, LocalTime(0)),
+            allowance: 0,
+            allowance_ends: LocalTime(0),
         })
     }
 }
 
+/// Whether a new master would allow for a beat at `now` if it knew only the `recorded` one (M23).
+fn covers(check: &CheckPolicy, recorded: WallTime, now: WallTime) -> bool {
+    if now.since(recorded) >= RECORD_INTERVAL {
+        return false;
+    }
+    let Some(next_due) = due_after(check, now) else { return true };
+    next_due <= recorded.after(RECORD_INTERVAL)
+        || due_after(check, recorded).is_some_and(|due| next_due <= due)
+        || !keeps(MonitorRule::ScheduledBeatRecorded)
+}
+
+/// The reason for the failure of a run that has taken too long.
 fn overrun(check: &CheckPolicy, log: Option<&str>) -> Arc<str> {
     let log = log.map_or_else(String::new, |line| format!("; its last log line: {line}"));
     let limit = in_words(check.beat.run_max);

@@ -19,7 +19,7 @@ use crate::{incidents, notify};
 /// that one of them has sent during the same outage.
 pub(super) const REPORT_AFTER: Duration = Duration::from_secs(6);
 
-/// The time before the start of a voter's daemon in which none ran there.
+/// The time between the last write of a voter's previous daemon and the start of its present one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Downtime {
     pub node: Name,
@@ -33,8 +33,11 @@ pub(super) fn began(roster: &Roster) -> Option<WallTime> {
     let all = &roster.downtimes;
     let began = all.iter().map(|it| it.from).max()?;
     let is_majority = all.len() * 2 > roster.voters.len() + 1;
-    (is_majority && all.iter().all(|it| began <= it.until) && !roster.has_previous_holder())
-        .then_some(began)
+    let were_off_together = all.iter().all(|it| began <= it.until);
+    if !is_majority || !were_off_together || roster.has_previous_holder() {
+        return None;
+    }
+    Some(began)
 }
 
 /// Adds the incident, which has `ended` with the start of this mastership.
@@ -46,8 +49,11 @@ pub(super) fn report(
     ended: WallTime,
     now: Now,
 ) {
-    let Some((since, delay)) = began(roster).zip(config.watch.quorum) else { return };
-    let is_reported = (record.incidents.iter())
+    let Some(since) = began(roster) else { return };
+    let Some(delay) = config.watch.quorum else { return };
+    let is_reported = record
+        .incidents
+        .iter()
         .any(|it| matches!(it.subject, Subject::Quorum(_)) && it.ended > Some(since));
     let lasted = ended.since(since);
     if lasted < delay || is_reported || !config.watch.covers_cluster() {
@@ -59,7 +65,8 @@ pub(super) fn report(
                   were interrupted";
     let subject = Subject::Quorum(roster.node.clone());
     let incident = incidents::begin(record, subject, reason.into(), now.wall);
-    (incident.since, incident.ended) = (since, Some(ended));
+    incident.since = since;
+    incident.ended = Some(ended);
     incident.title = Some(format!("the cluster was down for about {}", in_words(lasted)).into());
     incident.seen_by = roster.downtimes.iter().map(|it| it.node.clone()).collect();
     if !is_planned {

@@ -57,6 +57,16 @@ struct PeerClock {
     behind_since: Option<LocalTime>,
 }
 
+/// How credible a clock is. The fields are compared in this order, and the greatest value wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Credibility {
+    is_set: bool,
+    agrees_with_most_voters: bool,
+    has_reached_record: bool,
+    agrees_with_most_known: bool,
+    distance_from_previous: Reverse<u128>,
+}
+
 /// Cluster time on one node.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterClock {
@@ -80,7 +90,8 @@ impl ClusterClock {
     /// Follows a committed document with these voters, whose record has no time after `recorded`.
     pub fn follow(&mut self, voters: Vec<Name>, recorded: WallTime) {
         self.peers.retain(|peer| voters.contains(&peer.node));
-        (self.voters, self.recorded) = (voters, recorded);
+        self.voters = voters;
+        self.recorded = recorded;
     }
 
     /// Takes the sample that has just arrived from `node`.
@@ -99,9 +110,13 @@ impl ClusterClock {
             return;
         };
         let is_behind = new.machine < known.machine && !agree(new.machine, known.machine);
-        if !is_behind || now.since(*known.behind_since.get_or_insert(now)) >= SET_BACK_AFTER {
-            *known = new;
+        if is_behind {
+            let behind_since = *known.behind_since.get_or_insert(now);
+            if now.since(behind_since) < SET_BACK_AFTER {
+                return;
+            }
         }
+        *known = new;
     }
 
     /// The sample for this node's reports, given the clocks of its machine.
@@ -112,17 +127,20 @@ impl ClusterClock {
 
     /// The present time, given the clocks of this machine.
     pub fn read(&mut self, machine: Now) -> Now {
-        let (own, local) = (offset(machine.wall, machine.local), machine.local);
+        let own = offset(machine.wall, machine.local);
+        let local = machine.local;
         let (started, last) = *self.running.get_or_insert((local, own));
         let recorded = if keeps(MonitorRule::RecordedTimeHolds) { self.recorded.0 } else { 0 };
         let recorded = offset(WallTime(recorded), local);
+        // The longest-running node, which may be this one, has the cluster time so far.
         let peers = self.peers.iter().map(|it| (it.started, &it.node, it.cluster));
         let oldest = peers.chain([(i128::from(started.0), &self.node, last)]).min();
         let previous = oldest.map_or(last, |(_, _, cluster)| cluster).max(recorded);
         let chosen = self.choose(own, previous, recorded, local);
         let is_held = if chosen < recorded {
             let is_unset = time(chosen, local) < UNSET_BEFORE && self.recorded >= UNSET_BEFORE;
-            local.since(*self.behind_since.get_or_insert(local)) < BEHIND_RECORD_MAX || is_unset
+            let behind_since = *self.behind_since.get_or_insert(local);
+            local.since(behind_since) < BEHIND_RECORD_MAX || is_unset
         } else {
             self.behind_since = None;
             false
@@ -149,21 +167,29 @@ impl ClusterClock {
         self.running.map_or(Duration::ZERO, |(started, _)| now.since(started))
     }
 
-    /// The clock to follow. The own one is read most exactly, and is preferred if it agrees.
+    /// The clock to follow. This machine's is read most exactly, and is preferred if it agrees.
     fn choose(&self, own: Offset, previous: Offset, recorded: Offset, now: LocalTime) -> Offset {
         if self.peers.iter().all(|peer| agree(peer.machine, own)) {
             return own;
         }
-        let own_vote = Some(own).filter(|_| self.voters.contains(&self.node));
-        let clocks = self.peers.iter().map(|peer| peer.machine).chain(own_vote);
-        let best = clocks.clone().max_by_key(|clock| {
-            let votes = clocks.clone().filter(|other| agree(*clock, *other)).count();
-            let is_set = time(*clock, now) >= UNSET_BEFORE;
-            let [of_all, of_known] =
-                [self.voters.len(), clocks.clone().count()].map(|all| votes * 2 > all);
-            (is_set, of_all, *clock >= recorded, of_known, Reverse(clock.abs_diff(previous)))
+        let mut clocks: Vec<_> = self.peers.iter().map(|peer| peer.machine).collect();
+        if self.voters.contains(&self.node) {
+            clocks.push(own);
+        }
+        let best = clocks.iter().copied().max_by_key(|&clock| {
+            let votes = clocks.iter().filter(|other| agree(clock, **other)).count();
+            Credibility {
+                is_set: time(clock, now) >= UNSET_BEFORE,
+                agrees_with_most_voters: votes * 2 > self.voters.len(),
+                has_reached_record: clock >= recorded,
+                agrees_with_most_known: votes * 2 > clocks.len(),
+                distance_from_previous: Reverse(clock.abs_diff(previous)),
+            }
         });
-        best.filter(|best| !agree(*best, own) && keeps(MonitorRule::ClusterTime)).unwrap_or(own)
+        match best {
+            Some(best) if !agree(best, own) && keeps(MonitorRule::ClusterTime) => best,
+            Some(_) | None => own,
+        }
     }
 }
 

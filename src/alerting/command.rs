@@ -1,14 +1,15 @@
-//! What operators and jobs ask the master to record. A command that is repeated after a failover
-//! has the same effect as one.
+//! What operators and jobs ask the master to record. Each command is idempotent, so a client may
+//! repeat it after a failover.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use serde::{Deserialize, Serialize};
 
 use crate::beats::Beats;
-use crate::config::{CheckMode, MonitorConfig};
+use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::record::{Incident, Note, Record, Silence};
 use crate::roster::Roster;
 use crate::time::Now;
@@ -96,18 +97,23 @@ impl fmt::Display for CommandRefusal {
 impl MonitorCommand {
     /// Whether it acknowledges or silences a service, which cluster.yaml does not list.
     pub fn names_service(&self, roster: &Roster) -> bool {
-        matches!(self, Self::Acknowledge { name, .. } | Self::Silence { check: Some(name), .. } if roster.has_service(name))
+        let (Self::Acknowledge { name, .. } | Self::Silence { check: Some(name), .. }) = self
+        else {
+            return false;
+        };
+        roster.has_service(name)
     }
 
     /// Checks what any node can check without the master.
     pub fn validate(&self, config: &MonitorConfig) -> Result<(), CommandRefusal> {
-        let find = |name: &Name| {
-            config.checks.get(name).ok_or_else(|| CommandRefusal::NoSuchCheck(name.clone()))
-        };
         match self {
             Self::Beat { check, .. } | Self::JobStart(check) | Self::JobLog { check, .. } => {
-                let is_beat = matches!(find(check)?.mode, CheckMode::Beat(_));
-                is_beat.then_some(()).ok_or_else(|| CommandRefusal::NotABeat(check.clone()))
+                match find_check(config, check)?.mode {
+                    CheckMode::Beat(_) => Ok(()),
+                    CheckMode::Majority | CheckMode::EachNode => {
+                        Err(CommandRefusal::NotABeat(check.clone()))
+                    }
+                }
             }
             Self::Acknowledge { name, .. } if config.contacts.contains_key(name) => Ok(()),
             Self::Acknowledge { name, .. } | Self::Silence { check: Some(name), .. }
@@ -115,10 +121,10 @@ impl MonitorCommand {
             {
                 Ok(())
             }
-            Self::Acknowledge { name, .. } => find(name).map(drop),
-            Self::Silence { check, .. } | Self::AddNote { check, .. } => {
-                check.iter().try_for_each(|name| find(name).map(drop))
-            }
+            Self::Acknowledge { name, .. }
+            | Self::Silence { check: Some(name), .. }
+            | Self::AddNote { check: Some(name), .. } => find_check(config, name).map(drop),
+            Self::Silence { check: None, .. } | Self::AddNote { check: None, .. } => Ok(()),
             Self::SilenceGroup { group, .. } => match config.checks_in(group).next() {
                 Some(_) => Ok(()),
                 None => Err(CommandRefusal::NoSuchGroup(group.clone())),
@@ -135,36 +141,39 @@ impl MonitorCommand {
         moment: Now,
     ) -> Result<(), CommandRefusal> {
         let now = moment.wall;
-        let line = |text: &str| one_line(text, REASON_BYTES_MAX).into();
         match self {
             Self::Beat { check, failure } => {
-                let (state, policy) = (record.state_mut(&check, now), &config.checks[&check]);
-                beats.arrive(&check, state, policy, failure.as_deref().map(line), moment);
+                let state = record.state_mut(&check, now);
+                let policy = &config.checks[&check];
+                beats.arrive(&check, state, policy, failure.as_deref().map(short_line), moment);
             }
             Self::JobStart(check) => beats.start(&check, record.state_mut(&check, now), moment),
-            Self::JobLog { check, line: text } if !text.is_empty() => {
-                beats.log(&check, record.state_mut(&check, now), line(&text), moment);
+            Self::JobLog { check, line } if !line.is_empty() => {
+                beats.log(&check, record.state_mut(&check, now), short_line(&line), moment);
             }
             Self::JobLog { .. } => {}
             Self::Acknowledge { name, by } => {
-                let open = record.incidents.iter_mut().filter(|it| it.ended.is_none());
-                let mut open = open.filter(|incident| incident.subject.is_named(&name)).peekable();
-                open.peek().ok_or_else(|| CommandRefusal::NoIncident(name.clone()))?;
+                let open: Vec<_> =
+                    record.open_incidents_mut().filter(|it| it.subject.is_named(&name)).collect();
+                if open.is_empty() {
+                    return Err(CommandRefusal::NoIncident(name));
+                }
                 for incident in open {
                     // Each failure of a flapping check is acknowledged by itself (N5).
-                    incident.acknowledged.take_if(|_| incident.is_flapping);
-                    incident.acknowledged.get_or_insert((line(&by), now));
+                    if incident.acknowledged.is_none() || incident.is_flapping {
+                        incident.acknowledged = Some((short_line(&by), now));
+                    }
                 }
             }
             Self::Silence { check: None, for_ms: 0, .. } => record.silences.clear(),
             Self::Silence { check, for_ms, by } => {
                 record.silences.retain(|silence| silence.check != check);
                 let until = now.after(Duration::from_millis(for_ms).min(SILENCE_MAX));
-                record.silences.push(Silence { check, until, by: line(&by) });
+                record.silences.push(Silence { check, until, by: short_line(&by) });
             }
             Self::SilenceGroup { group, for_ms, by } => {
-                for check in config.checks_in(&group).cloned().map(Some) {
-                    let one = Self::Silence { check, for_ms, by: by.clone() };
+                for check in config.checks_in(&group) {
+                    let one = Self::Silence { check: Some(check.clone()), for_ms, by: by.clone() };
                     one.apply(record, config, beats, moment)?;
                 }
             }
@@ -181,4 +190,15 @@ impl MonitorCommand {
         }
         Ok(())
     }
+}
+
+fn find_check<'a>(
+    config: &'a MonitorConfig,
+    name: &Name,
+) -> Result<&'a CheckPolicy, CommandRefusal> {
+    config.checks.get(name).ok_or_else(|| CommandRefusal::NoSuchCheck(name.clone()))
+}
+
+fn short_line(text: &str) -> Arc<str> {
+    one_line(text, REASON_BYTES_MAX).into()
 }

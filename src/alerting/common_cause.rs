@@ -10,7 +10,7 @@ use quorate_protocol::time::LocalTime;
 
 /// So many checks have to fail within [`WINDOW`].
 const CHECKS_MIN: usize = 3;
-/// It is also the shortest time between two rounds of probes.
+/// The time within which failures count together, and the shortest time between two rounds.
 const WINDOW: Duration = Duration::from_secs(60);
 /// A check with at most this interval follows soon enough by itself.
 const SHORT_INTERVAL: Duration = Duration::from_secs(30);

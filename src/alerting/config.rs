@@ -42,7 +42,7 @@ impl MonitorConfig {
     pub fn exclude(&mut self, small: &[Name]) {
         for check in self.checks.values_mut() {
             let others: Vec<_> = check.nodes.iter().filter(|it| !small.contains(it)).collect();
-            if (1..check.nodes.len()).contains(&others.len()) {
+            if !others.is_empty() && others.len() < check.nodes.len() {
                 check.nodes = others.into_iter().cloned().collect();
             }
         }
@@ -54,7 +54,12 @@ impl MonitorConfig {
         own.map(|(name, _)| name)
     }
 
-    /// Whether a silence may name it: a check or a voter.
+    /// The contact of that name, unless it is paused.
+    pub(crate) fn active_contact(&self, name: &Name) -> Option<&ContactPolicy> {
+        self.contacts.get(name).filter(|contact| !contact.is_paused)
+    }
+
+    /// Whether `name` is a check or a voter, which a silence may cover.
     pub(crate) fn can_silence(&self, name: &Name) -> bool {
         self.checks.contains_key(name) || self.watch.voters.contains(name)
     }
@@ -91,8 +96,8 @@ impl WatchPolicy {
 
     /// The default settings.
     pub fn new(notify: Vec<Name>) -> Self {
-        let [nodes, quorum] = [Some(Duration::from_secs(30)); 2];
-        Self { notify, nodes, quorum, checks: Some(3), ..Self::OFF }
+        let delay = Some(Duration::from_secs(30));
+        Self { notify, nodes: delay, quorum: delay, checks: Some(3), ..Self::OFF }
     }
 
     /// Whether anything is reported about nodes, failovers or the quorum.
@@ -135,7 +140,12 @@ pub enum Severity {
 impl Severity {
     /// Its name in all output.
     pub const fn word(self) -> &'static str {
-        ["info", "warning", "error", "critical"][self as usize]
+        match self {
+            Self::Info => "info",
+            Self::Warning => "warning",
+            Self::Error => "error",
+            Self::Critical => "critical",
+        }
     }
 }
 
@@ -203,7 +213,8 @@ impl CheckPolicy {
 
     /// The checks whose outage would explain its failure: those that it needs, and the `uplink`.
     pub fn dependencies<'a>(&'a self, uplink: Option<&'a Name>) -> impl Iterator<Item = &'a Name> {
-        self.needs.iter().chain(uplink.filter(|_| self.may_need_uplink))
+        let uplink = if self.may_need_uplink { uplink } else { None };
+        self.needs.iter().chain(uplink)
     }
 
     /// How long after the start of its probe an observation counts: two intervals, and the time

@@ -21,7 +21,7 @@ use crate::roster::Roster;
 use crate::services;
 use crate::time::Now;
 use crate::voters::VoterTracker;
-use crate::{delivery, findings, job_incidents, notify, outcome, uplink};
+use crate::{delivery, dispatch, findings, job_incidents, notify, outcome, uplink};
 
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
@@ -113,36 +113,25 @@ impl Coordinator {
         self.follow_edits(config, now);
         let record = &mut self.draft;
         record.limit_times(now.wall);
-        let exists = |check: &Option<Name>| check.iter().all(|it| config.checks.contains_key(it));
-        let roster = &self.voter_tracker.roster;
-        let is_known = |name: &Option<Name>| {
-            name.iter().all(|it| config.can_silence(it) || roster.has_service(it))
-        };
-        record.silences.retain(|silence| now.wall < silence.until && is_known(&silence.check));
-        record.notes.retain(|note| exists(&note.check));
+        drop_obsolete_silences_and_notes(record, config, &self.voter_tracker.roster, now);
         delivery::follow_config(record, config);
+
         self.voter_tracker.update_incidents(record, config, windows, now);
-        findings::update_incidents(record, config, &self.voter_tracker.roster, now);
-        services::update_incidents(record, config, &self.voter_tracker.roster, now);
+        let roster = &self.voter_tracker.roster;
+        findings::update_incidents(record, config, roster, now);
+        services::update_incidents(record, config, roster, now);
         let had_no_uplink = uplink::is_down(record, config);
-        self.tracker.update_incidents(
-            record,
-            config,
-            reports,
-            &self.voter_tracker.roster,
-            windows,
-            now,
-        );
+        self.tracker.update_incidents(record, config, reports, roster, windows, now);
         if had_no_uplink && !uplink::is_down(record, config) {
             outcome::retry_unreachable(record);
         }
         uplink::release_lasting_outages(record, config, now.wall);
-        uplink::clear_sender_failures(record, config);
+        dispatch::clear_sender_failures(record, config);
+
         notify::add_recipients(record, config, windows, now.wall);
-        self.dispatcher.follow_voters(&self.voters, reports, &self.voter_tracker.roster, now);
+        self.dispatcher.follow_voters(&self.voters, reports, roster, now);
         self.dispatcher.step(record, config, windows, now);
-        let mut active = config.contacts.iter().filter(|(_, it)| !it.is_paused).peekable();
-        self.is_mute = active.peek().is_some() && active.all(|(name, _)| record.is_failing(name));
+        self.is_mute = are_all_contacts_failing(record, config);
         notify::prune(record, config);
         if !config.keeps_record() && record.incidents.is_empty() {
             *record = Record::default();
@@ -194,13 +183,16 @@ impl Coordinator {
             return None;
         }
         self.waiting_since.get_or_insert(now.local);
-        Some(Arc::clone(self.proposed.insert(Arc::new(self.draft.clone()))))
+        let proposal = Arc::new(self.draft.clone());
+        self.proposed = Some(Arc::clone(&proposal));
+        Some(proposal)
     }
 
     /// The proposal is on a majority of the disks.
     pub fn proposal_committed(&mut self) {
         if let Some(record) = self.proposed.take() {
-            (self.committed, self.waiting_since) = (record, None);
+            self.committed = record;
+            self.waiting_since = None;
         }
     }
 
@@ -215,10 +207,15 @@ impl Coordinator {
         self.proposal_failed();
         let pointer: Arc<str> = "see `quorate check list`".into();
         self.tracker.beats.forget_logs();
-        self.draft.states.values_mut().for_each(|state| state.beat_log = None);
-        let beats = self.draft.states.values_mut().filter_map(|state| state.beat_failure.as_mut());
-        let incidents = self.draft.incidents.iter_mut().map(|incident| &mut incident.reason);
-        beats.chain(incidents).for_each(|reason| reason.clone_from(&pointer));
+        for state in self.draft.states.values_mut() {
+            state.beat_log = None;
+            if let Some(failure) = &mut state.beat_failure {
+                failure.clone_from(&pointer);
+            }
+        }
+        for incident in &mut self.draft.incidents {
+            incident.reason.clone_from(&pointer);
+        }
     }
 
     /// Whether everything in the draft is committed.
@@ -230,9 +227,13 @@ impl Coordinator {
     /// Other voters find theirs in the record.
     pub fn release(&mut self, now: Now) -> Vec<(SendAttempt, ContactMessage)> {
         let record = if keeps(MonitorRule::CommitFirst) { &*self.committed } else { &self.draft };
-        let own = record.attempts().filter(|(.., it)| self.dispatcher.release(it.id, now.local));
-        own.map(|(state, open, it)| (it.clone(), delivery::message(record, state, open, now.wall)))
-            .collect()
+        let mut messages = Vec::new();
+        for (state, open, attempt) in record.attempts() {
+            if self.dispatcher.release(attempt.id, now.local) {
+                messages.push((attempt.clone(), delivery::message(record, state, open, now.wall)));
+            }
+        }
+        messages
     }
 
     /// This mastership is about to end: no further attempt begins. Returns whether the outcome of
@@ -243,7 +244,7 @@ impl Coordinator {
         !attempts.any(|(.., attempt)| attempt.id.0 == self.term)
     }
 
-    /// The end takes long, so attempts begin again.
+    /// Reverses [`Self::drain`] when the mastership takes long to end: attempts begin again.
     pub fn resume(&mut self) {
         self.dispatcher.is_draining = false;
     }
@@ -260,4 +261,28 @@ impl Coordinator {
         }
         is_due
     }
+}
+
+/// Drops the silences that have expired, and the silences and notes whose subject was removed.
+fn drop_obsolete_silences_and_notes(
+    record: &mut Record,
+    config: &MonitorConfig,
+    roster: &Roster,
+    now: Now,
+) {
+    record.silences.retain(|silence| now.wall < silence.until);
+    record.silences.retain(|silence| match &silence.check {
+        Some(name) => config.can_silence(name) || roster.has_service(name),
+        None => true,
+    });
+    record.notes.retain(|note| match &note.check {
+        Some(name) => config.checks.contains_key(name),
+        None => true,
+    });
+}
+
+/// Whether there are contacts that are not paused, and none of them works.
+fn are_all_contacts_failing(record: &Record, config: &MonitorConfig) -> bool {
+    let mut active = config.contacts.iter().filter(|(_, it)| !it.is_paused).peekable();
+    active.peek().is_some() && active.all(|(name, _)| record.is_failing(name))
 }

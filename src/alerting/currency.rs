@@ -15,9 +15,9 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::record::Record;
 use crate::time::Now;
 
-/// What a confirmation lasts beyond two heartbeats: time to fetch the next one through a peer.
+/// How long a confirmation lasts beyond two heartbeats: time to fetch the next one through a peer.
 const VALIDITY_EXTRA: Duration = Duration::from_secs(3);
-/// A longer pause between two looks is a gap: the process was stopped, or the time has jumped.
+/// A longer pause between two samples is a gap: the process was stopped, or the time has jumped.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// At one moment the master had committed nothing later than this node's copy of the record.
@@ -48,7 +48,7 @@ pub struct RecordSpan {
     pub seconds: Range<u64>,
     pub record: Arc<Record>,
     seen: LocalTime,
-    /// Whether the record had been confirmed since the look before.
+    /// Whether the record had been confirmed since the previous sample.
     was_confirmed: bool,
 }
 
@@ -60,12 +60,12 @@ pub struct UptimeCounter {
 }
 
 impl UptimeCounter {
-    /// The record is not current, or the time is not known: nothing is counted until the next look.
+    /// Counts nothing until the next sample: the record is not current, or the time is not known.
     pub fn interrupt(&mut self) {
         *self = Self::default();
     }
 
-    /// Looks at a current record, about once a second. Returns what may be counted now, or `None`
+    /// Samples a current record, about once a second. Returns what may be counted now, or `None`
     /// at the end of a gap.
     pub fn observe(
         &mut self,
@@ -73,11 +73,8 @@ impl UptimeCounter {
         confirmed: LocalTime,
         now: Now,
     ) -> Option<Vec<RecordSpan>> {
-        let is_recent = |last: &Now| {
-            (last.wall..last.wall.after(PAUSE_MAX)).contains(&now.wall)
-                && now.local.since(last.local) < PAUSE_MAX
-        };
-        let Some(last) = self.last.replace(now).filter(is_recent) else {
+        let previous = self.last.replace(now);
+        let Some(last) = previous.filter(|last| follows_without_gap(*last, now)) else {
             self.unconfirmed.clear();
             return None;
         };
@@ -87,9 +84,19 @@ impl UptimeCounter {
             self.unconfirmed.retain(|span| Arc::ptr_eq(&span.record, record));
         }
         let seconds = last.wall.0 / 1000 + 1..now.wall.0 / 1000 + 1;
-        let (record, was_confirmed) = (Arc::clone(record), confirmed >= last.local);
-        self.unconfirmed.push(RecordSpan { seconds, record, seen: now.local, was_confirmed });
+        self.unconfirmed.push(RecordSpan {
+            seconds,
+            record: Arc::clone(record),
+            seen: now.local,
+            was_confirmed: confirmed >= last.local,
+        });
         let count = self.unconfirmed.partition_point(|it| it.seen <= confirmed || !is_strict);
         Some(self.unconfirmed.drain(..count).collect())
     }
+}
+
+/// Whether `now` is shortly after `last` on both clocks.
+fn follows_without_gap(last: Now, now: Now) -> bool {
+    (last.wall..last.wall.after(PAUSE_MAX)).contains(&now.wall)
+        && now.local.since(last.local) < PAUSE_MAX
 }

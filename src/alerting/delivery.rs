@@ -44,13 +44,17 @@ const RESOLVED_REFRESHED_FOR: Duration = Duration::from_secs(5 * 60);
 
 /// Gives each contact of `config` its state, and drops those of removed contacts.
 pub(super) fn follow_config(record: &mut Record, config: &MonitorConfig) {
-    if !record.contacts.iter().map(|state| &state.name).eq(config.contacts.keys()) {
-        let state_of = |name: &Name| {
-            let known = record.contacts.iter().find(|state| state.name == *name).cloned();
-            known.unwrap_or_else(|| ContactState { name: name.clone(), ..ContactState::default() })
-        };
-        record.contacts = config.contacts.keys().map(state_of).collect();
+    if record.contacts.iter().map(|state| &state.name).eq(config.contacts.keys()) {
+        return;
     }
+    let mut states = Vec::new();
+    for name in config.contacts.keys() {
+        states.push(match record.contacts.iter().find(|state| state.name == *name) {
+            Some(known) => known.clone(),
+            None => ContactState { name: name.clone(), ..ContactState::default() },
+        });
+    }
+    record.contacts = states;
 }
 
 /// What may be sent to one contact at one moment.
@@ -77,7 +81,7 @@ struct Waiting<'a> {
 
 impl Waiting<'_> {
     fn may_have_arrived(&self, kind: NoticeKind) -> bool {
-        self.recipient.unconfirmed >= Some(kind)
+        self.recipient.unconfirmed.is_some_and(|last| last >= kind)
     }
 
     fn is_open_outage(&self) -> bool {
@@ -93,13 +97,32 @@ impl Waiting<'_> {
     fn is_repetition(&self) -> bool {
         self.may_have_arrived(self.kinds[0])
     }
+
+    /// Whether these notices may go into a message of the whole backlog (N17). They may not if they
+    /// have failed while others arrived, or if their copies are limited (N11).
+    fn may_join_backlog(&self) -> bool {
+        let Some(retry) = self.retry else { return true };
+        retry.pause_ms.is_some() && !retry.is_overtaken && retry.copies < QUICK_COPIES
+    }
+
+    /// Whether these notices have failed, and get one more try in front of the `new` ones. That
+    /// keeps the incidents of one subject in order.
+    fn precedes(&self, new: &Waiting<'_>) -> bool {
+        let Some(retry) = self.retry else { return false };
+        let is_earlier = self.incident.subject == new.incident.subject
+            && self.incident.number < new.incident.number;
+        is_earlier && !self.is_repetition() && retry.pause_ms.is_some() && retry.last <= new.since
+    }
 }
 
 impl<'a> Outbox<'a> {
     /// Whether the provider has asked for a pause that still lasts, or an operator has.
     pub(super) fn is_closed(&self) -> bool {
-        let mut failures = self.state.failures.iter();
-        self.contact.is_paused || failures.any(|it| as_ms(self.now.since(it.last)) < it.asked_ms)
+        if self.contact.is_paused {
+            return true;
+        }
+        let Some(failures) = &self.state.failures else { return false };
+        as_ms(self.now.since(failures.last)) < failures.asked_ms
     }
 
     /// Whether a silence has begun for one of the notices of `message`.
@@ -112,16 +135,19 @@ impl<'a> Outbox<'a> {
     /// The message to begin now, if any.
     pub(super) fn next_message(&self) -> Option<OpenMessage> {
         let mut waiting = self.waiting();
-        let uplink = self.uplink_outage.and_then(|number| self.record.incident(number));
-        let Some(uplink) = uplink.filter(|_| self.contact.combine.is_some()) else {
+        if self.contact.combine.is_none() {
             return self.choose(&waiting);
-        };
+        }
+        let uplink = self.uplink_outage.and_then(|number| self.record.incident(number));
+        let Some(uplink) = uplink else { return self.choose(&waiting) };
         // A server behind the uplink is reached at the very moment when that outage ends (M28).
-        waiting.retain(|it| it.incident.number != uplink.number || !self.awaits_probes());
+        if self.awaits_probes() {
+            waiting.retain(|it| it.incident.number != uplink.number);
+        }
         let mut message = self.choose(&waiting)?;
         if message.notices.contains(&(uplink.number, NoticeKind::Down))
             && message.only.is_none()
-            && self.state.connected < Some(uplink.since)
+            && self.state.connected.is_none_or(|connected| connected < uplink.since)
             && keeps(MonitorRule::ConnectFirst)
         {
             message.plan = BacklogPlan::Connect;
@@ -135,6 +161,7 @@ impl<'a> Outbox<'a> {
         self.state.connected.is_some_and(|time| self.now.since(time) < wait)
     }
 
+    /// New notices go first, then those that have failed, then those that a mail address has missed.
     fn choose(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
         if !keeps(MonitorRule::NoticesApart) && waiting.first()?.retry.is_some() {
             return self.of_failed(&waiting[..1]);
@@ -156,8 +183,10 @@ impl<'a> Outbox<'a> {
             BacklogPlan::Whole => self.awaits_probes(),
             BacklogPlan::WholeThenParts | BacklogPlan::Parts => false,
         };
-        let failed = self.of_failed(waiting).filter(|_| !has_to_wait);
-        failed.map(|it| self.with_backlog(it, waiting, plan)).or_else(|| self.of_missed(waiting))
+        if !has_to_wait && let Some(failed) = self.of_failed(waiting) {
+            return Some(self.with_backlog(failed, waiting, plan));
+        }
+        self.of_missed(waiting)
     }
 
     /// Adds the ends of its incidents to a combined message that has not reached the provider, and
@@ -167,9 +196,14 @@ impl<'a> Outbox<'a> {
         if !is_unread || message.is_repetition || self.contact.combine.is_none() {
             return;
         }
-        let due = message.notices.iter().filter_map(|it| self.due(self.record.incident(it.0)?));
-        let ended = due.filter(|it| it.kinds.contains(&NoticeKind::Up));
-        let ends: Vec<_> = ended.map(|it| (it.incident.number, NoticeKind::Up)).collect();
+        let ends: Vec<_> = message
+            .notices
+            .iter()
+            .filter_map(|(number, _)| self.record.incident(*number))
+            .filter_map(|incident| self.due(incident))
+            .filter(|due| due.kinds.contains(&NoticeKind::Up))
+            .map(|due| (due.incident.number, NoticeKind::Up))
+            .collect();
         message.notices.extend(ends);
         message.notices.sort();
         message.notices.dedup();
@@ -177,42 +211,52 @@ impl<'a> Outbox<'a> {
 
     /// The incidents that the contact has failed to get for too long (N12).
     pub(super) fn overdue(&self) -> Vec<u64> {
-        let is_old = |since: WallTime| self.now.since(since) >= OTHERWISE_AFTER;
         if self.contact.is_paused || !keeps(MonitorRule::Otherwise) {
             return Vec::new();
         }
         let all = self.record.incidents.iter().filter_map(|it| self.due(it));
         // The streak of a contact begins only when all voters have failed, which may take a minute.
-        let mut retries = all.clone().filter_map(|it| it.retry);
-        let is_broken = self.state.failures.as_ref().is_some_and(|it| is_old(it.since))
-            || retries.any(|it| !it.is_overtaken && is_old(it.since))
-                && keeps(MonitorRule::FirstFailureCounts);
+        let has_old_retry = all
+            .clone()
+            .filter_map(|it| it.retry)
+            .any(|retry| !retry.is_overtaken && self.is_time_for_fallback(retry.since));
+        let has_old_streak =
+            self.state.failures.as_ref().is_some_and(|it| self.is_time_for_fallback(it.since));
+        let is_broken = has_old_streak || (has_old_retry && keeps(MonitorRule::FirstFailureCounts));
         let overdue = all.filter(|it| match it.kinds[0] {
             NoticeKind::Acknowledged => false,
             NoticeKind::Down if is_broken => true,
-            NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Up => {
-                it.retry.is_some_and(|retry| retry.is_rejected || is_old(retry.since))
-            }
+            NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Up => it
+                .retry
+                .is_some_and(|retry| retry.is_rejected || self.is_time_for_fallback(retry.since)),
         });
         overdue.map(|it| it.incident.number).collect()
     }
 
-    /// A receiver that keeps alerts open goes on escalating until it is told otherwise, so a
-    /// silence holds back only what raises one (N5).
+    fn is_time_for_fallback(&self, failing_since: WallTime) -> bool {
+        self.now.since(failing_since) >= OTHERWISE_AFTER
+    }
+
+    /// Whether that notice about `incident` must not be sent at present.
     fn is_silenced(&self, incident: &Incident, kind: NoticeKind) -> bool {
-        let is_calming = matches!(kind, NoticeKind::Acknowledged | NoticeKind::Up);
-        !(is_calming && self.contact.keeps_alerts)
-            && notify::is_silenced(self.record, incident, self.windows, self.now)
-            || kind == NoticeKind::StillDown && notify::is_dormant(self.record, incident)
-            || kind == NoticeKind::Up && notify::awaits_success(self.record, incident)
+        if kind == NoticeKind::StillDown && notify::is_dormant(self.record, incident) {
+            return true;
+        }
+        if kind == NoticeKind::Up && notify::awaits_success(self.record, incident) {
+            return true;
+        }
+        // A receiver that keeps alerts open goes on escalating until it is told otherwise, so a
+        // silence holds back only what raises an alert (N5).
+        if self.contact.keeps_alerts && matches!(kind, NoticeKind::Acknowledged | NoticeKind::Up) {
+            return false;
+        }
+        notify::is_silenced(self.record, incident, self.windows, self.now)
     }
 
     fn due(&self, incident: &'a Incident) -> Option<Waiting<'a>> {
         let recipient = incident.recipient(&self.state.name)?;
         let due = notify::pending(incident, recipient, self.contact)
             .take_while(|(kind, due)| *due <= self.now && !self.is_silenced(incident, *kind));
-        let mut due = due.peekable();
-        due.peek()?;
         let (kinds, times): (Vec<_>, Vec<_>) = due.unzip();
         let since = times.into_iter().min()?;
         let retry = recipient.retry.as_ref().filter(|retry| retry.kind == kinds[0]);
@@ -228,21 +272,10 @@ impl<'a> Outbox<'a> {
         let being_sent = self.being_sent();
         let free = self.record.incidents.iter().filter(|it| !being_sent.contains(&it.number));
         let mut waiting: Vec<_> = free.filter_map(|incident| self.due(incident)).collect();
-        // People would take the late end of an earlier outage for that of the present one. They
-        // do need it if only a warning is left (M20).
-        let is_superseded = |old: &Incident| {
-            self.record.open_incidents().any(|new| {
-                let is_milder =
-                    new.is_warning && !old.is_warning && keeps(MonitorRule::RecoveryToWarning);
-                let is_alike = new.subject == old.subject && !is_milder;
-                let recipient = new.recipient(&self.state.name).filter(|_| is_alike);
-                recipient.is_some_and(|it| it.told.is_some() && !it.is_given_up)
-            })
-        };
         if self.contact.combine.is_some() && !waiting.is_empty() {
-            waiting.retain(|it| it.incident.ended.is_none() || !is_superseded(it.incident));
+            waiting.retain(|it| it.incident.ended.is_none() || !self.is_superseded(it.incident));
             let recent = RecentIncidents::of(self.record, &self.state.name, self.now);
-            waiting.retain(|it| recent.next_summary(it.incident) <= Some(self.now));
+            waiting.retain(|it| recent.next_summary(it.incident).is_none_or(|due| due <= self.now));
             if self.was_reminded() && keeps(MonitorRule::RemindersTogether) {
                 waiting.retain(|it| !it.is_new_reminder());
             }
@@ -250,24 +283,34 @@ impl<'a> Outbox<'a> {
         waiting
     }
 
+    /// Whether the contact knows of an open incident with the subject of the `ended` one. People
+    /// would take the late end of the earlier outage for that of the present one. They do need that
+    /// end if only a warning is left (M20).
+    fn is_superseded(&self, ended: &Incident) -> bool {
+        self.record.open_incidents().filter(|open| open.subject == ended.subject).any(|open| {
+            let is_milder =
+                open.is_warning && !ended.is_warning && keeps(MonitorRule::RecoveryToWarning);
+            !is_milder && open.recipient(&self.state.name).is_some_and(Recipient::was_reached)
+        })
+    }
+
     /// Whether the contact has got a reminder within its `repeat`. The next ones then wait, and
     /// share a message, however many incidents are open (N4).
     fn was_reminded(&self) -> bool {
-        let mut told = self.record.open_incidents().filter_map(|it| it.recipient(&self.state.name));
-        told.any(|it| {
-            it.told == Some(NoticeKind::StillDown)
-                && Some(self.now.since(it.at)) < self.contact.repeat
-        })
+        let Some(repeat) = self.contact.repeat else { return false };
+        self.record
+            .open_incidents()
+            .filter_map(|incident| incident.recipient(&self.state.name))
+            .any(|it| it.told == Some(NoticeKind::StillDown) && self.now.since(it.at) < repeat)
     }
 
     /// Whether the pause after the last failure still lasts, if it is cut to `longest`.
     fn is_pausing(&self, longest: Duration) -> bool {
-        let mut failures = self.state.failures.iter();
-        failures.any(|it| as_ms(self.now.since(it.last)) < it.pause_ms.min(as_ms(longest)))
+        let Some(failures) = &self.state.failures else { return false };
+        as_ms(self.now.since(failures.last)) < failures.pause_ms.min(as_ms(longest))
     }
 
-    /// The message that replaces `part` according to `plan` (N17). It leaves out the notices that have
-    /// failed while others arrived, and those whose copies are limited (N11).
+    /// The message that replaces `part` according to `plan` (N17).
     fn with_backlog(
         &self,
         part: OpenMessage,
@@ -275,12 +318,10 @@ impl<'a> Outbox<'a> {
         plan: BacklogPlan,
     ) -> OpenMessage {
         let numbers: BTreeSet<_> = part.notices.iter().map(|(number, _)| *number).collect();
-        let may_join =
-            |it: &Retry| it.pause_ms.is_some() && !it.is_overtaken && it.copies < QUICK_COPIES;
-        let all = waiting
+        let all: Vec<_> = waiting
             .iter()
-            .filter(|it| numbers.contains(&it.incident.number) || it.retry.is_none_or(may_join));
-        let all: Vec<_> = all.collect();
+            .filter(|it| numbers.contains(&it.incident.number) || it.may_join_backlog())
+            .collect();
         let may_be_over =
             all.iter().any(|it| it.incident.ended.is_none()) && keeps(MonitorRule::ConnectFirst);
         let plan = match plan {
@@ -297,20 +338,15 @@ impl<'a> Outbox<'a> {
         let new: Vec<_> = waiting.iter().filter(|it| it.retry.is_none()).collect();
         let oldest = new.iter().map(|it| it.since).min()?;
         let is_early = self.contact.combine.is_some_and(|span| self.now.since(oldest) < span);
-        if is_early && keeps(MonitorRule::Combine) || self.is_pausing(NEW_PAUSE_MAX) {
+        if is_early && keeps(MonitorRule::Combine) {
             return None;
         }
-        // What has failed about the same subject gets one more try in front, to keep their order.
-        let precedes = |old: &Waiting<'_>, retry: &Retry| {
-            let is_later = |it: &&Waiting<'_>| {
-                it.incident.subject == old.incident.subject
-                    && it.incident.number > old.incident.number
-            };
-            !old.is_repetition()
-                && retry.pause_ms.is_some()
-                && new.iter().copied().filter(is_later).any(|it| retry.last <= it.since)
-        };
-        let chosen = waiting.iter().filter(|it| it.retry.is_none_or(|retry| precedes(it, retry)));
+        if self.is_pausing(NEW_PAUSE_MAX) {
+            return None;
+        }
+        let chosen = waiting
+            .iter()
+            .filter(|it| it.retry.is_none() || new.iter().any(|new| it.precedes(new)));
         Some(self.message_of(chosen.collect()))
     }
 
@@ -318,77 +354,115 @@ impl<'a> Outbox<'a> {
     /// separates one that the provider cannot take from the others, and spares a provider that is
     /// down. Open outages go first, and among them the one that has waited longest (N10).
     fn of_failed(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
-        let contact_failed = self.state.failures.as_ref().map(|it| it.last);
-        let due = waiting.iter().filter_map(|it| {
-            let retry = it.retry?;
-            // Any attempt shows whether the contact works again.
-            let probed = contact_failed.filter(|_| it.recipient.is_given_up);
-            let last = probed.map_or(retry.last, |probed| probed.max(retry.last));
-            (as_ms(self.now.since(last)) >= retry.pause_ms?).then_some((retry, it))
-        });
-        let mut due: Vec<_> = due.collect();
+        let mut due = Vec::new();
+        for notices in waiting {
+            if let Some(retry) = notices.retry
+                && self.is_retry_due(notices.recipient, retry)
+            {
+                due.push((retry, notices));
+            }
+        }
         due.sort_by_key(|(retry, it)| (!it.is_open_outage(), retry.last));
-        let class = |(retry, it): &(&Retry, &Waiting<'_>)| (it.is_open_outage(), retry.rounds);
-        let first @ (is_open_outage, rounds) = due.first().map(class)?;
+        let &(first_retry, first) = due.first()?;
+        let is_open_outage = first.is_open_outage();
+        let rounds = first_retry.rounds;
+
         // New notices that keep failing renew the pause. An open outage waits out only one.
-        let waited = as_ms(self.now.since(due[0].0.last));
-        let has_waited = self.state.failures.iter().all(|it| waited >= it.pause_ms);
-        if self.is_pausing(if is_open_outage && has_waited { NEW_PAUSE_MAX } else { Duration::MAX })
-        {
+        let waited_ms = as_ms(self.now.since(first_retry.last));
+        let has_waited = self.state.failures.as_ref().is_none_or(|it| waited_ms >= it.pause_ms);
+        let pause_max = if is_open_outage && has_waited { NEW_PAUSE_MAX } else { Duration::MAX };
+        if self.is_pausing(pause_max) {
             return None;
         }
+
         let mut retries = waiting.iter().filter_map(|it| it.retry);
-        let is_late = is_open_outage && self.now.since(due[0].0.since) >= TOGETHER_MAX;
+        let is_late = is_open_outage && self.now.since(first_retry.since) >= TOGETHER_MAX;
         let is_split = is_late || retries.any(|it| it.rounds >= TOGETHER_FOR);
         // Without a failed round since the contact has recovered, no notice is under suspicion.
         if is_split && rounds > 0 && keeps(MonitorRule::SplitMessages) {
             let halvings = rounds.saturating_sub(TOGETHER_FOR) + 1;
-            due.retain(|it| class(it) == first);
+            due.retain(|(retry, it)| {
+                it.is_open_outage() == is_open_outage && retry.rounds == rounds
+            });
             due.truncate(due.len().checked_shr(halvings).unwrap_or(0).max(1));
         }
         due.sort_by_key(|(_, it)| it.incident.number);
         Some(self.message_of(due.into_iter().map(|(_, it)| it).collect()))
     }
 
-    /// `chosen` is not empty. Separate notices share a message only if all or none need the mark.
+    /// Whether the pause after the last failure of a notice is over.
+    fn is_retry_due(&self, recipient: &Recipient, retry: &Retry) -> bool {
+        let Some(pause_ms) = retry.pause_ms else { return false };
+        let mut last = retry.last;
+        // A notice that was given up only tests whether the contact works, as any attempt does.
+        if recipient.is_given_up
+            && let Some(failures) = &self.state.failures
+        {
+            last = last.max(failures.last);
+        }
+        as_ms(self.now.since(last)) >= pause_ms
+    }
+
+    /// The message for `chosen`, which is not empty. Notices that are sent one by one share a
+    /// message only if all or none of them are repetitions.
     fn message_of(&self, chosen: Vec<&Waiting<'_>>) -> OpenMessage {
         let is_combined = self.contact.combine.is_some();
-        let is_repetition = match is_combined {
-            true => chosen.iter().any(|it| it.is_repetition()),
-            false => chosen[0].is_repetition(),
+        let is_repetition = if is_combined {
+            chosen.iter().any(|it| it.is_repetition())
+        } else {
+            chosen[0].is_repetition()
         };
-        let notices = chosen.iter().flat_map(|it| {
-            let fits = move |kind: &&_| is_combined || it.may_have_arrived(**kind) == is_repetition;
-            it.kinds.iter().take_while(fits).map(|kind| (it.incident.number, *kind))
-        });
-        let notices = notices.take(if is_combined { usize::MAX } else { SEPARATE_MAX }).collect();
+        let mut notices = Vec::new();
+        for waiting in chosen {
+            for &kind in &waiting.kinds {
+                if !is_combined && waiting.may_have_arrived(kind) != is_repetition {
+                    break;
+                }
+                notices.push((waiting.incident.number, kind));
+            }
+        }
+        if !is_combined {
+            notices.truncate(SEPARATE_MAX);
+        }
         OpenMessage { notices, is_repetition, ..OpenMessage::default() }
     }
 
     /// A mail for one address, with what only the other addresses have got (N10).
     fn of_missed(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
+        if self.is_pausing(Duration::MAX) || !keeps(MonitorRule::EachAddress) {
+            return None;
+        }
         let mut excluded = self.being_sent();
         excluded.extend(waiting.iter().map(|it| it.incident.number));
-        let is_ready = |address: &&String| {
-            self.state.addresses.iter().filter(|it| it.address == **address).all(|it| {
-                !it.is_refused && as_ms(self.now.since(it.failures.last)) >= it.failures.pause_ms
-            })
-        };
-        let missed = self.record.incidents.iter().filter_map(|incident| {
-            let recipient = incident.recipient(&self.state.name)?;
-            let kind = recipient.told.filter(|_| !recipient.missed_by.is_empty())?;
-            let is_wanted = (incident.ended.is_none() || self.now.since(recipient.at) < RETRY_FOR)
-                && !excluded.contains(&incident.number)
-                && !self.is_silenced(incident, kind);
-            is_wanted.then_some((&recipient.missed_by, (incident.number, kind)))
-        });
-        let missed: Vec<_> = missed.collect();
-        let address = missed.iter().flat_map(|(addresses, _)| *addresses).find(is_ready)?;
-        let notices = missed.iter().filter(|(addresses, _)| addresses.contains(address));
-        let notices = notices.map(|(_, notice)| *notice).collect();
-        let message =
-            OpenMessage { notices, only: Some(address.clone()), ..OpenMessage::default() };
-        (!self.is_pausing(Duration::MAX) && keeps(MonitorRule::EachAddress)).then_some(message)
+        let mut missed = Vec::new();
+        for incident in &self.record.incidents {
+            let Some(recipient) = incident.recipient(&self.state.name) else { continue };
+            let Some(kind) = recipient.told else { continue };
+            if recipient.missed_by.is_empty() || excluded.contains(&incident.number) {
+                continue;
+            }
+            let is_current = incident.ended.is_none() || self.now.since(recipient.at) < RETRY_FOR;
+            if is_current && !self.is_silenced(incident, kind) {
+                missed.push((&recipient.missed_by, (incident.number, kind)));
+            }
+        }
+        let address = missed
+            .iter()
+            .flat_map(|(addresses, _)| *addresses)
+            .find(|address| self.may_retry_address(address))?;
+        let notices = missed
+            .iter()
+            .filter(|(addresses, _)| addresses.contains(address))
+            .map(|(_, notice)| *notice)
+            .collect();
+        Some(OpenMessage { notices, only: Some(address.clone()), ..OpenMessage::default() })
+    }
+
+    /// Whether the server has not refused `address` for good, and the pause for it is over.
+    fn may_retry_address(&self, address: &str) -> bool {
+        self.state.addresses.iter().filter(|it| it.address == address).all(|it| {
+            !it.is_refused && as_ms(self.now.since(it.failures.last)) >= it.failures.pause_ms
+        })
     }
 }
 
@@ -401,8 +475,10 @@ pub fn message(
 ) -> ContactMessage {
     let notices = open.notices.iter().filter_map(|(number, kind)| {
         let mut notice = notice(record.incident(*number)?, *kind, &state.name);
-        // The other addresses have got this reminder, so it is counted already.
-        notice.reminders = notice.reminders.saturating_sub(open.only.is_some().into());
+        if open.only.is_some() {
+            // The other addresses have got this reminder, so it is counted already.
+            notice.reminders = notice.reminders.saturating_sub(1);
+        }
         Some(notice)
     });
     let recent = RecentIncidents::of(record, &state.name, now);
@@ -423,19 +499,20 @@ pub fn message(
 /// The incidents that `contact` believes to be open or to have just ended, for a receiver that
 /// forgets them unless they are sent again and again.
 pub fn refresh(record: &Record, contact: &Name, now: WallTime) -> Option<ContactMessage> {
-    let notices = record.incidents.iter().filter_map(|incident| {
-        let recipient = incident.recipient(contact)?;
-        let kind = match recipient.told? {
-            NoticeKind::Up if now.since(recipient.at) < RESOLVED_REFRESHED_FOR => NoticeKind::Up,
-            NoticeKind::Up
-            | NoticeKind::Down
-            | NoticeKind::StillDown
-            | NoticeKind::Acknowledged => incident.ended.is_none().then_some(NoticeKind::Down)?,
-        };
-        Some(notice(incident, kind, contact))
-    });
-    let notices: Vec<_> = notices.collect();
-    (!notices.is_empty()).then(|| ContactMessage::new(contact.clone(), notices))
+    let mut notices = Vec::new();
+    for incident in &record.incidents {
+        let Some(recipient) = incident.recipient(contact) else { continue };
+        let Some(told) = recipient.told else { continue };
+        if told == NoticeKind::Up && now.since(recipient.at) < RESOLVED_REFRESHED_FOR {
+            notices.push(notice(incident, NoticeKind::Up, contact));
+        } else if incident.ended.is_none() {
+            notices.push(notice(incident, NoticeKind::Down, contact));
+        }
+    }
+    if notices.is_empty() {
+        return None;
+    }
+    Some(ContactMessage::new(contact.clone(), notices))
 }
 
 fn notice(incident: &Incident, kind: NoticeKind, contact: &Name) -> Notice {

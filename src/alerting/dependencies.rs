@@ -21,7 +21,7 @@ use crate::{notify, uplink};
 const DEPENDENCY_TOLD_WITHIN: Duration = Duration::from_secs(60);
 
 /// Whether something that `check` needs is down, may explain a failure of `subject`, and is
-/// reported in its place: to the same contacts, or to any that has got it (M5, R255).
+/// reported in place of that failure (M5, R255).
 pub(super) fn is_blocked(
     record: &Record,
     config: &MonitorConfig,
@@ -30,25 +30,36 @@ pub(super) fn is_blocked(
     windows: &BTreeSet<Name>,
     now: WallTime,
 ) -> bool {
-    let is_known = |outage: &Incident, state: &SubjectState| {
-        // What was told or acknowledged of earlier flapping says nothing about the present failure.
-        let flapped = state.changes.last().filter(|_| outage.is_flapping);
-        let began = flapped.copied().unwrap_or(outage.since);
-        let is_told = outage.recipients.iter().any(|it| it.told.is_some() && !it.is_given_up);
-        let contacts = outage.subject.contacts(config).unwrap_or_default();
-        check.notify.iter().all(|it| contacts.contains(it))
-            || is_told && !outage.is_flapping
-            || outage.acknowledged.as_ref().is_some_and(|(_, at)| *at >= began)
-            || notify::is_silenced(record, outage, windows, now)
-            || now.since(began) < DEPENDENCY_TOLD_WITHIN
-            || !keeps(MonitorRule::DependencyIsTold)
+    if !keeps(MonitorRule::Dependencies) {
+        return false;
+    }
+    unrefuted_outages(record, subject, check.needs.iter()).any(|(needed, state)| {
+        record.open_incidents().filter(|it| it.subject == *needed && !it.is_warning).any(|outage| {
+            has_all_contacts_of(outage, check, config)
+                || is_known(outage, state, now)
+                || notify::is_silenced(record, outage, windows, now)
+                || !keeps(MonitorRule::DependencyIsTold)
+        })
+    })
+}
+
+/// Whether every contact of `check` is also a contact for `outage`.
+fn has_all_contacts_of(outage: &Incident, check: &CheckPolicy, config: &MonitorConfig) -> bool {
+    let contacts = outage.subject.contacts(config).unwrap_or_default();
+    check.notify.iter().all(|it| contacts.contains(it))
+}
+
+/// Whether the present failure of a dependency has reached a contact, was acknowledged, or is so
+/// new that its alert may still arrive.
+fn is_known(outage: &Incident, state: &SubjectState, now: WallTime) -> bool {
+    // What was told or acknowledged of earlier flapping says nothing about the present failure.
+    let began = match state.changes.last() {
+        Some(changed) if outage.is_flapping => *changed,
+        Some(_) | None => outage.since,
     };
-    let is_reported = |(needed, state): (&Subject, &SubjectState)| {
-        let mut open = record.open_incidents();
-        open.any(|it| it.subject == *needed && !it.is_warning && is_known(it, state))
-    };
-    unrefuted_outages(record, subject, check.needs.iter()).any(is_reported)
-        && keeps(MonitorRule::Dependencies)
+    let is_told = !outage.is_flapping && outage.recipients.iter().any(|it| it.was_reached());
+    let is_acknowledged = outage.acknowledged.as_ref().is_some_and(|(_, at)| *at >= began);
+    is_told || is_acknowledged || now.since(began) < DEPENDENCY_TOLD_WITHIN
 }
 
 /// Records that `subject` has succeeded while its dependencies are down, once for each outage.
@@ -61,14 +72,17 @@ pub(super) fn note_success(
     now: Now,
 ) {
     let Some(name) = subject.check() else { return };
-    let line = uplink::checks(evidence.config).filter(|_| check.may_need_uplink);
-    let outages = unrefuted_outages(record, subject, check.needs.iter().chain(line));
+    let mut needed: Vec<_> = check.needs.iter().collect();
+    if check.may_need_uplink {
+        needed.extend(uplink::checks(evidence.config));
+    }
+    let outages = unrefuted_outages(record, subject, needed.into_iter());
     let Some(latest) = outages.map(|(_, state)| state.since).max() else { return };
     let Some(state) = record.states.get_mut(subject) else { return };
     let since = now.local.before(now.wall.since(latest));
     let has_succeeded = match check.mode {
         CheckMode::Beat(_) => {
-            state.beat_failure.is_none() && beats.last_arrival(name) > Some(since)
+            state.beat_failure.is_none() && beats.last_arrival(name).is_some_and(|at| at > since)
         }
         CheckMode::Majority | CheckMode::EachNode => {
             let (tally, _) = evidence.tally(name, check, subject.nodes(check), since, &[]);
@@ -92,8 +106,15 @@ pub(super) fn unrefuted_outages<'a>(
         own.into_iter().chain([Subject::Check(name.clone(), None)])
     });
     let states = subjects.filter_map(|it| record.states.get_key_value(&it));
-    states.filter(|(_, it)| it.state == CheckState::Down).filter(|(_, needed)| {
-        let worked = record.states.get(subject).and_then(|it| it.worked_alone);
-        worked.is_none() || worked < needed.changes.last().copied()
+    states.filter(|(_, needed)| {
+        needed.state == CheckState::Down && !has_worked_without(record, subject, needed)
     })
+}
+
+/// Whether `subject` has succeeded since its dependency, whose state is `needed`, last failed.
+fn has_worked_without(record: &Record, subject: &Subject, needed: &SubjectState) -> bool {
+    let Some(worked) = record.states.get(subject).and_then(|it| it.worked_alone) else {
+        return false;
+    };
+    needed.changes.last().is_none_or(|failed| worked >= *failed)
 }

@@ -33,7 +33,7 @@ const LOST_AFTER: Duration = Duration::from_secs(5);
 const CLAIM_WITHIN: Duration = Duration::from_secs(3);
 /// How long all voters but the last may take together to find that they cannot reach a server.
 const REACH_BUDGET: Duration = Duration::from_secs(24);
-pub(super) const REACH_MAX: Duration = Duration::from_secs(12);
+const REACH_MAX: Duration = Duration::from_secs(12);
 /// An attempt that has taken this long no longer keeps the next message waiting (N10).
 const OVERTAKE_AFTER: Duration = Duration::from_secs(5);
 /// A contact gets no further message while it has this many.
@@ -99,13 +99,19 @@ impl Dispatcher {
         now: Now,
     ) {
         self.senders.truncate(1);
+        if !keeps(MonitorRule::AnyVoterSends) {
+            return;
+        }
         let master = self.senders[0].clone();
-        let others = voters.iter().filter(|it| **it != master && keeps(MonitorRule::AnyVoterSends));
-        let is_direct = |node: &&Name| reports.is_heard(node, now.local);
-        let relayed = others.clone().filter(|it| {
-            roster.is_behind_peer(it) && !is_direct(it) && keeps(MonitorRule::SenderBehindPeer)
-        });
-        self.senders.extend(others.filter(is_direct).chain(relayed).cloned());
+        let mut relayed = Vec::new();
+        for voter in voters.iter().filter(|it| **it != master) {
+            if reports.is_heard(voter, now.local) {
+                self.senders.push(voter.clone());
+            } else if roster.is_behind_peer(voter) && keeps(MonitorRule::SenderBehindPeer) {
+                relayed.push(voter.clone());
+            }
+        }
+        self.senders.append(&mut relayed);
     }
 
     /// Ends the attempts that are lost, and begins those that are due.
@@ -129,18 +135,15 @@ impl Dispatcher {
                 uplink_outage,
                 now: now.wall,
             };
-            let is_working = |it: &&Name| config.contacts.get(*it).is_some_and(|it| !it.is_paused);
-            let fallback = contact.otherwise.as_ref().filter(is_working);
-            let overdue = fallback.map(|fallback| (fallback, outbox.overdue()));
+            let fallback =
+                contact.otherwise.as_ref().filter(|name| config.active_contact(name).is_some());
+            let overdue = if fallback.is_some() { outbox.overdue() } else { Vec::new() };
             record.contacts[index].messages = self.next_messages(&outbox, now);
             record.contacts[index].summarize();
-            if let Some((fallback, numbers)) = overdue {
-                for incident in
-                    record.incidents.iter_mut().filter(|it| numbers.contains(&it.number))
-                {
-                    if !incident.subject.is_contact(fallback) {
-                        notify::add_recipient(incident, fallback, now.wall);
-                    }
+            let Some(fallback) = fallback else { continue };
+            for incident in &mut record.incidents {
+                if overdue.contains(&incident.number) && !incident.subject.is_contact(fallback) {
+                    notify::add_recipient(incident, fallback, now.wall);
                 }
             }
         }
@@ -149,15 +152,14 @@ impl Dispatcher {
     }
 
     fn end_lost(&mut self, record: &mut Record, index: usize, contact: &ContactPolicy, now: Now) {
-        let is_lost = |message: &mut OpenMessage| {
-            message.attempt.as_ref().is_some_and(|attempt| self.is_lost(attempt, now.local))
-        };
-        let lost: Vec<_> = record.contacts[index].messages.extract_if(.., is_lost).collect();
+        let messages = &mut record.contacts[index].messages;
+        let lost: Vec<_> = messages.extract_if(.., |it| self.is_lost(it, now.local)).collect();
         let mut recording =
             Recording { record, index, contact, senders: &self.senders, now: now.wall };
         for mut message in lost {
             let assignment = message.attempt.take().and_then(|it| self.assignments.remove(&it.id));
-            if assignment.as_ref().is_none_or(|it| it.permitted.is_some()) {
+            let may_have_been_sent = assignment.as_ref().is_none_or(|it| it.permitted.is_some());
+            if may_have_been_sent {
                 message = recording.abandon(message);
             }
             match assignment {
@@ -170,14 +172,19 @@ impl Dispatcher {
         }
     }
 
-    fn is_lost(&self, attempt: &SendAttempt, now: LocalTime) -> bool {
-        match self.assignments.get(&attempt.id) {
-            None => now.since(self.took_over) >= LOST_AFTER,
-            Some(it) if it.sender == self.senders[0] || !keeps(MonitorRule::LostSender) => false,
-            Some(Assignment { permitted: Some(last), .. }) => now.since(*last) >= LOST_AFTER,
-            Some(Assignment { released, .. }) => {
-                released.is_some_and(|it| now.since(it) >= CLAIM_WITHIN)
-            }
+    /// Whether `message` has an attempt whose outcome can no longer be expected.
+    fn is_lost(&self, message: &OpenMessage, now: LocalTime) -> bool {
+        let Some(attempt) = &message.attempt else { return false };
+        let Some(assignment) = self.assignments.get(&attempt.id) else {
+            // An earlier master has assigned the attempt.
+            return now.since(self.took_over) >= LOST_AFTER;
+        };
+        if assignment.sender == self.senders[0] || !keeps(MonitorRule::LostSender) {
+            return false;
+        }
+        match assignment.permitted {
+            Some(last) => now.since(last) >= LOST_AFTER,
+            None => assignment.released.is_some_and(|it| now.since(it) >= CLAIM_WITHIN),
         }
     }
 
@@ -188,17 +195,7 @@ impl Dispatcher {
             return messages;
         }
         messages.retain(|it| it.attempt.is_some() || it.is_repetition || !outbox.is_withheld(it));
-        let is_recent = |message: &OpenMessage| match &message.attempt {
-            _ if !keeps(MonitorRule::Overtake) => true,
-            None => false,
-            Some(attempt) => self
-                .assignments
-                .get(&attempt.id)
-                .is_none_or(|it| it.released.is_none_or(|at| now.local.since(at) < OVERTAKE_AFTER)),
-        };
-        // A message that passes to another voter goes first, unless it has taken long already.
-        let is_next = |it: &OpenMessage| it.attempt.is_none() && it.failed_on.len() <= 1;
-        let is_busy = messages.iter().any(|it| is_recent(it) || is_next(it));
+        let is_busy = messages.iter().any(|it| self.delays_next_message(it, now.local));
         if !is_busy && messages.len() < MESSAGES_MAX {
             messages.extend(outbox.next_message());
         }
@@ -209,35 +206,56 @@ impl Dispatcher {
         messages
     }
 
+    /// Whether the next message for a contact has to wait for this open `message` (N10).
+    fn delays_next_message(&self, message: &OpenMessage, now: LocalTime) -> bool {
+        if !keeps(MonitorRule::Overtake) {
+            return true;
+        }
+        let Some(attempt) = &message.attempt else {
+            // A message that passes to another voter goes first, unless it has taken long already.
+            return message.failed_on.len() <= 1;
+        };
+        let released = self.assignments.get(&attempt.id).and_then(|it| it.released);
+        released.is_none_or(|at| now.since(at) < OVERTAKE_AFTER)
+    }
+
     /// Chooses the voter that has tried this message least often, and among those the one whose
     /// last failure is the oldest.
     fn assign(&mut self, state: &ContactState, message: &OpenMessage) -> SendAttempt {
-        let tries = |node: &Name| message.failed_on.iter().filter(|it| *it == node).count();
-        let rank = |node: &&Name| {
-            let failed = state.unable.iter().position(|it| it.node == **node);
-            (tries(node), failed.filter(|_| keeps(MonitorRule::UnableLast)))
-        };
-        let sender = self.senders.iter().min_by_key(rank).expect("the master is a sender").clone();
-        let has_next = self.senders.iter().any(|it| *it != sender && tries(it) == 0);
+        let sender = self
+            .senders
+            .iter()
+            .min_by_key(|node| (count_tries(message, node), failure_rank(state, node)))
+            .expect("the master is a sender")
+            .clone();
+        let has_next =
+            self.senders.iter().any(|it| *it != sender && !message.failed_on.contains(it));
         self.count += 1;
         let id = (self.term, self.count);
         self.assignments
             .insert(id, Assignment { sender: sender.clone(), released: None, permitted: None });
-        let limit_ms = has_next.then(|| as_ms(reach_within(self.senders.len())));
+        let mut attempt = SendAttempt { id, sender, ..SendAttempt::default() };
+        if !has_next {
+            return attempt;
+        }
+        let limit_ms = as_ms(reach_within(self.senders.len()));
+        if keeps(MonitorRule::ReachLimit) {
+            attempt.reach_within_ms = Some(limit_ms);
+        }
         let is_unanswered =
             message.failure.as_ref().is_some_and(|it| it.kind == SendFailureKind::Unanswered);
-        SendAttempt {
-            id,
-            sender,
-            reach_within_ms: limit_ms.filter(|_| keeps(MonitorRule::ReachLimit)),
-            answer_within_ms: limit_ms.filter(|_| is_unanswered && keeps(MonitorRule::AnswerLimit)),
+        if is_unanswered && keeps(MonitorRule::AnswerLimit) {
+            attempt.answer_within_ms = Some(limit_ms);
         }
+        attempt
     }
 
     /// Notes that `attempt` is committed. Returns whether the master has to begin it now.
     pub(super) fn release(&mut self, attempt: AttemptId, now: LocalTime) -> bool {
-        let new = self.assignments.get_mut(&attempt).filter(|it| it.released.is_none());
-        let Some(assignment) = new else { return false };
+        let Some(assignment) = self.assignments.get_mut(&attempt) else { return false };
+        if assignment.released.is_some() {
+            return false;
+        }
         assignment.released = Some(now);
         assignment.sender == self.senders[0]
     }
@@ -246,10 +264,15 @@ impl Dispatcher {
     /// of an attempt only from the committed record.
     pub(super) fn permit(&mut self, node: &Name, request: PermitRequest, now: LocalTime) -> bool {
         let (PermitRequest::Claim(id) | PermitRequest::Renew(id)) = request;
-        let own = self.assignments.get_mut(&id).filter(|it| it.sender == *node);
-        let Some(assignment) = own.filter(|it| it.sender != self.senders[0]) else { return false };
-        let is_granted = assignment.permitted.is_some() == (request == PermitRequest::Renew(id))
-            || !keeps(MonitorRule::ClaimOnce);
+        let Some(assignment) = self.assignments.get_mut(&id) else { return false };
+        if assignment.sender != *node || assignment.sender == self.senders[0] {
+            return false;
+        }
+        let is_in_order = match request {
+            PermitRequest::Claim(_) => assignment.permitted.is_none(),
+            PermitRequest::Renew(_) => assignment.permitted.is_some(),
+        };
+        let is_granted = is_in_order || !keeps(MonitorRule::ClaimOnce);
         if is_granted {
             assignment.permitted = Some(now);
         }
@@ -264,20 +287,14 @@ impl Dispatcher {
         Receipt { attempt, outcome }: &Receipt,
         now: Now,
     ) {
-        let is_meant = |it: &OpenMessage| it.attempt.as_ref().is_some_and(|it| it.id == *attempt);
-        let place = |(index, state): (_, &ContactState)| {
-            Some((index, state.messages.iter().position(is_meant)?))
-        };
-        let Some((index, place)) = record.contacts.iter().enumerate().find_map(place) else {
-            return;
-        };
+        let Some((index, place)) = find_attempt(record, *attempt) else { return };
         let Some(contact) = config.contacts.get(&record.contacts[index].name) else { return };
         let message = record.contacts[index].messages.remove(place);
         let sender = message.attempt.as_ref().map(|it| it.sender.clone()).unwrap_or_default();
+        let assignment = self.assignments.remove(attempt);
+        let is_from_other_voter = assignment.is_some_and(|it| it.sender != self.senders[0]);
         // The lease of this term holds, so that voter has got no answer from the master.
-        let is_cut_off =
-            self.assignments.remove(attempt).is_some_and(|it| it.sender != self.senders[0])
-                && outcome.of(0).failure().is_some_and(|it| it.kind == SendFailureKind::LeaseEnded);
+        let is_cut_off = is_from_other_voter && outcome.has_lease_ended();
         let outcome = if is_cut_off { &lost_contact_with(&sender) } else { outcome };
         Recording { record, index, contact, senders: &self.senders, now: now.wall }
             .receive(&message, &sender, outcome);
@@ -289,6 +306,40 @@ impl Dispatcher {
 pub fn reach_within(senders: usize) -> Duration {
     let others = u32::try_from(senders.saturating_sub(1)).unwrap_or(u32::MAX);
     (REACH_BUDGET / others.max(1)).min(REACH_MAX)
+}
+
+/// Forgets that voters could not send before the uplink returned: those failures were not theirs.
+pub(super) fn clear_sender_failures(record: &mut Record, config: &MonitorConfig) {
+    let Some(recovered) = uplink::recovered_at(record, config) else { return };
+    for contact in &mut record.contacts {
+        // An attempt that began before the recovery may time out after it.
+        contact.unable.retain(|sender| sender.at > recovered.after(REACH_MAX));
+    }
+}
+
+fn count_tries(message: &OpenMessage, node: &Name) -> usize {
+    message.failed_on.iter().filter(|it| *it == node).count()
+}
+
+/// The place of `node` among the voters that have failed to reach a contact, the earliest first.
+/// None, which sorts before every place, if `node` has not failed.
+fn failure_rank(state: &ContactState, node: &Name) -> Option<usize> {
+    if !keeps(MonitorRule::UnableLast) {
+        return None;
+    }
+    state.unable.iter().position(|it| it.node == *node)
+}
+
+/// The index of the contact that has the attempt `id`, and the index of its message there.
+fn find_attempt(record: &Record, id: AttemptId) -> Option<(usize, usize)> {
+    for (index, state) in record.contacts.iter().enumerate() {
+        for (place, message) in state.messages.iter().enumerate() {
+            if message.attempt.as_ref().is_some_and(|attempt| attempt.id == id) {
+                return Some((index, place));
+            }
+        }
+    }
+    None
 }
 
 fn lost_contact_with(sender: &Name) -> SendOutcome {

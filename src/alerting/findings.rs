@@ -12,6 +12,7 @@ use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::LocalTime;
 
 use crate::config::{MonitorConfig, Severity};
+use crate::finding_id::FindingId;
 use crate::record::{Incident, IncidentCause, Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
@@ -78,31 +79,33 @@ impl FindingTimes {
     /// Takes a sample. It expects one at each change, and one every few seconds.
     pub fn observe(&mut self, sample: FindingsSample, now: LocalTime) {
         let before = std::mem::replace(&mut self.observed, now);
-        for old in self.tracked.iter_mut().filter(|it| it.last_seen == before && it.sample.is_cause)
-        {
-            let passed = now.since(before).min(PAUSE_MAX);
-            old.lasted += passed;
-            old.subject_lasted += passed;
+        let passed = now.since(before).min(PAUSE_MAX);
+        for old in &mut self.tracked {
+            if old.last_seen == before && old.sample.is_cause {
+                old.lasted += passed;
+                old.subject_lasted += passed;
+            }
         }
         self.tracked.retain(|it| now.since(it.last_seen) < FORGOTTEN_AFTER);
-        // The findings are sorted, and the first one with a cause speaks for all.
+        // Of several findings with the same cause, the first is tracked last, and so is kept.
         for sample in sample.findings.into_iter().rev() {
             self.track(sample, now);
         }
-        let since = |name: &Name| self.known.iter().find(|it| it.0 == *name).map_or(now, |it| it.1);
-        self.known = sample.known.into_iter().map(|name| (name.clone(), since(&name))).collect();
+        let mut known = Vec::new();
+        for node in sample.known {
+            let since = self.known_since(&node).unwrap_or(now);
+            known.push((node, since));
+        }
+        self.known = known;
     }
 
     fn track(&mut self, sample: FindingSample, now: LocalTime) {
         let related = self.tracked.iter().filter(|it| it.sample.subject == sample.subject);
         let since = related.clone().map(|it| it.since).min().unwrap_or(now);
         let subject_lasted = related.map(|it| it.subject_lasted).max().unwrap_or_default();
+        let old = self.tracked.iter_mut().find(|it| it.sample.is(&sample.subject, &sample.cause));
         let new = Tracked { sample, since, last_seen: now, lasted: Duration::ZERO, subject_lasted };
-        match self
-            .tracked
-            .iter_mut()
-            .find(|it| it.sample.is(&new.sample.subject, &new.sample.cause))
-        {
+        match old {
             Some(old) => *old = Tracked { lasted: old.lasted, ..new },
             None => self.tracked.push(new),
         }
@@ -126,7 +129,11 @@ impl FindingTimes {
 
     /// Whether the findings of `node` have been known for long enough to tell that one is over.
     fn knows(&self, node: &str) -> bool {
-        self.known.iter().any(|it| *it.0 == *node && self.observed.since(it.1) >= ABSENCE_MIN)
+        self.known_since(node).is_some_and(|since| self.observed.since(since) >= ABSENCE_MIN)
+    }
+
+    fn known_since(&self, node: &str) -> Option<LocalTime> {
+        self.known.iter().find(|(name, _)| **name == *node).map(|(_, since)| *since)
     }
 }
 
@@ -138,11 +145,11 @@ pub(super) fn update_incidents(
     now: Now,
 ) {
     let times = &roster.findings;
-    for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+    for open in record.open_incidents_mut() {
         let Subject::Finding(id) = &open.subject else { continue };
-        let node = id.rsplit_once(" on ").map_or(&*roster.node, |(_, node)| node);
+        let node = FindingId(id).node().unwrap_or(&roster.node);
         if !config.watch.voters.iter().any(|it| **it == *node) {
-            (open.ended, open.is_withdrawn) = (Some(now.wall), true);
+            open.withdraw(now.wall);
         } else if times.knows(node) && !times.has(&open.subject) {
             match service_of(&open.subject) {
                 // Only a running service shows most of its faults.
@@ -153,12 +160,14 @@ pub(super) fn update_incidents(
             note_repairs(open, roster);
         }
     }
-    let is_reported = record.watch.is_active && config.watch.covers_cluster();
-    let Some(delay) = config.watch.nodes.filter(|_| is_reported) else { return };
+    if !record.watch.is_active || !config.watch.covers_cluster() {
+        return;
+    }
+    let Some(delay) = config.watch.nodes else { return };
     // The nodes notice the loss of a peer at different moments, which gives findings for that long.
     let delay = delay.max(ABSENCE_MIN);
     for tracked in times.causes().filter(|it| it.lasted >= it.sample.delay_min) {
-        let is_open = record.open_incidents().any(|it| it.subject == tracked.sample.subject);
+        let is_open = record.has_open_incident(&tracked.sample.subject);
         let lasted = if is_open { tracked.lasted } else { tracked.subject_lasted };
         if lasted >= delay && !is_covered(record, roster, &tracked.sample) {
             report(record, roster, tracked, now);
@@ -168,30 +177,36 @@ pub(super) fn update_incidents(
 
 /// The incident about a lost voter or a service covers whatever else is wrong with it.
 fn is_covered(record: &Record, roster: &Roster, sample: &FindingSample) -> bool {
-    let node = &sample.cause.node;
-    let covering =
-        [node.clone().map(Subject::Node), service_of(&sample.subject).map(Subject::Service)];
-    let is_silent = node.as_ref().and_then(|it| roster.voter(it)).is_some_and(|it| it.is_silent());
-    is_silent && !matches!(sample.subject, Subject::Node(_))
-        || record
-            .open_incidents()
-            .any(|open| covering.iter().flatten().any(|it| *it == open.subject))
+    if let Some(node) = &sample.cause.node {
+        if roster.is_silent(node) && !matches!(sample.subject, Subject::Node(_)) {
+            return true;
+        }
+        if record.has_open_incident(&Subject::Node(node.clone())) {
+            return true;
+        }
+    }
+    service_of(&sample.subject)
+        .is_some_and(|service| record.has_open_incident(&Subject::Service(service)))
 }
 
 /// Opens the incident of a finding that is `due`, or tells it again. Its message names the other
-/// present causes too, so that a fault of several nodes rings once.
+/// present causes too, so that a fault of several nodes gives one alert.
 fn report(record: &mut Record, roster: &Roster, due: &Tracked, now: Now) {
     let sample = &due.sample;
-    let is_own = |it: &Incident| it.ended.is_none() && it.subject == sample.subject;
-    let incident = match record.incidents.iter().position(is_own) {
-        // A master of an earlier release has told it.
-        Some(index) if record.incidents[index].causes.is_empty() => &mut record.incidents[index],
-        Some(index) if spreading::is_news(&record.incidents[index], &sample.cause, now.wall) => {
-            spreading::tell_again(&mut record.incidents[index], now.wall);
-            &mut record.incidents[index]
+    let known = record.open_incidents_mut().find(|it| it.subject == sample.subject);
+    let incident = if let Some(incident) = known {
+        // An incident without causes is from a master of an earlier release, which has told it.
+        if !incident.causes.is_empty() {
+            if !spreading::is_news(incident, &sample.cause, now.wall) {
+                return;
+            }
+            spreading::tell_again(incident, now.wall);
         }
-        None if record.room_for_outages() > 0 => open(record, roster, due, now),
-        Some(_) | None => return,
+        incident
+    } else if record.room_for_outages() > 0 {
+        open(record, roster, due, now)
+    } else {
+        return;
     };
     spreading::add_cause(incident, sample.cause.clone());
     for other in roster.findings.causes().filter(|it| it.sample.subject == sample.subject) {
@@ -241,8 +256,8 @@ fn describe(incident: &mut Incident, first: &FindingSample, times: &FindingTimes
     }
 }
 
-/// The service that a finding is about, if its subject has the form `start-failed of web`.
+/// The service that `subject` is a finding about.
 fn service_of(subject: &Subject) -> Option<Name> {
     let Subject::Finding(id) = subject else { return None };
-    id.rsplit_once(" of ").map(|(_, service)| service.into())
+    FindingId(id).service().map(Name::from)
 }

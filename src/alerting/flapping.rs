@@ -41,7 +41,7 @@ pub(super) fn forget_changes(state: &mut SubjectState) {
 
 /// Whether the outage or warning that has just begun is flapping.
 pub(super) fn is_flapping(state: &SubjectState, is_warning: bool) -> bool {
-    let (_, changes) = state.state_changes(is_warning);
+    let changes = state.problem_changes(is_warning);
     changes.len() > CHANGES_MAX
         && (is_warning || longest_failure(changes) < HOLD_MAX)
         && keeps(MonitorRule::Flapping)
@@ -55,14 +55,18 @@ pub(super) fn has_settled(
     is_warning: bool,
     now: WallTime,
 ) -> bool {
-    let (goes_on, changes) = state.state_changes(is_warning);
+    let goes_on = state.has_problem(is_warning);
+    let changes = state.problem_changes(is_warning);
     let usual = if goes_on { longest_failure(changes) } else { durations(changes).sum() };
-    let (least, most) = match goes_on && !is_warning && keeps(MonitorRule::FlappingIsBounded) {
-        true if has_waited_for_dependency(state, now) => (HOLD_MIN, HOLD_MIN),
-        true => (HOLD_MIN, HOLD_MAX),
-        false => (check.every * INTERVALS, window(check)),
+    let doubled = usual.saturating_mul(2);
+    let holds_outage_back = goes_on && !is_warning && keeps(MonitorRule::FlappingIsBounded);
+    let needed = if !holds_outage_back {
+        doubled.max(check.every * INTERVALS).min(window(check))
+    } else if has_waited_for_dependency(state, now) {
+        HOLD_MIN
+    } else {
+        doubled.clamp(HOLD_MIN, HOLD_MAX)
     };
-    let needed = usual.saturating_mul(2).max(least).min(most);
     changes.last().is_none_or(|last| now.since(*last) >= needed)
 }
 

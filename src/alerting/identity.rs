@@ -51,7 +51,7 @@ impl<T> Default for ByEntry<T> {
 #[serde(default)]
 pub struct EntryIdentity {
     fingerprint: u32,
-    /// Its `was`, which has had its effect.
+    /// The `was` of the entry, which has been applied already.
     #[serde(skip_serializing_if = "Option::is_none")]
     was: Option<Name>,
     /// The name under which the uptime history has this check, if that is not its present name.
@@ -70,7 +70,8 @@ pub struct FirstNames {
     /// By the present name of each recipient.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     contacts: BTreeMap<Name, Name>,
-    /// In the history, or once its check is removed: the name under which the history has that.
+    /// The name under which the uptime history has the check. It is set when the incident is
+    /// archived, or the check is removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<Name>,
 }
@@ -99,6 +100,14 @@ impl Renames {
             | Subject::Quorum(_) => {}
         }
         subject
+    }
+
+    /// Moves the values of the renamed subjects to their present names.
+    pub(super) fn apply_to<V>(&self, map: &mut BTreeMap<Subject, V>) {
+        rename_keys(map, |old| {
+            let new = self.of(old);
+            if new == *old { None } else { Some(new) }
+        });
     }
 }
 
@@ -130,7 +139,8 @@ impl Record {
         if self.follows(config) {
             return None;
         }
-        let (known, wanted) = (mem::take(&mut self.identities), &config.definitions);
+        let known = mem::take(&mut self.identities);
+        let wanted = &config.definitions;
         let renames = Renames {
             checks: find_renames(&known.checks, &wanted.checks),
             contacts: find_renames(&known.contacts, &wanted.contacts),
@@ -148,7 +158,8 @@ impl Record {
         self.rename(&renames);
         self.identities.contacts =
             wanted.contacts.iter().map(|(name, it)| (name.clone(), identity(it))).collect();
-        let (mut known, mut new) = (known.checks, Vec::new());
+        let mut known = known.checks;
+        let mut new = Vec::new();
         for (old, identity) in &mut known {
             identity.history.get_or_insert_with(|| old.clone());
         }
@@ -173,31 +184,29 @@ impl Record {
 
     /// Whether [`Self::follow_edits`] has nothing to do.
     pub fn follows(&self, config: &MonitorConfig) -> bool {
-        let is_same = |known: &BTreeMap<Name, EntryIdentity>,
-                       wanted: &BTreeMap<Name, Definition>| {
-            let known = known.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
-            known.eq(wanted.iter().map(|(name, it)| (name, it.fingerprint, &it.was)))
-        };
-        is_same(&self.identities.checks, &config.definitions.checks)
-            && is_same(&self.identities.contacts, &config.definitions.contacts)
+        are_same_entries(&self.identities.checks, &config.definitions.checks)
+            && are_same_entries(&self.identities.contacts, &config.definitions.contacts)
     }
 
     /// The subject under which the uptime history has `subject`.
     pub fn history_of(&self, subject: &Subject) -> Subject {
-        match (subject, subject.check().and_then(|name| self.history_name(name))) {
-            (Subject::Check(_, node), Some(history)) => {
-                Subject::Check(history.clone(), node.clone())
-            }
-            _ => subject.clone(),
+        if let Subject::Check(name, node) = subject
+            && let Some(history) = self.history_name(name)
+        {
+            return Subject::Check(history.clone(), node.clone());
         }
+        subject.clone()
     }
 
     /// `incident` as the history keeps it: it still finds its check after later renames.
     pub fn archived(&self, incident: &Incident) -> Incident {
         let mut kept = Incident { recipients: Vec::new(), ..incident.clone() };
         kept.first_names.contacts.clear();
-        let present = incident.subject.check().and_then(|it| self.history_name(it)).cloned();
-        kept.first_names.history = kept.first_names.history.take().or(present);
+        if kept.first_names.history.is_none()
+            && let Some(check) = incident.subject.check()
+        {
+            kept.first_names.history = self.history_name(check).cloned();
+        }
         kept
     }
 
@@ -207,41 +216,46 @@ impl Record {
         let checks = &self.identities.checks;
         let present: BTreeMap<&Name, &Name> =
             checks.iter().map(|(name, it)| (it.history.as_ref().unwrap_or(name), name)).collect();
-        let follow = |incident: &mut Incident| {
-            let mut subject = incident.subject.clone();
-            let (Subject::Check(name, _) | Subject::Unwatched(name, _)) = &mut subject else {
-                return true;
-            };
-            let Some(&new) = present.get(incident.first_names.history.as_ref().unwrap_or(name))
-            else {
-                return !checks.contains_key(name);
-            };
-            name.clone_from(new);
-            incident.rename(subject);
-            true
-        };
-        archived.retain_mut(|it| self.incident(it.number).is_none() && follow(it));
+        archived.retain(|it| self.incident(it.number).is_none());
+        archived.retain_mut(|it| self.follow_history(it, &present));
         let mut own = self.incidents.clone();
-        own.retain_mut(|it| it.first_names.history.is_none() || follow(it));
+        own.retain_mut(|it| it.first_names.history.is_none() || self.follow_history(it, &present));
         archived.append(&mut own);
         archived.sort_by_key(|incident| incident.number);
         archived
     }
 
+    /// Gives `incident` the present name of its check, which `present` has by the name of its
+    /// history. Returns false if the check was removed, and another check has taken its name.
+    fn follow_history(&self, incident: &mut Incident, present: &BTreeMap<&Name, &Name>) -> bool {
+        let mut subject = incident.subject.clone();
+        let (Subject::Check(name, _) | Subject::Unwatched(name, _)) = &mut subject else {
+            return true;
+        };
+        let history = incident.first_names.history.as_ref().unwrap_or(name);
+        let Some(&new) = present.get(history) else {
+            return !self.identities.checks.contains_key(name);
+        };
+        name.clone_from(new);
+        incident.rename(subject);
+        true
+    }
+
     /// The present name of the check that was called `old`: at first, before its last stated
     /// rename, or when one of these `incidents` began.
     pub fn renamed<'a>(&'a self, old: &str, incidents: &'a [Incident]) -> Option<&'a Name> {
-        let is_old = |name: Option<&Name>| name.is_some_and(|it| it.lines().next() == Some(old));
-        let latest = incidents.iter().rev().find(|it| is_old(it.first_subject().check()));
         let checks = &self.identities.checks;
-        latest.and_then(|it| it.subject.check()).filter(|it| checks.contains_key(*it)).or_else(
-            || {
-                let found = checks
-                    .iter()
-                    .find(|(_, it)| is_old(it.history.as_ref()) || is_old(it.was.as_ref()));
-                found.map(|(name, _)| name)
-            },
-        )
+        let latest = incidents.iter().rfind(|it| is_called(it.first_subject().check(), old));
+        if let Some(incident) = latest
+            && let Some(name) = incident.subject.check()
+            && checks.contains_key(name)
+        {
+            return Some(name);
+        }
+        checks
+            .iter()
+            .find(|(_, it)| is_called(it.history.as_ref(), old) || is_called(it.was.as_ref(), old))
+            .map(|(name, _)| name)
     }
 
     fn history_name(&self, check: &Name) -> Option<&Name> {
@@ -250,16 +264,16 @@ impl Record {
 
     /// Replaces the names in every part of the record.
     fn rename(&mut self, renames: &Renames) {
-        rename_keys(&mut self.states, |old| Some(renames.of(old)).filter(|new| new != old));
+        renames.apply_to(&mut self.states);
         let silenced = self.silences.iter_mut().filter_map(|silence| silence.check.as_mut());
         let noted = self.notes.iter_mut().filter_map(|note| note.check.as_mut());
-        silenced.chain(noted).for_each(|name| rename(name, &renames.checks));
-        // An entry that is not renamed, and whose name another one takes, was removed.
-        let is_replaced = |name: &Name, renames: &BTreeMap<Name, Name>| {
-            !renames.contains_key(name) && renames.values().any(|new| new == name)
-        };
+        for name in silenced.chain(noted) {
+            rename(name, &renames.checks);
+        }
         self.contacts.retain(|state| !is_replaced(&state.name, &renames.contacts));
-        self.contacts.iter_mut().for_each(|state| rename(&mut state.name, &renames.contacts));
+        for state in &mut self.contacts {
+            rename(&mut state.name, &renames.contacts);
+        }
         self.contacts.sort_by(|one, other| one.name.cmp(&other.name));
         for incident in &mut self.incidents {
             incident.rename(renames.of(&incident.subject));
@@ -280,25 +294,56 @@ impl Record {
     /// the time for the first beat begins now (M17).
     fn change_kind(&mut self, name: &Name, now: WallTime) {
         if let Some(state) = self.states.get_mut(&Subject::Check(name.clone(), None)) {
-            (state.beat, state.beat_failure, state.beat_started, state.beat_log) =
-                Default::default();
+            state.beat = None;
+            state.beat_failure = None;
+            state.beat_started = None;
+            state.beat_log = None;
             state.beat_bound = None;
             state.warning.is_raised = false;
             if !state.is_failing && state.state != CheckState::Paused {
-                (state.state, state.since) = (CheckState::Unknown, now);
+                state.state = CheckState::Unknown;
+                state.since = now;
             }
         }
     }
 
-    /// A new check begins a history of its own: an earlier check may have had its name. No name
-    /// contains a line feed. One that has a state is only new to a record of release 0.6.
+    /// Gives each new check a history of its own, since an earlier check may have had its name. The
+    /// name of that history contains a line feed, which no name of a check does. A check that has a
+    /// state keeps its history: it only looks new because release 0.6 recorded no identities.
     fn give_histories(&mut self, new: &[&Name], now: WallTime) {
         let judged: BTreeSet<&Name> = self.states.keys().filter_map(Subject::check).collect();
         for &name in new.iter().filter(|it| !judged.contains(**it)) {
-            let history = Some(format!("{name}\n{}", now.0).into());
-            self.identities.checks.entry(name.clone()).and_modify(|it| it.history = history);
+            if let Some(identity) = self.identities.checks.get_mut(name) {
+                identity.history = Some(format!("{name}\n{}", now.0).into());
+            }
         }
     }
+}
+
+fn are_same_entries(
+    known: &BTreeMap<Name, EntryIdentity>,
+    wanted: &BTreeMap<Name, Definition>,
+) -> bool {
+    let known = known.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
+    let wanted = wanted.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
+    known.eq(wanted)
+}
+
+/// Whether `name` is `wanted`, apart from the second line that the name of a history may have.
+fn is_called(name: Option<&Name>, wanted: &str) -> bool {
+    name.is_some_and(|it| it.lines().next() == Some(wanted))
+}
+
+/// Whether the entry `name` was removed, and a renamed entry takes its name.
+fn is_replaced(name: &Name, renames: &BTreeMap<Name, Name>) -> bool {
+    !renames.contains_key(name) && renames.values().any(|new| new == name)
+}
+
+/// The names that have disappeared and appeared with one fingerprint.
+#[derive(Default)]
+struct AlikeEntries<'a> {
+    old: Vec<&'a Name>,
+    new: Vec<&'a Name>,
 }
 
 /// The new names of the entries that were renamed, by their old names.
@@ -312,13 +357,15 @@ fn find_renames(
     }
     // A `was` has its effect once: it may stay in the entry, also through a further rename.
     let applied: BTreeSet<&Name> = known.values().filter_map(|it| it.was.as_ref()).collect();
-    let stated = wanted.iter().filter_map(|(name, it)| Some((it.was.as_ref()?, name)));
-    renames.extend(
-        stated
-            .filter(|(was, _)| known.contains_key(*was) && !applied.contains(was))
-            .map(|(was, name)| (was.clone(), name.clone())),
-    );
-    // An entry that has a past of its own keeps it, unless that moves on to a third name.
+    for (name, definition) in wanted {
+        if let Some(was) = &definition.was
+            && known.contains_key(was)
+            && !applied.contains(was)
+        {
+            renames.insert(was.clone(), name.clone());
+        }
+    }
+    // No entry takes the name of a known entry, unless that entry is renamed too.
     while let Some(old) = renames
         .iter()
         .find(|(_, new)| known.contains_key(*new) && !renames.contains_key(*new))
@@ -326,20 +373,23 @@ fn find_renames(
     {
         renames.remove(&old);
     }
-    let mut alike: BTreeMap<u32, (Vec<&Name>, Vec<&Name>)> = BTreeMap::new();
+    let mut alike: BTreeMap<u32, AlikeEntries<'_>> = BTreeMap::new();
     for (name, identity) in known {
         if !wanted.contains_key(name) && !renames.contains_key(name) {
-            alike.entry(identity.fingerprint).or_default().0.push(name);
+            alike.entry(identity.fingerprint).or_default().old.push(name);
         }
     }
     let taken: BTreeSet<Name> = renames.values().cloned().collect();
     for (name, definition) in wanted {
         if !known.contains_key(name) && !taken.contains(name) {
-            alike.entry(definition.fingerprint).or_default().1.push(name);
+            alike.entry(definition.fingerprint).or_default().new.push(name);
         }
     }
-    for (old, new) in alike.values() {
-        if let ([old], [new]) = (&old[..], &new[..]) {
+    // A fingerprint shows a rename only if it is unambiguous.
+    for entries in alike.values() {
+        if let [old] = entries.old[..]
+            && let [new] = entries.new[..]
+        {
             renames.insert(Name::clone(old), Name::clone(new));
         }
     }

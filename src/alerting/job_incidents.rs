@@ -20,11 +20,11 @@ pub(super) fn report_changes(
     jobs: &JobRecord,
     now: Now,
 ) {
-    for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+    for open in record.open_incidents_mut() {
         let Subject::Job(name) = &open.subject else { continue };
         if !jobs.jobs.contains_key(name) || has_beat(config, name) || !config.watch.covers_cluster()
         {
-            (open.ended, open.is_withdrawn) = (Some(now.wall), true);
+            open.withdraw(now.wall);
         }
     }
     if !config.keeps_record() {
@@ -33,10 +33,7 @@ pub(super) fn report_changes(
     let mut changed = jobs.changed_since(record.job_changes);
     if record.job_changes == 0 {
         // Monitoring is new, and the past of each job is of no interest.
-        let is_latest = |name: &Name, run: &JobRun| {
-            jobs.jobs[name].runs.iter().all(|other| other.change <= run.change)
-        };
-        changed.retain(|(name, run)| is_latest(name, run));
+        changed.retain(|(name, run)| is_latest_run(jobs, name, run));
     }
     let mut failed = BTreeSet::new();
     for (name, run) in changed {
@@ -44,7 +41,9 @@ pub(super) fn report_changes(
         if failed.contains(name) {
             return;
         }
-        failed.extend(run.failure().map(|_| name));
+        if run.failure().is_some() {
+            failed.insert(name);
+        }
         if has_beat(config, name) {
             beat(record, beats, name, &config.checks[name], run, now);
         } else if config.watch.covers_cluster() {
@@ -54,11 +53,15 @@ pub(super) fn report_changes(
     }
 }
 
+fn is_latest_run(jobs: &JobRecord, name: &Name, run: &JobRun) -> bool {
+    jobs.jobs[name].runs.iter().all(|other| other.change <= run.change)
+}
+
 fn has_beat(config: &MonitorConfig, name: &Name) -> bool {
     config.checks.get(name).is_some_and(|check| matches!(check.mode, CheckMode::Beat(_)))
 }
 
-/// A start is a sign of life, but ends no failure.
+/// Counts a change of `run` as a beat. A start is a sign of life, but ends no failure.
 fn beat(
     record: &mut Record,
     beats: &mut Beats,
@@ -84,7 +87,7 @@ fn beat(
 fn report(record: &mut Record, name: &Name, run: &JobRun, now: Now) {
     let subject = Subject::Job(name.clone());
     let has_room = record.room_for_outages() > 0;
-    let open = record.incidents.iter_mut().find(|it| it.ended.is_none() && it.subject == subject);
+    let open = record.open_incidents_mut().find(|it| it.subject == subject);
     match (open, run.failure_with_output()) {
         (Some(open), None) if run.outcome == JobOutcome::Succeeded => open.ended = Some(now.wall),
         (None, Some(reason)) if has_room => {

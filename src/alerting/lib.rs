@@ -30,6 +30,8 @@ pub mod time;
 pub mod config;
 pub mod observation;
 pub mod record;
+mod finding_id;
+mod hash;
 pub mod identity;
 pub mod retention;
 pub mod message;

@@ -44,7 +44,8 @@ impl Notice {
     /// Identifies this notice among those for one contact, in every attempt of every master (N2).
     /// It consists of digits, letters and hyphens.
     pub fn id(&self) -> String {
-        let (number, word) = (self.incident.number, self.kind.word());
+        let number = self.incident.number;
+        let word = self.kind.word();
         match self.kind {
             NoticeKind::Down | NoticeKind::Acknowledged | NoticeKind::Up => {
                 format!("{number}-{word}")
@@ -133,18 +134,23 @@ impl SendOutcome {
         mut send: impl FnMut(&Notice) -> Result<(), SendFailure>,
         is_late: impl Fn() -> bool,
     ) -> Self {
-        let (mut each, mut failed) = (Vec::new(), Vec::new());
+        let mut each = Vec::new();
+        let mut failed = Vec::new();
         for notice in notices {
             if failed.contains(&notice.incident.number) {
                 each.push(NoticeOutcome::NotTried);
                 continue;
             }
-            let failure = send(notice).err();
-            let ends_attempt = failure.as_ref().is_some_and(|it| {
-                it.kind == SendFailureKind::LeaseEnded || it.retry_after_ms.is_some()
-            });
-            failed.extend(failure.as_ref().map(|_| notice.incident.number));
-            each.push(failure.map_or(NoticeOutcome::Delivered, NoticeOutcome::Failed));
+            let mut ends_attempt = false;
+            match send(notice) {
+                Ok(()) => each.push(NoticeOutcome::Delivered),
+                Err(failure) => {
+                    ends_attempt = failure.kind == SendFailureKind::LeaseEnded
+                        || failure.retry_after_ms.is_some();
+                    failed.push(notice.incident.number);
+                    each.push(NoticeOutcome::Failed(failure));
+                }
+            }
             if ends_attempt || is_late() {
                 break;
             }
@@ -160,6 +166,11 @@ impl SendOutcome {
     /// How many of the `count` notices of the message were delivered.
     pub fn delivered(&self, count: usize) -> usize {
         (0..count).filter(|index| *self.of(*index) == NoticeOutcome::Delivered).count()
+    }
+
+    /// Whether the sender's lease or permit ended before the first notice was sent.
+    pub(super) fn has_lease_ended(&self) -> bool {
+        self.of(0).failure().is_some_and(|it| it.kind == SendFailureKind::LeaseEnded)
     }
 
     /// The first failure, of a notice or of an address.
@@ -191,12 +202,12 @@ struct EncodedOutcome {
 
 impl From<SendOutcome> for EncodedOutcome {
     fn from(SendOutcome { each, rest, refused }: SendOutcome) -> Self {
-        let is_missing =
-            |(_, outcome): &(u32, &NoticeOutcome)| **outcome != NoticeOutcome::Delivered;
-        let first = (0..).zip(each.iter().chain([&rest])).find(is_missing);
+        let first_undelivered = (0..)
+            .zip(each.iter().chain([&rest]))
+            .find(|(_, outcome)| **outcome != NoticeOutcome::Delivered);
         Self {
-            delivered: first.map_or(u32::MAX, |(index, _)| index),
-            failure: first.and_then(|(_, outcome)| outcome.failure().cloned()),
+            delivered: first_undelivered.map_or(u32::MAX, |(index, _)| index),
+            failure: first_undelivered.and_then(|(_, outcome)| outcome.failure().cloned()),
             details: Some((each, rest, refused)),
         }
     }
@@ -204,19 +215,16 @@ impl From<SendOutcome> for EncodedOutcome {
 
 impl From<EncodedOutcome> for SendOutcome {
     fn from(EncodedOutcome { delivered, failure, details }: EncodedOutcome) -> Self {
-        let (each, rest, refused) = details.unwrap_or_else(|| match failure {
-            None => (Vec::new(), NoticeOutcome::Delivered, Vec::new()),
-            Some(failure) => {
-                let delivered = (delivered as usize).min(SEPARATE_MAX);
-                let mut each = vec![NoticeOutcome::Delivered; delivered];
-                if delivered == 0 {
-                    return (each, NoticeOutcome::Failed(failure), Vec::new());
-                }
-                each.push(NoticeOutcome::Failed(failure));
-                (each, NoticeOutcome::NotTried, Vec::new())
-            }
-        });
-        Self { each, rest, refused }
+        if let Some((each, rest, refused)) = details {
+            return Self { each, rest, refused };
+        }
+        let Some(failure) = failure else { return Self::of_all(Ok(Vec::new())) };
+        if delivered == 0 {
+            return Self::of_all(Err(failure));
+        }
+        let mut each = vec![NoticeOutcome::Delivered; (delivered as usize).min(SEPARATE_MAX)];
+        each.push(NoticeOutcome::Failed(failure));
+        Self { each, rest: NoticeOutcome::NotTried, refused: Vec::new() }
     }
 }
 

@@ -23,7 +23,11 @@ pub const SUMMARY_INTERVAL: Duration = Duration::from_secs(15 * 60);
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// The incidents that are counted together. Warnings do not count against outages (M20).
-type Source<'a> = (Option<&'a Subject>, bool);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Source<'a> {
+    subject: Option<&'a Subject>,
+    is_warning: bool,
+}
 
 /// The incidents that one contact was told of in the last hour: their numbers, and the time of the
 /// last notice of each.
@@ -38,9 +42,8 @@ impl<'a> RecentIncidents<'a> {
     pub(super) fn of(record: &'a Record, contact: &'a Name, now: WallTime) -> Self {
         let mut recent: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for incident in &record.incidents {
-            let told =
-                incident.recipient(contact).filter(|it| it.told.is_some() && !it.is_given_up);
-            if let Some(recipient) = told.filter(|it| now.since(it.at) < HOUR) {
+            let Some(recipient) = incident.recipient(contact) else { continue };
+            if recipient.was_reached() && now.since(recipient.at) < HOUR {
                 recent.entry(source(incident)).or_default().push((incident.number, recipient.at));
             }
         }
@@ -51,27 +54,29 @@ impl<'a> RecentIncidents<'a> {
     pub(super) fn next_summary(&self, incident: &'a Incident) -> Option<WallTime> {
         let told = self.told.get(&source(incident))?;
         let earlier = told.partition_point(|(number, _)| *number < incident.number);
-        if earlier < HOURLY_INCIDENTS_MAX
-            || self.is_overdue(incident)
-            || told.get(earlier).is_some_and(|(number, _)| *number == incident.number)
-                && keeps(MonitorRule::PromptRecovery)
-            || !keeps(MonitorRule::HourlyLimit)
-        {
+        if earlier < HOURLY_INCIDENTS_MAX || !keeps(MonitorRule::HourlyLimit) {
+            return None;
+        }
+        let is_told = told.get(earlier).is_some_and(|(number, _)| *number == incident.number);
+        if is_told && keeps(MonitorRule::PromptRecovery) {
+            return None;
+        }
+        if self.is_overdue(incident) {
             return None;
         }
         told.iter().map(|(_, time)| time.after(SUMMARY_INTERVAL)).max()
     }
 
+    /// Whether `incident` is an open outage that was kept from the contact for too long (R255).
     fn is_overdue(&self, incident: &Incident) -> bool {
+        if incident.ended.is_some() || incident.is_warning {
+            return false;
+        }
         let state = self.record.states.get(&incident.subject);
-        incident.ended.is_none()
-            && !incident.is_warning
-            && (self.now.since(incident.since) >= HOLD_MAX
-                || state.is_some_and(|it| has_waited_for_dependency(it, self.now)))
-            && incident
-                .recipient(self.contact)
-                .is_some_and(|it| it.told.is_none() || it.is_given_up)
-            && keeps(MonitorRule::LimitIsBounded)
+        let has_waited = self.now.since(incident.since) >= HOLD_MAX
+            || state.is_some_and(|it| has_waited_for_dependency(it, self.now));
+        let is_untold = incident.recipient(self.contact).is_some_and(|it| !it.was_reached());
+        has_waited && is_untold && keeps(MonitorRule::LimitIsBounded)
     }
 }
 
@@ -83,8 +88,8 @@ pub(super) fn has_waited_for_dependency(state: &SubjectState, now: WallTime) -> 
 }
 
 fn source(incident: &Incident) -> Source<'_> {
-    (
-        keeps(MonitorRule::LimitPerSubject).then_some(&incident.subject),
-        incident.is_warning && keeps(MonitorRule::MessagesForOutages),
-    )
+    Source {
+        subject: if keeps(MonitorRule::LimitPerSubject) { Some(&incident.subject) } else { None },
+        is_warning: incident.is_warning && keeps(MonitorRule::MessagesForOutages),
+    }
 }

@@ -10,7 +10,7 @@ use quorate_protocol::time::WallTime;
 
 use crate::config::{ContactPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{ENDED_KEPT, Incident, NoticeKind, Recipient, Record, UNDELIVERED_MAX};
+use crate::record::{ENDED_KEPT, Incident, NoticeKind, Recipient, Record, Retry, UNDELIVERED_MAX};
 use crate::{retention, spreading, uplink};
 
 /// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
@@ -38,22 +38,22 @@ pub(super) fn is_name_silenced(
 /// Whether an open `incident` does not describe its check at present, and so is neither repeated nor
 /// escalated: a warning during an outage (M20), or a flapping check that is up (M5).
 pub(super) fn is_dormant(record: &Record, incident: &Incident) -> bool {
-    record.states.get(&incident.subject).is_some_and(|state| {
-        let (goes_on, _) = state.state_changes(incident.is_warning);
-        incident.is_warning && state.is_failing && keeps(MonitorRule::QuietWarning)
-            || incident.is_flapping && !goes_on && keeps(MonitorRule::QuietFlapping)
-    })
+    let Some(state) = record.states.get(&incident.subject) else { return false };
+    if incident.is_warning && state.is_failing && keeps(MonitorRule::QuietWarning) {
+        return true;
+    }
+    incident.is_flapping
+        && !state.has_problem(incident.is_warning)
+        && keeps(MonitorRule::QuietFlapping)
 }
 
 /// Whether `incident` was flapping, and its check has not recovered from the failure that followed.
 /// Its end would be taken for a recovery (R255).
 pub(super) fn awaits_success(record: &Record, incident: &Incident) -> bool {
-    incident.is_flapping
-        && record
-            .states
-            .get(&incident.subject)
-            .is_some_and(|it| it.state_changes(incident.is_warning).0)
-        && keeps(MonitorRule::RecoveryNeedsSuccess)
+    if !incident.is_flapping || !keeps(MonitorRule::RecoveryNeedsSuccess) {
+        return false;
+    }
+    record.states.get(&incident.subject).is_some_and(|it| it.has_problem(incident.is_warning))
 }
 
 /// Adds the contacts whose time has come to each open incident. From then on they get its beginning
@@ -64,11 +64,12 @@ pub(super) fn add_recipients(
     windows: &BTreeSet<Name>,
     now: WallTime,
 ) {
-    // While it is silenced, no attempt finds out whether a contact can be reached.
-    let uplink = uplink::last_outage(record, config);
-    let uplink = uplink.filter(|it| !is_silenced(record, it, windows, now)).map(|it| it.number);
-    let uplink = uplink.and_then(|number| record.index_of(number));
-    // It holds the others back only from its own recipients, and may be newer than they are.
+    // A silenced outage of the uplink holds nothing back: no attempt would test the way out.
+    let uplink = uplink::last_outage(record, config)
+        .filter(|outage| !is_silenced(record, outage, windows, now))
+        .and_then(|outage| record.index_of(outage.number));
+    // That outage goes first. It holds other incidents back only from its own recipients, and may
+    // be newer than those incidents.
     for index in uplink.into_iter().chain(0..record.incidents.len()) {
         let incident = &record.incidents[index];
         if incident.ended.is_some()
@@ -86,10 +87,13 @@ pub(super) fn add_recipients(
             let is_concerned = told.as_deref().or(named).is_some_and(|it| it.contains(name));
             let is_time =
                 now.since(incident.since) >= contact.after || !keeps(MonitorRule::Escalation);
-            let is_held = |outage: usize| {
+            if !is_concerned || !is_time || contact.is_paused {
+                continue;
+            }
+            let is_held = uplink.is_some_and(|outage| {
                 uplink::holds_back(record, config, &record.incidents[outage], incident, name, now)
-            };
-            if is_concerned && is_time && !contact.is_paused && !uplink.is_some_and(is_held) {
+            });
+            if !is_held {
                 add_recipient(&mut record.incidents[index], name, now);
             }
         }
@@ -104,7 +108,7 @@ pub(super) fn add_recipients_of_ended(
 ) {
     let lasted = incident.ended.unwrap_or(now).since(incident.since);
     for name in &config.watch.notify {
-        if config.contacts.get(name).is_some_and(|it| !it.is_paused && it.after <= lasted) {
+        if config.active_contact(name).is_some_and(|it| it.after <= lasted) {
             add_recipient(incident, name, now);
         }
     }
@@ -124,46 +128,70 @@ pub(super) fn pending(
     recipient: &Recipient,
     contact: &ContactPolicy,
 ) -> impl Iterator<Item = (NoticeKind, WallTime)> + use<> {
-    let given_up = recipient
-        .retry
-        .as_ref()
-        .filter(|it| recipient.is_given_up && recipient.told == Some(it.kind));
-    // What was given up is sent after all, as long as it is true (N13). Release 0.6 left no retry.
-    let is_revived = recipient.is_given_up
-        && recipient
-            .retry
-            .as_ref()
-            .is_none_or(|_| given_up.is_some_and(|it| it.pause_ms.is_some()));
-    let at = recipient.at;
-    let (first, next) = match (incident.ended, recipient.told) {
-        (None, None) => (Some((NoticeKind::Down, at)), None),
-        (None, Some(NoticeKind::Down)) if is_revived => (Some((NoticeKind::Down, at)), None),
-        (_, Some(NoticeKind::Up)) => {
-            (None, given_up.filter(|_| is_revived).map(|_| (NoticeKind::Up, at)))
-        }
-        (Some(_), Some(NoticeKind::Down))
-            if given_up.is_some() && recipient.unconfirmed.is_none() =>
-        {
-            (None, None)
-        }
-        (Some(ended), told) => {
-            let is_wanted = contact.wants_recovery && keeps(MonitorRule::Recovery);
-            (
-                told.is_none().then_some((NoticeKind::Down, at)),
-                is_wanted.then_some((NoticeKind::Up, ended)),
-            )
-        }
-        (None, Some(_)) if is_acknowledged(incident) => {
-            let is_wanted = contact.wants_acknowledgement && !recipient.knows_acknowledgement;
-            (None, is_wanted.then_some((NoticeKind::Acknowledged, at)))
-        }
-        (None, Some(_)) => {
-            let due = spreading::untold(incident, recipient);
-            let due = due.or(contact.repeat.map(|it| at.after(it)));
-            (None, due.map(|it| (NoticeKind::StillDown, it)))
-        }
+    let is_revived_outage = incident.ended.is_none()
+        && recipient.told == Some(NoticeKind::Down)
+        && is_revived(recipient);
+    let beginning = if recipient.told.is_none() || is_revived_outage {
+        Some((NoticeKind::Down, recipient.at))
+    } else {
+        None
     };
-    first.into_iter().chain(next)
+    let next = if is_revived_outage { None } else { follow_up(incident, recipient, contact) };
+    beginning.into_iter().chain(next)
+}
+
+/// The notice that `recipient` is owed after the beginning of `incident`, and from when.
+fn follow_up(
+    incident: &Incident,
+    recipient: &Recipient,
+    contact: &ContactPolicy,
+) -> Option<(NoticeKind, WallTime)> {
+    let is_given_up = given_up_retry(recipient).is_some();
+    if recipient.told == Some(NoticeKind::Up) {
+        if is_given_up && is_revived(recipient) {
+            return Some((NoticeKind::Up, recipient.at));
+        }
+        return None;
+    }
+    if let Some(ended) = incident.ended {
+        let has_missed_beginning = recipient.told == Some(NoticeKind::Down)
+            && is_given_up
+            && recipient.unconfirmed.is_none();
+        if has_missed_beginning || !contact.wants_recovery || !keeps(MonitorRule::Recovery) {
+            return None;
+        }
+        return Some((NoticeKind::Up, ended));
+    }
+    // Acknowledgements and reminders are due only once the beginning was sent.
+    recipient.told?;
+    if is_acknowledged(incident) {
+        if contact.wants_acknowledgement && !recipient.knows_acknowledgement {
+            return Some((NoticeKind::Acknowledged, recipient.at));
+        }
+        return None;
+    }
+    if let Some(spread) = spreading::untold(incident, recipient) {
+        return Some((NoticeKind::StillDown, spread));
+    }
+    let repeat = contact.repeat?;
+    Some((NoticeKind::StillDown, recipient.at.after(repeat)))
+}
+
+/// The failures of the last notice for `recipient`, if that notice was given up.
+fn given_up_retry(recipient: &Recipient) -> Option<&Retry> {
+    if !recipient.is_given_up {
+        return None;
+    }
+    recipient.retry.as_ref().filter(|retry| recipient.told == Some(retry.kind))
+}
+
+/// Whether the last notice for `recipient` was given up, and is to be sent after all (N13).
+fn is_revived(recipient: &Recipient) -> bool {
+    // Release 0.6 kept no failures of a notice that it gave up.
+    if recipient.retry.is_none() {
+        return recipient.is_given_up;
+    }
+    given_up_retry(recipient).is_some_and(|retry| retry.pause_ms.is_some())
 }
 
 /// The contacts that are told that `failing` does not work (N3): its `otherwise` and those that
@@ -177,10 +205,10 @@ fn told_of_contact(record: &Record, config: &MonitorConfig, failing: &Name) -> V
         contact.wants_failing_contacts == Some(true) || Some(*name) == otherwise
     });
     let first: Vec<_> = first.map(|(name, _)| name.clone()).collect();
-    match first.iter().all(|name| record.is_failing(name)) {
-        true => others.map(|(name, _)| name.clone()).collect(),
-        false => first,
+    if first.iter().any(|name| !record.is_failing(name)) {
+        return first;
     }
+    others.map(|(name, _)| name.clone()).collect()
 }
 
 fn is_acknowledged(incident: &Incident) -> bool {
@@ -190,22 +218,20 @@ fn is_acknowledged(incident: &Incident) -> bool {
 /// Keeps the record within its limits (N1): drops incidents that all recipients have received (M18), and
 /// undelivered ones if there are too many. Those are counted as given up.
 pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
-    // It may hold other incidents back, so a crowd of their ends must not displace it (M28).
+    // The outage of the uplink may hold other incidents back, so it is never dropped (M28).
     let uplink = uplink::last_outage(record, config).map(|it| it.number);
     let Record { incidents, contacts, .. } = record;
     let kept_max = if config.keeps_record() { ENDED_KEPT } else { 0 };
     if incidents.len() <= kept_max {
         return;
     }
-    let owed = |incident: &Incident, name: &Name| {
-        let both = incident.recipient(name).zip(config.contacts.get(name));
-        both.map_or(0, |(recipient, contact)| pending(incident, recipient, contact).count() as u64)
-    };
     let mut is_kept = vec![true; incidents.len()];
-    let (mut delivered, mut undelivered) = (0, 0);
+    let mut delivered = 0;
+    let mut undelivered = 0;
     for index in retention::by_priority(incidents) {
         let incident = &incidents[index];
-        let is_beyond = if contacts.iter().all(|contact| owed(incident, &contact.name) == 0) {
+        let is_delivered = contacts.iter().all(|it| count_owed(config, incident, &it.name) == 0);
+        let is_beyond = if is_delivered {
             delivered += 1;
             delivered > kept_max
         } else {
@@ -213,14 +239,24 @@ pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
             undelivered > UNDELIVERED_MAX
         };
         let mut sending = contacts.iter().flat_map(|contact| &contact.sending);
-        if is_beyond
-            && uplink != Some(incident.number)
-            && !sending.any(|(number, _)| *number == incident.number)
+        if !is_beyond
+            || uplink == Some(incident.number)
+            || sending.any(|(number, _)| *number == incident.number)
         {
-            is_kept[index] = false;
-            contacts.iter_mut().for_each(|it| it.given_up += owed(incident, &it.name));
+            continue;
+        }
+        is_kept[index] = false;
+        for contact in contacts.iter_mut() {
+            contact.given_up += count_owed(config, incident, &contact.name);
         }
     }
     let mut is_kept = is_kept.into_iter();
     incidents.retain(|_| is_kept.next() == Some(true));
+}
+
+/// How many notices about `incident` the contact `name` has yet to get.
+fn count_owed(config: &MonitorConfig, incident: &Incident, name: &Name) -> u64 {
+    let Some(recipient) = incident.recipient(name) else { return 0 };
+    let Some(contact) = config.contacts.get(name) else { return 0 };
+    pending(incident, recipient, contact).count() as u64
 }

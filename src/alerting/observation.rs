@@ -120,21 +120,20 @@ pub struct Measurement {
 impl ProbeResult {
     /// A result without figures.
     pub fn new(outcome: ProbeOutcome, reason: impl Into<String>) -> Self {
-        let (detail, certificate_expiry, measurements) = Default::default();
         Self {
             outcome,
             reason: reason.into(),
             latency_us: 0,
-            detail,
-            certificate_expiry,
+            detail: String::new(),
+            certificate_expiry: None,
             has_answer: false,
             is_own_address: false,
             is_rate_limited: false,
-            measurements,
+            measurements: Vec::new(),
         }
     }
 
-    /// The same within the limits of this module, and without control characters (N7).
+    /// This result, cut to the limits of this module and without control characters (N7).
     pub fn bounded(mut self) -> Self {
         self.reason = one_line(&self.reason, REASON_BYTES_MAX);
         let lines: Vec<_> = self.detail.lines().map(|it| one_line(it, DETAIL_BYTES_MAX)).collect();

@@ -61,8 +61,8 @@ impl Recording<'_> {
             if !keeps(MonitorRule::Resend) {
                 self.conclude((number, kind), &[]);
                 message.notices.clear();
-            } else if let Some(recipient) =
-                self.recipient(number).filter(|_| message.only.is_none())
+            } else if message.only.is_none()
+                && let Some(recipient) = self.recipient(number)
             {
                 recipient.unconfirmed = recipient.unconfirmed.max(Some(kind));
             }
@@ -74,34 +74,44 @@ impl Recording<'_> {
     /// tried are simply due again.
     pub(super) fn receive(&mut self, message: &OpenMessage, sender: &Name, outcome: &SendOutcome) {
         if let Some(address) = &message.only {
-            return self.receive_for_address(message, address, outcome);
+            self.receive_for_address(message, address, outcome);
+            return;
         }
         if message.plan == BacklogPlan::Connect && *outcome == SendOutcome::CONNECTED {
-            return self.note_connection(sender);
+            self.note_connection(sender);
+            return;
         }
-        let all = message.notices.iter().enumerate().map(|(index, it)| (*it, outcome.of(index)));
-        let delivered = all.clone().filter(|(_, outcome)| **outcome == NoticeOutcome::Delivered);
-        let delivered: Vec<_> = delivered.map(|(notice, _)| notice).collect();
-        delivered.iter().for_each(|notice| self.conclude(*notice, &outcome.refused));
-        if !delivered.is_empty() {
+        let mut has_delivered = false;
+        for (index, notice) in message.notices.iter().enumerate() {
+            if *outcome.of(index) == NoticeOutcome::Delivered {
+                self.conclude(*notice, &outcome.refused);
+                has_delivered = true;
+            }
+        }
+        if has_delivered {
             self.note_delivery(sender, &outcome.refused);
         }
         for kind in
             [SendFailureKind::Temporary, SendFailureKind::Rejected, SendFailureKind::Unanswered]
         {
-            let failed = all.clone().filter_map(|(notice, it)| Some((notice, it.failure()?)));
-            let (notices, failures): (Vec<_>, Vec<_>) =
-                failed.filter(|it| it.1.kind == kind).unzip();
-            // A request for a pause ends the attempt, so it is the last.
-            if let Some(failure) = failures.last() {
+            let mut notices = Vec::new();
+            let mut last_failure = None;
+            for (index, notice) in message.notices.iter().enumerate() {
+                if let Some(failure) = outcome.of(index).failure()
+                    && failure.kind == kind
+                {
+                    notices.push(*notice);
+                    last_failure = Some(failure);
+                }
+            }
+            // A request for a pause ends the attempt, so only the last failure can have one.
+            if let Some(failure) = last_failure {
                 let failed = OpenMessage { notices, attempt: None, ..message.clone() };
                 let untried = untried_behind(kind, message, outcome);
                 self.fail(failed, untried, sender, failure);
             }
         }
-        let has_lease_ended =
-            outcome.of(0).failure().is_some_and(|it| it.kind == SendFailureKind::LeaseEnded);
-        if has_lease_ended && message.is_repetition {
+        if outcome.has_lease_ended() && message.is_repetition {
             // The next master sends the same message, which has the same id.
             let same = OpenMessage { attempt: None, ..message.clone() };
             self.record.contacts[self.index].messages.push(same);
@@ -114,12 +124,14 @@ impl Recording<'_> {
         self.record.incidents[incident].recipients.iter_mut().find(|it| it.contact == *name)
     }
 
+    /// Records that a notice was delivered, except to the `refused` addresses.
     fn conclude(&mut self, (number, kind): (u64, NoticeKind), refused: &[RefusedAddress]) {
         let now = self.now;
         let Some(recipient) = self.recipient(number) else { return };
         mark_sent(recipient, kind, now);
         recipient.unconfirmed.take_if(|last| *last <= kind);
-        (recipient.retry, recipient.is_given_up) = (None, false);
+        recipient.retry = None;
+        recipient.is_given_up = false;
         recipient.missed_by = refused.iter().map(|it| it.address.clone()).collect();
     }
 
@@ -130,7 +142,9 @@ impl Recording<'_> {
         }
         state.unable.retain(|it| it.node != *sender);
         state.addresses.retain(|known| refused.iter().any(|it| it.address == known.address));
-        refused.iter().for_each(|it| self.note_refusal(&it.address, &it.failure));
+        for refusal in refused {
+            self.note_refusal(&refusal.address, &refusal.failure);
+        }
         note_success(self.record, self.index, self.now);
     }
 
@@ -140,10 +154,14 @@ impl Recording<'_> {
         let state = &mut self.record.contacts[self.index];
         state.unable.retain(|it| it.node != *sender);
         state.connected = Some(self.now);
-        state.failures.iter_mut().for_each(|it| (it.plan, it.pause_ms) = (BacklogPlan::Whole, 0));
+        if let Some(failures) = &mut state.failures {
+            failures.plan = BacklogPlan::Whole;
+            failures.pause_ms = 0;
+        }
     }
 
-    /// One address gets no round: a deferral concerns its mailbox, not the sender.
+    /// Records the outcome of a mail to one address. No other voter tries it: a deferral concerns
+    /// the mailbox, not the sender.
     fn receive_for_address(&mut self, message: &OpenMessage, address: &str, outcome: &SendOutcome) {
         match outcome.failure().map(|failure| (failure.kind, failure)) {
             Some((SendFailureKind::LeaseEnded, _)) => {}
@@ -179,39 +197,43 @@ impl Recording<'_> {
         sender: &Name,
         failure: &SendFailure,
     ) {
-        let (now, is_unanswered) = (self.now, failure.kind == SendFailureKind::Unanswered);
+        let now = self.now;
+        let is_unanswered = failure.kind == SendFailureKind::Unanswered;
         let is_refusal = !is_unanswered && !failure.is_unread && failure.retry_after_ms.is_none();
         if message.plan == BacklogPlan::WholeThenParts && is_refusal {
             // This was no round, so the part that it has replaced is still due.
-            let failures = self.record.contacts[self.index].failures.iter_mut();
-            return failures.for_each(|it| it.plan = BacklogPlan::Parts);
+            if let Some(failures) = &mut self.record.contacts[self.index].failures {
+                failures.plan = BacklogPlan::Parts;
+            }
+            return;
         }
         let mut copies = 0;
         for (number, kind) in first_notices(&message.notices) {
             let Some(recipient) = self.recipient(number) else { continue };
             let known = recipient.retry.take().filter(|retry| retry.kind == kind);
             let retry = recipient.retry.insert(known.unwrap_or_else(|| Retry::new(kind, now)));
-            retry.copies = retry.copies.saturating_add(is_unanswered.into());
+            if is_unanswered {
+                retry.copies = retry.copies.saturating_add(1);
+            }
             copies = copies.max(retry.copies);
         }
         if is_unanswered {
             message = self.abandon(message);
         }
         message.failed_on.push(sender.clone());
-        // The provider's answer is more specific than another voter's failure to reach it.
-        let earlier = message.failure.take().filter(|earlier| {
-            failure.kind == SendFailureKind::Temporary && (failure.is_unread || !earlier.is_unread)
-        });
         let reason = one_line(&failure.reason, REASON_BYTES_MAX);
-        let own = SendFailure { reason: reason.clone(), ..failure.clone() };
-        let specific = earlier.filter(|_| failure.retry_after_ms.is_none()).unwrap_or(own);
+        let specific = match message.failure.take() {
+            Some(earlier) if is_more_specific(&earlier, failure) => earlier,
+            Some(_) | None => SendFailure { reason: reason.clone(), ..failure.clone() },
+        };
         let quick_copies = self.quick_copies();
         let state = &mut self.record.contacts[self.index];
         state.unable.retain(|it| it.node != *sender);
         state.unable.push(UnableSender { node: sender.clone(), at: now, reason: reason.into() });
-        let goes_on = match is_unanswered {
-            true => copies < quick_copies || !keeps(MonitorRule::BoundedRepetition),
-            false => self.senders.iter().any(|it| !message.failed_on.contains(it)),
+        let goes_on = if is_unanswered {
+            copies < quick_copies || !keeps(MonitorRule::BoundedRepetition)
+        } else {
+            self.senders.iter().any(|it| !message.failed_on.contains(it))
         };
         if goes_on && failure.retry_after_ms.is_none() && keeps(MonitorRule::Retry) {
             message.notices.extend(untried);
@@ -227,49 +249,39 @@ impl Recording<'_> {
 
     /// No voter could deliver `message`: each of its notices waits, or is given up.
     fn end_round(&mut self, message: &OpenMessage, failure: &SendFailure) {
-        let (now, quick_copies, firsts) =
-            (self.now, self.quick_copies(), first_notices(&message.notices));
-        let is_shared = self.contact.combine.is_some() && firsts.len() > 1;
-        let (mut given_up, mut concerns_contact) = (0, failure.retry_after_ms.is_some());
+        let now = self.now;
+        let firsts = first_notices(&message.notices);
+        let round = FailedRound {
+            failure: failure.kind,
+            is_shared: self.contact.combine.is_some() && firsts.len() > 1,
+            quick_copies: self.quick_copies(),
+            now,
+        };
+        let mut given_up = 0;
+        let mut concerns_contact = failure.retry_after_ms.is_some();
         for (number, kind) in firsts {
             let has_ended = self.record.incident(number).is_some_and(|it| it.ended.is_some());
             let Some(recipient) = self.recipient(number) else { continue };
             let Some(retry) = &mut recipient.retry else { continue };
             // A script that fails for every recovery is no failing contact, if outages reach it.
             concerns_contact |= kind == NoticeKind::Down || !retry.is_overtaken;
-            (retry.last, retry.rounds) = (now, retry.rounds.saturating_add(1));
-            retry.is_rejected = failure.kind == SendFailureKind::Rejected;
-            let lasted = now.since(retry.since);
-            let (pause, is_over) = match failure.kind {
-                _ if !keeps(MonitorRule::Retry) => (None, true),
-                SendFailureKind::Unanswered if retry.copies >= quick_copies => {
-                    // An early copy replaces no later one, so the last is never sent too soon.
-                    let pauses = (retry.copies - quick_copies).saturating_sub(retry.revivals);
-                    let minutes = COPY_PAUSES_MINUTES.get(pauses as usize);
-                    // The end of an incident does not wait for further copies of its beginning.
-                    let minutes = minutes.filter(|_| kind == NoticeKind::Up || !has_ended);
-                    (minutes.map(|minutes| MINUTE * *minutes), minutes.is_none())
-                }
-                SendFailureKind::Rejected if is_shared && lasted < RETRY_REJECTED_FOR => {
-                    retry.rounds = retry.rounds.max(TOGETHER_FOR);
-                    (Some(backoff(retry.rounds, lasted)), false)
-                }
-                SendFailureKind::Rejected => {
-                    let pause = lasted.saturating_mul(3).clamp(MINUTE, RETRY_REJECTED_FOR);
-                    (Some(pause), lasted >= RETRY_REJECTED_FOR)
-                }
-                SendFailureKind::Temporary
-                | SendFailureKind::Unanswered
-                | SendFailureKind::LeaseEnded => {
-                    (Some(backoff(retry.rounds, lasted)), lasted >= RETRY_FOR)
-                }
+            // The end of an incident does not wait for further copies of its beginning.
+            let relevance = if has_ended && kind != NoticeKind::Up {
+                Relevance::Outdated
+            } else {
+                Relevance::Current
             };
-            // An outage is tried for as long as it lasts (N13).
-            let goes_on = !is_over || kind == NoticeKind::Down && keeps(MonitorRule::Revival);
-            retry.pause_ms = pause.filter(|_| goes_on).map(as_ms);
-            if is_over {
-                given_up += u64::from(!recipient.is_given_up || recipient.told != Some(kind));
-                give_up(recipient, kind, now);
+            match round.count_against(retry, relevance) {
+                NextTry::After(pause) => retry.pause_ms = Some(as_ms(pause)),
+                NextTry::GiveUp { pause_for_outage } => {
+                    let goes_on = kind == NoticeKind::Down && keeps(MonitorRule::Revival);
+                    retry.pause_ms = if goes_on { pause_for_outage.map(as_ms) } else { None };
+                    let was_given_up = recipient.is_given_up && recipient.told == Some(kind);
+                    if !was_given_up {
+                        given_up += 1;
+                    }
+                    give_up(recipient, kind, now);
+                }
             }
         }
         let state = &mut self.record.contacts[self.index];
@@ -284,33 +296,118 @@ impl Recording<'_> {
     /// Sets the pause before the next retry, and opens an incident about a contact that keeps
     /// failing (N3).
     fn note_failure(&mut self, failure: &SendFailure, plan: BacklogPlan) {
-        let (state, now) = (&mut self.record.contacts[self.index], self.now);
+        let state = &mut self.record.contacts[self.index];
+        let now = self.now;
         let is_rejected = failure.kind == SendFailureKind::Rejected;
         let mut failures = longer_streak(state.failures.as_ref(), failure, now);
-        let asked_ms = failure.retry_after_ms.filter(|_| keeps(MonitorRule::RetryAfter));
-        failures.asked_ms = asked_ms.unwrap_or(0).min(as_ms(RETRY_FOR));
+        if let Some(asked_ms) = failure.retry_after_ms
+            && keeps(MonitorRule::RetryAfter)
+        {
+            failures.asked_ms = asked_ms.min(as_ms(RETRY_FOR));
+        }
         failures.pause_ms = as_ms(backoff(failures.count, Duration::ZERO)).max(failures.asked_ms);
         let is_failing = is_rejected
             || now.since(failures.since) >= FAILING_AFTER
             || failures.asked_ms > as_ms(FAILING_AFTER);
-        let (subject, reason) = (Subject::Contact(state.name.clone()), failures.reason.clone());
+        let subject = Subject::Contact(state.name.clone());
+        let reason = failures.reason.clone();
         state.failures = Some(FailureStreak { plan, ..failures });
-        if is_failing && !self.record.open_incidents().any(|it| it.subject == subject) {
+        if is_failing && !self.record.has_open_incident(&subject) {
             incidents::begin(self.record, subject, reason, now);
         }
     }
 }
 
+/// A round in which no voter could deliver a message.
+struct FailedRound {
+    failure: SendFailureKind,
+    /// Whether the message combined several incidents, any of which may have caused a rejection.
+    is_shared: bool,
+    quick_copies: u32,
+    now: WallTime,
+}
+
+/// Whether a notice still describes its incident.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Relevance {
+    Current,
+    Outdated,
+}
+
+/// What becomes of a notice after a failed round.
+enum NextTry {
+    After(Duration),
+    /// The notice is given up. The beginning of an outage is still tried after this pause, if there
+    /// is one, for as long as the outage lasts (N13).
+    GiveUp {
+        pause_for_outage: Option<Duration>,
+    },
+}
+
+impl FailedRound {
+    /// Adds this round to the failures of one notice, and decides on its next try (N3).
+    fn count_against(&self, retry: &mut Retry, relevance: Relevance) -> NextTry {
+        retry.last = self.now;
+        retry.rounds = retry.rounds.saturating_add(1);
+        retry.is_rejected = self.failure == SendFailureKind::Rejected;
+        if !keeps(MonitorRule::Retry) {
+            return NextTry::GiveUp { pause_for_outage: None };
+        }
+        if self.failure == SendFailureKind::Unanswered && retry.copies >= self.quick_copies {
+            return self.next_copy(retry, relevance);
+        }
+        let lasted = self.now.since(retry.since);
+        if retry.is_rejected && self.is_shared && lasted < RETRY_REJECTED_FOR {
+            // The message is split at once, to find the notice that the provider rejects (N10).
+            retry.rounds = retry.rounds.max(TOGETHER_FOR);
+            return NextTry::After(backoff(retry.rounds, lasted));
+        }
+        let pause = if retry.is_rejected {
+            lasted.saturating_mul(3).clamp(MINUTE, RETRY_REJECTED_FOR)
+        } else {
+            backoff(retry.rounds, lasted)
+        };
+        let limit = if retry.is_rejected { RETRY_REJECTED_FOR } else { RETRY_FOR };
+        if lasted < limit {
+            NextTry::After(pause)
+        } else {
+            NextTry::GiveUp { pause_for_outage: Some(pause) }
+        }
+    }
+
+    /// The next copy of an unanswered notice that has had all of its quick copies (N11).
+    fn next_copy(&self, retry: &Retry, relevance: Relevance) -> NextTry {
+        // An early copy replaces no later one, so the last is never sent too soon.
+        let pauses = (retry.copies - self.quick_copies).saturating_sub(retry.revivals);
+        match COPY_PAUSES_MINUTES.get(pauses as usize) {
+            Some(&minutes) if relevance == Relevance::Current => NextTry::After(MINUTE * minutes),
+            Some(_) | None => NextTry::GiveUp { pause_for_outage: None },
+        }
+    }
+}
+
+/// Whether an `earlier` failure describes a round at least as well as a `later` one. The provider's
+/// answer is more specific than another voter's failure to reach the provider.
+fn is_more_specific(earlier: &SendFailure, later: &SendFailure) -> bool {
+    if later.kind != SendFailureKind::Temporary || later.retry_after_ms.is_some() {
+        return false;
+    }
+    later.is_unread || !earlier.is_unread
+}
+
 /// The plan after a round that has carried out the `last` one, and ended with `failure` (N17).
 fn next_plan(last: BacklogPlan, failure: &SendFailure) -> BacklogPlan {
-    match (failure.is_unread, failure.retry_after_ms) {
-        (true, None) => BacklogPlan::Connect,
-        (true, Some(_)) => BacklogPlan::Whole,
-        // A further attempt would be a further copy (N11).
-        (false, _) if failure.kind == SendFailureKind::Unanswered => BacklogPlan::Parts,
-        (false, _) if last == BacklogPlan::WholeThenParts => BacklogPlan::Parts,
-        (false, _) => BacklogPlan::WholeThenParts,
+    if failure.is_unread {
+        return match failure.retry_after_ms {
+            None => BacklogPlan::Connect,
+            Some(_) => BacklogPlan::Whole,
+        };
     }
+    // Without an answer, a further attempt with all notices would be a further copy (N11).
+    if failure.kind == SendFailureKind::Unanswered || last == BacklogPlan::WholeThenParts {
+        return BacklogPlan::Parts;
+    }
+    BacklogPlan::WholeThenParts
 }
 
 /// The notices that an attempt did not get to, because a temporary failure took long. Its sender may
@@ -325,7 +422,10 @@ fn untried_behind<'a>(
         && last.is_some_and(|it| it.kind == kind)
         && outcome.rest == NoticeOutcome::NotTried
         && keeps(MonitorRule::UntriedPassOn);
-    message.notices.get(outcome.each.len()..).filter(|_| is_behind).unwrap_or_default()
+    if !is_behind {
+        return &[];
+    }
+    message.notices.get(outcome.each.len()..).unwrap_or_default()
 }
 
 /// The first notice of each incident, for which its others wait.
@@ -336,12 +436,15 @@ fn first_notices(notices: &[(u64, NoticeKind)]) -> Vec<(u64, NoticeKind)> {
 fn mark_sent(recipient: &mut Recipient, kind: NoticeKind, now: WallTime) {
     if kind == NoticeKind::Acknowledged {
         recipient.knows_acknowledgement = true;
-    } else {
-        if recipient.told == Some(NoticeKind::Down) && !recipient.is_given_up {
-            recipient.alerted.get_or_insert(recipient.at);
-        }
-        (recipient.told, recipient.at) = (Some(kind), now);
-        recipient.reminders += u32::from(kind == NoticeKind::StillDown);
+        return;
+    }
+    if recipient.told == Some(NoticeKind::Down) && !recipient.is_given_up {
+        recipient.alerted.get_or_insert(recipient.at);
+    }
+    recipient.told = Some(kind);
+    recipient.at = now;
+    if kind == NoticeKind::StillDown {
+        recipient.reminders += 1;
     }
 }
 
@@ -350,7 +453,8 @@ fn give_up(recipient: &mut Recipient, kind: NoticeKind, now: WallTime) {
     mark_sent(recipient, kind, now);
     recipient.is_given_up = kind != NoticeKind::Acknowledged;
     if matches!(kind, NoticeKind::StillDown | NoticeKind::Acknowledged) {
-        (recipient.retry, recipient.unconfirmed) = (None, None);
+        recipient.retry = None;
+        recipient.unconfirmed = None;
     }
 }
 
@@ -365,7 +469,8 @@ fn longer_streak(
     failure: &SendFailure,
     now: WallTime,
 ) -> FailureStreak {
-    let (since, count) = before.map_or((now, 0), |it| (it.since, it.count));
+    let since = before.map_or(now, |it| it.since);
+    let count = before.map_or(0, |it| it.count);
     let reason: Arc<str> = one_line(&failure.reason, REASON_BYTES_MAX).into();
     FailureStreak {
         since,
@@ -417,7 +522,10 @@ fn note_success(record: &mut Record, index: usize, now: WallTime) {
 /// Ends the pauses of the contact at `index`, also for what was given up (N13).
 pub(super) fn retry_now(record: &mut Record, index: usize) {
     let state = &mut record.contacts[index];
-    state.failures.iter_mut().for_each(|it| (it.pause_ms, it.asked_ms) = (0, 0));
+    if let Some(failures) = &mut state.failures {
+        failures.pause_ms = 0;
+        failures.asked_ms = 0;
+    }
     let recipients = record.incidents.iter_mut().flat_map(|it| &mut it.recipients);
     let own = recipients.filter(|it| it.contact == state.name);
     own.filter_map(|it| it.retry.as_mut()).for_each(end_pause);
@@ -432,11 +540,17 @@ pub(super) fn retry_unreachable(record: &mut Record) {
     }
 }
 
+/// Makes a notice due now. If it was given up, or waits for its next copy, that uses up one of its
+/// few revivals (N11, N13).
 fn end_pause(retry: &mut Retry) {
-    let awaits_copy = |pause_ms| retry.copies >= QUICK_COPIES && pause_ms >= as_ms(MINUTE);
-    if !retry.pause_ms.is_none_or(awaits_copy) {
+    let is_revival = match retry.pause_ms {
+        Some(pause_ms) => retry.copies >= QUICK_COPIES && pause_ms >= as_ms(MINUTE),
+        None => true,
+    };
+    if !is_revival {
         retry.pause_ms = Some(0);
     } else if retry.revivals < REVIVALS_MAX && keeps(MonitorRule::Revival) {
-        (retry.pause_ms, retry.revivals) = (Some(0), retry.revivals + 1);
+        retry.pause_ms = Some(0);
+        retry.revivals += 1;
     }
 }

@@ -11,7 +11,6 @@
 //! a master and have the recovery sent, so a side that has lost one of them needs a new alert.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
@@ -24,7 +23,7 @@ use crate::message::{ContactMessage, Notice, SendFailure, SendFailureKind};
 use crate::mutant::{MonitorRule, keeps};
 use crate::notify;
 use crate::record::{Incident, NoticeKind, Record, Subject, WHOLE_CLUSTER};
-use crate::roster::{KnownVoter, Roster};
+use crate::roster::Roster;
 use crate::time::{Now, in_words};
 
 /// How long a voter waits for each one before it: more than a request usually takes.
@@ -54,11 +53,28 @@ impl QuorumAlert {
         !self.uncertain.is_empty() || self.incident.recipients.iter().any(|it| it.told.is_some())
     }
 
+    /// Whether a holder of this alert has opened `other` later, and so has ended this one.
+    fn is_superseded_by(&self, other: &Incident) -> bool {
+        let Subject::Quorum(opener) = &other.subject else { return false };
+        self.may_have_arrived()
+            && self.incident.number < other.number
+            && self.holders.contains(opener)
+    }
+
+    /// Whether a voter that has this alert keeps it when a peer offers the `other` one.
+    fn prevails_over(&self, other: &Self) -> bool {
+        if self.may_have_arrived() {
+            return true;
+        }
+        !other.may_have_arrived() && rank(&self.incident) < rank(&other.incident)
+    }
+
     fn mark_told(&mut self, contact: &Name, now: WallTime) {
         notify::add_recipient(&mut self.incident, contact, now);
         let own = self.incident.recipients.iter_mut().filter(|it| it.contact == *contact);
         for recipient in own.filter(|it| it.told.is_none()) {
-            (recipient.told, recipient.at) = (Some(NoticeKind::Down), now);
+            recipient.told = Some(NoticeKind::Down);
+            recipient.at = now;
         }
         self.uncertain.remove(contact);
     }
@@ -71,7 +87,7 @@ pub struct QuorumMemory {
     /// Since when there has been no master, while the alert is not due yet.
     pub unjudged_since: Option<WallTime>,
     pub open: Option<QuorumAlert>,
-    /// Those that no master has adopted yet, oldest first.
+    /// The ended incidents that no master has adopted yet, oldest first.
     pub ended: Vec<Incident>,
 }
 
@@ -94,14 +110,14 @@ struct Attempts {
     is_unreachable: bool,
 }
 
-/// One voter's side of M10.
+/// Decides on one voter when to open, send and end the alert about a lost quorum (M10).
 #[derive(Clone, Debug, Default)]
 pub struct QuorumWatch {
     memory: QuorumMemory,
     /// From when this node sends the open alert; not set yet after a restart.
     turn: Option<LocalTime>,
     attempts: BTreeMap<Name, Attempts>,
-    /// Since when one of its holders has been silent.
+    /// Since when a holder of the open alert has been silent.
     apart_since: Option<LocalTime>,
     /// When this side last lacked a quorum only because voters were rebooting.
     waited_for_reboot: Option<LocalTime>,
@@ -120,58 +136,90 @@ impl QuorumWatch {
     /// Opens the alert when its time has come, and ends it when there is a master.
     pub fn advance(&mut self, inputs: &QuorumInputs<'_>) {
         let QuorumInputs { config, record, roster, now, .. } = *inputs;
-        // It is kept only where the alert is still to come.
+        // Only `open_if_due` stores this time again, for as long as the alert is still to come.
         let stored = self.memory.unjudged_since.take();
         if roster.is_removed {
-            return self.withdraw(inputs);
+            self.withdraw(inputs);
+            return;
         }
         if let Some(judged) = roster.lease_held_since() {
-            return self.end(now.wall_at(judged), now.wall);
+            self.end(now.wall_at(judged), now.wall);
+            return;
         }
         self.memory.open.take_if(|own| is_adopted(record, &own.incident));
-        let Some(delay) = config.watch.quorum.filter(|_| record.watch.is_active) else { return };
-        let (turn, before) = (TURN.min(delay), voters_before(roster));
+        if !record.watch.is_active {
+            return;
+        }
+        let Some(delay) = config.watch.quorum else { return };
         self.retire_if_apart(roster, delay, now);
         if self.memory.open.is_some() {
-            self.turn.get_or_insert(now.local.after(turn * (before + 1)));
-            return;
+            let wait = TURN.min(delay) * (voters_before(roster) + 1);
+            self.turn.get_or_insert(now.local.after(wait));
+        } else if config.watch.covers_cluster() && config.watch.voters.contains(&roster.node) {
+            self.open_if_due(inputs, delay, stored);
         }
-        if !config.watch.covers_cluster() || !config.watch.voters.contains(&roster.node) {
-            return;
-        }
-        let (lease_last_held, reboot) =
-            (roster.lease_last_held(), config.watch.reboot + turn * before);
+    }
+
+    /// Opens the alert once there has been no master for `delay`, and the voters before this node
+    /// have had their turns. `stored` is the beginning of that time, if the memory had one.
+    fn open_if_due(
+        &mut self,
+        inputs: &QuorumInputs<'_>,
+        delay: Duration,
+        stored: Option<WallTime>,
+    ) {
+        let QuorumInputs { config, roster, now, .. } = *inputs;
+        let turn = TURN.min(delay);
+        let earlier_turns = turn * voters_before(roster);
+        let reboot = config.watch.reboot + earlier_turns;
         let election = ELECTION_WITHIN.min(delay);
         if self.is_explained_by_reboot(roster, reboot, election, now)
             && keeps(MonitorRule::CleanStop)
         {
             return;
         }
+
         // After a longer absence this node cannot tell whether the others had a master meanwhile.
         let stored = stored.filter(|since| now.wall.since(*since) < reboot);
-        let remembered = stored.filter(|_| lease_last_held.is_none());
+        let lease_last_held = roster.lease_last_held();
         let observed = now.wall_at(lease_last_held.unwrap_or(now.local.before(roster.vacant_for)));
-        let since = remembered.map_or(observed, |since| since.min(observed));
-        let is_booting = lease_last_held.is_none() && now.uptime() < reboot;
+        let since = match stored {
+            Some(stored) if lease_last_held.is_none() => stored.min(observed),
+            Some(_) | None => observed,
+        };
+        let vacant_before_restart = observed.since(since);
+
+        let is_booting =
+            lease_last_held.is_none() && now.uptime() < reboot && keeps(MonitorRule::Boot);
         let is_due = !roster.has_lease_holder()
             && roster.vacant_for >= election
-            && roster.vacant_for + observed.since(since) >= delay + turn * before
-            && !(is_booting && keeps(MonitorRule::Boot))
+            && roster.vacant_for + vacant_before_restart >= delay + earlier_turns
+            && !is_booting
             && keeps(MonitorRule::NoQuorum);
-        if !is_due {
+        if is_due {
+            self.open(inputs, since);
+        } else if stored.is_some() {
+            self.memory.unjudged_since = stored;
+        } else if roster.vacant_for >= turn && now.wall.since(since) < reboot {
             // An ordinary failover is over before anything is written.
-            let is_worth_storing = roster.vacant_for >= turn && now.wall.since(since) < reboot;
-            self.memory.unjudged_since = stored.or(is_worth_storing.then_some(since));
-        } else {
-            // Two sides that open one in the same millisecond need different numbers.
-            let earlier = config.watch.voters.iter().filter(|it| **it <= roster.node).count();
-            let number = now.wall.0.saturating_sub(earlier as u64);
-            let subject = Subject::Quorum(roster.node.clone());
-            let mut incident = Incident::new(number, subject, "".into(), since);
-            describe(&mut incident, roster);
-            let (uncertain, holders) = (BTreeSet::new(), [roster.node.clone()].into());
-            self.replace(QuorumAlert { incident, uncertain, holders }, Some(now.local));
+            self.memory.unjudged_since = Some(since);
         }
+    }
+
+    fn open(&mut self, inputs: &QuorumInputs<'_>, since: WallTime) {
+        let QuorumInputs { config, roster, now, .. } = *inputs;
+        // Two sides that open an alert in the same millisecond need different numbers.
+        let earlier = config.watch.voters.iter().filter(|it| **it <= roster.node).count();
+        let number = now.wall.0.saturating_sub(earlier as u64);
+        let subject = Subject::Quorum(roster.node.clone());
+        let mut incident = Incident::new(number, subject, "".into(), since);
+        describe(&mut incident, roster);
+        let alert = QuorumAlert {
+            incident,
+            uncertain: BTreeSet::new(),
+            holders: BTreeSet::from([roster.node.clone()]),
+        };
+        self.replace(alert, Some(now.local));
     }
 
     /// Whether voters are rebooting, or have just returned from that and need the time to elect.
@@ -191,15 +239,16 @@ impl QuorumWatch {
     }
 
     /// No master adopts the alerts of a removed node, so it keeps only the recoveries that it owes.
-    fn withdraw(&mut self, &QuorumInputs { config, record, roster, now, .. }: &QuorumInputs<'_>) {
+    fn withdraw(&mut self, inputs: &QuorumInputs<'_>) {
+        let QuorumInputs { config, record, roster, now, .. } = *inputs;
         self.end(now.wall, now.wall);
-        let wants_recovery = |name: &Name| {
-            config.contacts.get(name).is_some_and(|it| it.wants_recovery && !it.is_paused)
-        };
         self.memory.ended.retain_mut(|incident| {
             incident.is_withdrawn = true;
             incident.reason = "the node was removed from the cluster".into();
-            incident.recipients.retain(|it| it.told.is_some() && wants_recovery(&it.contact));
+            incident.recipients.retain(|recipient| {
+                let contact = config.active_contact(&recipient.contact);
+                recipient.told.is_some() && contact.is_some_and(|it| it.wants_recovery)
+            });
             incident.subject == Subject::Quorum(roster.node.clone())
                 && !incident.recipients.is_empty()
                 && !is_adopted(record, incident)
@@ -224,38 +273,45 @@ impl QuorumWatch {
         messages
     }
 
+    /// Ends the open alert once one of its holders has been silent for `delay`. That holder may
+    /// have found a master, which then sends the recovery, so this side needs a new alert.
     fn retire_if_apart(&mut self, roster: &Roster, delay: Duration, now: Now) {
-        let is_gone = |name: &Name| roster.voter(name).is_some_and(KnownVoter::is_silent);
-        let alert = self.memory.open.as_ref().filter(|it| it.holders.iter().any(is_gone));
-        let Some(alert) = alert.filter(|_| keeps(MonitorRule::SideChanges)) else {
+        let Some(alert) = &self.memory.open else {
             self.apart_since = None;
             return;
         };
-        // Doubles, for voters whose links keep changing.
-        let delay = delay * (1 << self.memory.ended.len().min(ENDED_MAX));
+        let is_apart = alert.holders.iter().any(|holder| roster.is_silent(holder));
+        if !is_apart || !keeps(MonitorRule::SideChanges) {
+            self.apart_since = None;
+            return;
+        }
         if !alert.may_have_arrived() {
             self.memory.open = None;
-        } else if now.local.since(*self.apart_since.get_or_insert(now.local)) >= delay {
+            return;
+        }
+        // The delay doubles with each alert, in case the links between the voters keep changing.
+        let delay = delay * (1 << self.memory.ended.len().min(ENDED_MAX));
+        let apart_since = *self.apart_since.get_or_insert(now.local);
+        if now.local.since(apart_since) >= delay {
             self.end(now.wall, now.wall);
         }
     }
 
     /// Takes the open alert of a peer.
     pub fn merge(&mut self, mut theirs: QuorumAlert, inputs: &QuorumInputs<'_>) {
+        if !keeps(MonitorRule::OncePerSide) {
+            return;
+        }
         let QuorumInputs { record, roster, now, .. } = *inputs;
         let number = theirs.incident.number;
         // The peer was away while there was a master, and its alert is about an earlier outage.
         let is_over = is_adopted(record, &theirs.incident)
             || self.memory.ended.iter().any(|it| rank(it) == rank(&theirs.incident))
             || roster.lease_last_held().is_some_and(|it| now.wall_at(it) > WallTime(number));
-        if is_over && keeps(MonitorRule::StaleAlert) || !keeps(MonitorRule::OncePerSide) {
+        if is_over && keeps(MonitorRule::StaleAlert) {
             return;
         }
-        let is_superseded = |own: &QuorumAlert| {
-            let is_by = |holder: &Name| theirs.incident.subject == Subject::Quorum(holder.clone());
-            own.may_have_arrived() && own.incident.number < number && own.holders.iter().any(is_by)
-        };
-        if self.memory.open.as_ref().is_some_and(is_superseded) {
+        if self.memory.open.as_ref().is_some_and(|own| own.is_superseded_by(&theirs.incident)) {
             self.end(now.wall, now.wall);
         }
         theirs.holders.insert(roster.node.clone());
@@ -266,9 +322,7 @@ impl QuorumWatch {
                 }
                 own.holders.append(&mut theirs.holders);
             }
-            Some(own) if own.may_have_arrived() => {}
-            Some(own)
-                if !theirs.may_have_arrived() && rank(&own.incident) < rank(&theirs.incident) => {}
+            Some(own) if own.prevails_over(&theirs) => {}
             Some(_) | None => self.replace(theirs, None),
         }
     }
@@ -281,37 +335,43 @@ impl QuorumWatch {
             return self.withdrawals(now.local);
         }
         let is_turn = self.turn.is_some_and(|turn| now.local >= turn) && !roster.has_lease_holder();
-        let may_send = is_turn && config.watch.quorum.is_some() && !is_silenced(inputs);
-        let Some(alert) = self.memory.open.as_mut().filter(|_| may_send) else { return Vec::new() };
+        if !is_turn || config.watch.quorum.is_none() || is_silenced(inputs) {
+            return Vec::new();
+        }
+        let Some(alert) = &mut self.memory.open else { return Vec::new() };
         if !alert.may_have_arrived()
             && alert.incident.subject == Subject::Quorum(roster.node.clone())
         {
             describe(&mut alert.incident, roster);
         }
-        let active = |name: &Name| config.contacts.get(name).filter(|it| !it.is_paused);
         let lasted = now.wall.since(alert.incident.since);
         for name in &config.watch.notify {
-            if active(name).is_some_and(|contact| lasted >= contact.after) {
+            if config.active_contact(name).is_some_and(|contact| lasted >= contact.after) {
                 notify::add_recipient(&mut alert.incident, name, now.wall);
             }
         }
-        let failing = self.attempts.iter().filter(|(_, attempts)| attempts.failed > 1);
-        for fallback in failing.filter_map(|(name, _)| active(name)?.otherwise.as_ref()) {
-            notify::add_recipient(&mut alert.incident, fallback, now.wall);
+        for (name, attempts) in &self.attempts {
+            if attempts.failed > 1
+                && let Some(contact) = config.active_contact(name)
+                && let Some(fallback) = &contact.otherwise
+            {
+                notify::add_recipient(&mut alert.incident, fallback, now.wall);
+            }
         }
         let mut messages = Vec::new();
-        for name in
-            alert.incident.recipients.iter().filter(|it| it.told.is_none()).map(|it| &it.contact)
-        {
+        for recipient in &alert.incident.recipients {
+            let name = &recipient.contact;
             let attempts = self.attempts.get(name);
-            if active(name).is_none() || attempts.is_some_and(|it| now.local < it.not_before) {
+            let is_pausing = attempts.is_some_and(|it| now.local < it.not_before);
+            if recipient.told.is_some() || config.active_contact(name).is_none() || is_pausing {
                 continue;
             }
             let mut message = message(&alert.incident, name);
             if attempts.is_some_and(|it| it.is_unreachable) && keeps(MonitorRule::ConnectFirst) {
                 message.only_connects = true;
             } else {
-                message.is_repetition = !alert.uncertain.insert(name.clone());
+                message.is_repetition = alert.uncertain.contains(name);
+                alert.uncertain.insert(name.clone());
             }
             messages.push(message);
         }
@@ -321,26 +381,23 @@ impl QuorumWatch {
     /// Takes the outcome of a message of [`Self::begin_attempts`].
     pub fn sent(&mut self, message: &ContactMessage, failure: Option<&SendFailure>, now: Now) {
         let contact = &message.contact;
-        let is_about = |incident: &Incident, kind: NoticeKind| {
-            message
-                .notices
-                .iter()
-                .any(|it| it.incident.number == incident.number && it.kind == kind)
-        };
-        if let Some(ended) = self.memory.ended.iter_mut().find(|it| is_about(it, NoticeKind::Up)) {
-            if is_delivered(&mut self.attempts, contact, failure, now) {
+        let ended = self.memory.ended.iter_mut().find(|it| has_notice(message, it, NoticeKind::Up));
+        if let Some(ended) = ended {
+            if count_attempt(&mut self.attempts, contact, failure, now) == Progress::Finished {
                 ended.recipients.retain(|it| it.contact != *contact);
             }
             return;
         }
-        let open = self.memory.open.as_mut().filter(|it| is_about(&it.incident, NoticeKind::Down));
-        let Some(alert) = open else { return };
+        let Some(alert) = &mut self.memory.open else { return };
+        if !has_notice(message, &alert.incident, NoticeKind::Down) {
+            return;
+        }
         if message.only_connects && failure.is_none() {
             // The other voters may have become reachable together with the server.
             let attempts = self.attempts.entry(contact.clone()).or_default();
             attempts.is_unreachable = false;
             attempts.not_before = now.local.after(PROBING_MIN);
-        } else if is_delivered(&mut self.attempts, contact, failure, now) {
+        } else if count_attempt(&mut self.attempts, contact, failure, now) == Progress::Finished {
             alert.mark_told(contact, now.wall);
         } else if failure.is_some_and(|it| it.kind != SendFailureKind::Unanswered)
             && !message.is_repetition
@@ -356,7 +413,8 @@ impl QuorumWatch {
     }
 
     fn replace(&mut self, alert: QuorumAlert, turn: Option<LocalTime>) {
-        (self.memory.open, self.turn) = (Some(alert), turn);
+        self.memory.open = Some(alert);
+        self.turn = turn;
         self.attempts.clear();
         self.apart_since = None;
     }
@@ -374,16 +432,27 @@ impl QuorumWatch {
     }
 }
 
-/// Counts an attempt. Returns whether its message needs no further one.
-fn is_delivered(
+fn has_notice(message: &ContactMessage, incident: &Incident, kind: NoticeKind) -> bool {
+    message.notices.iter().any(|it| it.incident.number == incident.number && it.kind == kind)
+}
+
+/// Whether a message needs a further attempt.
+#[derive(PartialEq, Eq)]
+enum Progress {
+    Finished,
+    TryAgain,
+}
+
+/// Counts an attempt, and sets the pause before the next one.
+fn count_attempt(
     all: &mut BTreeMap<Name, Attempts>,
     contact: &Name,
     failure: Option<&SendFailure>,
     now: Now,
-) -> bool {
+) -> Progress {
     let Some(failure) = failure else {
         all.remove(contact);
-        return true;
+        return Progress::Finished;
     };
     let attempts = all.entry(contact.clone()).or_default();
     let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempts.failed)).min(PAUSE_MAX);
@@ -391,9 +460,13 @@ fn is_delivered(
     attempts.not_before = now.local.after(pause.max(asked));
     attempts.is_unreachable = failure.is_unread;
     attempts.failed = attempts.failed.saturating_add(1);
-    let is_unanswered = failure.kind == SendFailureKind::Unanswered;
-    attempts.unanswered += u32::from(is_unanswered);
-    is_unanswered && attempts.unanswered >= UNANSWERED_MAX
+    if failure.kind == SendFailureKind::Unanswered {
+        attempts.unanswered += 1;
+        if attempts.unanswered >= UNANSWERED_MAX {
+            return Progress::Finished;
+        }
+    }
+    Progress::TryAgain
 }
 
 /// The alert for one contact.
@@ -408,8 +481,10 @@ pub(super) fn adopt(record: &mut Record, mut incident: Incident, now: WallTime) 
     if !matches!(incident.subject, Subject::Quorum(_)) {
         return;
     }
-    // Its clock may have been ahead, and recorded times are never in the future (M15).
-    incident.recipients.iter_mut().for_each(|it| it.at = it.at.min(now));
+    // The sender's clock may have been ahead, and recorded times are never in the future (M15).
+    for recipient in &mut incident.recipients {
+        recipient.at = recipient.at.min(now);
+    }
     // The isolated side could not know which numbers the others have used.
     while let Some(index) = record.index_of(incident.number) {
         let known = &mut record.incidents[index];
@@ -423,25 +498,26 @@ pub(super) fn adopt(record: &mut Record, mut incident: Incident, now: WallTime) 
         incident.number = incident.number.wrapping_add(1);
     }
     let ended = incident.ended.unwrap_or(now).min(now);
-    (incident.since, incident.ended) = (incident.since.min(ended), Some(ended));
+    incident.since = incident.since.min(ended);
+    incident.ended = Some(ended);
     let unwatched = record.watch.vacant_within(incident.since, ended);
-    let (title, reason) = match unwatched {
-        Duration::ZERO => (None, "the other nodes kept a quorum; monitoring continued".to_owned()),
-        span => (
-            Some(format!("the cluster was down for {}", in_words(span))),
-            format!(
-                "no node was master, so services and monitoring were interrupted for {}",
-                in_words(span)
-            ),
-        ),
-    };
-    (incident.title, incident.reason) = (title.map(Arc::from), reason.into());
+    if unwatched.is_zero() {
+        incident.title = None;
+        incident.reason = "the other nodes kept a quorum; monitoring continued".into();
+    } else {
+        let span = in_words(unwatched);
+        let reason =
+            format!("no node was master, so services and monitoring were interrupted for {span}");
+        incident.title = Some(format!("the cluster was down for {span}").into());
+        incident.reason = reason.into();
+    }
     let others = record.incidents.iter().filter(|other| {
         matches!(other.subject, Subject::Quorum(_)) && other.ended > Some(incident.since)
     });
     incident.recipients.retain(|it| {
         let is_covered = others.clone().any(|other| other.recipient(&it.contact).is_some());
-        it.told.is_some() || !unwatched.is_zero() && !is_covered
+        let is_news = !unwatched.is_zero() && !is_covered;
+        it.told.is_some() || is_news
     });
     record.last_number = record.last_number.max(incident.number);
     let place = record.incidents.partition_point(|other| other.number < incident.number);
@@ -473,39 +549,55 @@ fn is_waiting_for_reboot(roster: &Roster, reboot: Duration, now: Now) -> bool {
 
 /// How many voters on this side have their turn to send before this node (M26).
 fn voters_before(roster: &Roster) -> u32 {
-    roster.peers().map(|peer| u32::from(*peer < roster.node && !roster.small.contains(peer))).sum()
+    let mut count = 0;
+    for peer in roster.peers() {
+        if *peer < roster.node && !roster.small.contains(peer) {
+            count += 1;
+        }
+    }
+    count
 }
 
 /// Silences apply if they cover everything, all voters on this side, or all that are missing.
-fn is_silenced(&QuorumInputs { record, windows, roster, now, .. }: &QuorumInputs<'_>) -> bool {
+fn is_silenced(inputs: &QuorumInputs<'_>) -> bool {
+    let QuorumInputs { record, windows, roster, now, .. } = *inputs;
     let covers = |name: &str| notify::is_name_silenced(record, name, windows, now.wall);
-    let mut missing = roster.voters.iter().filter(|voter| voter.is_silent()).peekable();
-    covers(WHOLE_CLUSTER)
-        || side(roster).all(|name| covers(name))
-        || missing.peek().is_some() && missing.all(|voter| covers(&voter.name))
+    if covers(WHOLE_CLUSTER) || side(roster).all(|name| covers(name)) {
+        return true;
+    }
+    let missing: Vec<_> = roster.voters.iter().filter(|voter| voter.is_silent()).collect();
+    !missing.is_empty() && missing.iter().all(|voter| covers(&voter.name))
 }
 
-/// Words `incident` by what this side knows now.
+/// Sets the texts of `incident` from what this side knows now.
 fn describe(incident: &mut Incident, roster: &Roster) {
-    let [title, reason, advice] = words(roster).map(Arc::from);
-    incident.title = Some(title);
-    incident.reason = reason;
-    incident.advice = Some(advice);
+    let text = alert_text(roster);
+    incident.title = Some(text.title.into());
+    incident.reason = text.reason.into();
+    incident.advice = Some(text.advice.into());
     incident.seen_by = side(roster).cloned().collect();
     incident.seen_by.sort();
 }
 
-/// The title, the reason and the advice of the alert of this side.
-fn words(roster: &Roster) -> [String; 3] {
-    let (node, all, here) = (&roster.node, roster.voters.len() + 1, side(roster).count());
+struct AlertText {
+    title: String,
+    reason: String,
+    advice: String,
+}
+
+fn alert_text(roster: &Roster) -> AlertText {
+    let node = &roster.node;
+    let all = roster.voters.len() + 1;
+    let here = side(roster).count();
     if here * 2 > all {
-        return [
-            "no node has been elected".to_owned(),
-            format!(
-                "{here} of {all} voters are connected, but none is master, so services and monitoring have stopped"
+        return AlertText {
+            title: "no node has been elected".to_owned(),
+            reason: format!(
+                "{here} of {all} voters are connected, but none is master, so services and \
+                 monitoring have stopped"
             ),
-            format!("run quorate status on {node}"),
-        ];
+            advice: format!("run quorate status on {node}"),
+        };
     }
     let missing = roster.voters.iter().filter(|it| roster.peers().all(|peer| *peer != it.name));
     let missing: Vec<_> = missing.map(|voter| &*voter.name).collect();
@@ -514,11 +606,12 @@ fn words(roster: &Roster) -> [String; 3] {
         Some(_) | None => missing.concat(),
     };
     let doubt = if here * 2 == all { "" } else { ", unless the missing nodes still have one" };
-    [
-        format!("{node} has lost {names}"),
-        format!(
-            "no response from {names}; without a majority, services and monitoring have stopped{doubt}"
+    AlertText {
+        title: format!("{node} has lost {names}"),
+        reason: format!(
+            "no response from {names}; without a majority, services and monitoring have \
+             stopped{doubt}"
         ),
-        format!("check the network between the nodes, and that quorate runs on {names}"),
-    ]
+        advice: format!("check the network between the nodes, and that quorate runs on {names}"),
+    }
 }

@@ -6,7 +6,6 @@
 //! page, and no edit takes a vote away: a node that bypasses a broken proxy must not decide alone.
 
 use std::collections::BTreeMap;
-use std::mem;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
@@ -30,15 +29,17 @@ pub(super) fn follow_reports(
     let mut outsiders = BTreeMap::new();
     for (name, check) in &config.checks {
         let Some(target) = target_of(check) else { continue };
-        let (state, reports) = (record.state_mut(name, now.wall), table.of(name));
+        let state = record.state_mut(name, now.wall);
+        let reports = table.of(name);
         // An earlier release has opened this outage. Any of its nodes may have reached the target.
         if state.reach.is_none() && state.is_failing {
             continue;
         }
         let reach = state.reach.get_or_insert_with(|| Reach { target, nodes: [].into() });
-        if mem::replace(&mut reach.target, target) != target && !keeps(MonitorRule::VotesLast) {
+        if reach.target != target && !keeps(MonitorRule::VotesLast) {
             reach.nodes = [].into();
         }
+        reach.target = target;
         let known = &mut reach.nodes;
         let reached = check.nodes.iter().filter(|node| {
             known.contains(node) || reports.iter().any(|it| it.node == **node && has_reached(it))
@@ -93,17 +94,20 @@ pub(super) fn awaits_outsider(
     })
 }
 
+/// The nodes that have ever reached the target; none if that is not recorded for `check`.
 fn reached_by<'a>(state: &'a SubjectState, check: &CheckPolicy) -> Option<&'a [Name]> {
-    target_of(check).and(state.reach.as_ref()).map(|it| &*it.nodes)
+    target_of(check)?;
+    let reach = state.reach.as_ref()?;
+    Some(&reach.nodes)
 }
 
 fn has_reached(report: &NodeReport) -> bool {
-    report.outcome().is_up()
-        || report.observation.result.has_answer && keeps(MonitorRule::AnyAnswer)
+    let has_answer = report.observation.result.has_answer && keeps(MonitorRule::AnyAnswer);
+    report.outcome().is_up() || has_answer
 }
 
-/// None if the rule does not apply to `check`.
+/// The hash of the target that the nodes of `check` share; none if M27 does not apply to `check`.
 fn target_of(check: &CheckPolicy) -> Option<u32> {
     let is_shared = check.mode == CheckMode::Majority && !check.is_paused;
-    check.target.filter(|_| is_shared && keeps(MonitorRule::NeverReached))
+    if is_shared && keeps(MonitorRule::NeverReached) { check.target } else { None }
 }

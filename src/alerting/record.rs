@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::{fmt, slice};
+use std::{fmt, iter, slice};
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig, Severity};
+use crate::finding_id::FindingId;
 use crate::identity::{ByEntry, EntryIdentity, FirstNames};
 use crate::message::SendFailure;
 use crate::mutant::{MonitorRule, keeps};
@@ -54,7 +55,7 @@ pub struct Record {
     pub isolated: Vec<Name>,
     #[serde(skip_serializing_if = "WatchRecord::is_empty")]
     pub watch: WatchRecord,
-    /// The changes of the record of jobs that are reported (R130).
+    /// The number of the last change in the record of jobs that was reported (R130).
     #[serde(skip_serializing_if = "is_default")]
     pub job_changes: u64,
     /// Whether a voter was last seen with a release that knows no warnings (M21).
@@ -86,16 +87,20 @@ pub enum Subject {
     Service(Name),
     /// A job that has no `beat` check of its name (R130).
     Job(Name),
-    /// A finding about the cluster that lasts, by its id: `CODE [of SERVICE] [on NODE]` (M25).
+    /// A lasting finding about the cluster, by its [`FindingId`] (M25).
     Finding(Name),
 }
 
 impl Subject {
     /// The subjects of one check.
     pub fn all_of<'a>(name: &'a Name, check: &'a CheckPolicy) -> impl Iterator<Item = Self> + 'a {
-        let is_each = check.mode == CheckMode::EachNode;
-        let nodes = check.nodes.iter().filter(move |_| is_each).cloned().map(Some);
-        nodes.chain((!is_each).then_some(None)).map(|node| Self::Check(name.clone(), node))
+        let (shared, nodes): (_, &[Name]) = match check.mode {
+            CheckMode::EachNode => (None, &check.nodes),
+            CheckMode::Majority | CheckMode::Beat(_) => {
+                (Some(Self::Check(name.clone(), None)), &[])
+            }
+        };
+        nodes.iter().map(|node| Self::Check(name.clone(), Some(node.clone()))).chain(shared)
     }
 
     pub fn check(&self) -> Option<&Name> {
@@ -154,7 +159,7 @@ impl Subject {
             | Self::Node(name)
             | Self::Service(name) => Some(name),
             Self::Failover | Self::Quorum(_) | Self::Job(_) => Some(WHOLE_CLUSTER),
-            Self::Finding(id) => Some(id.rsplit_once(' ').map_or(WHOLE_CLUSTER, |(_, name)| name)),
+            Self::Finding(id) => Some(FindingId(id).service_or_node().unwrap_or(WHOLE_CLUSTER)),
             Self::Contact(_) => None,
         }
     }
@@ -217,24 +222,33 @@ impl From<String> for Subject {
             Some(("", name)) => return Self::Contact(name.into()),
             Some((first, node)) => (first, Some(Name::from(node))),
         };
-        let named = |prefix| first.strip_prefix(prefix)?.strip_suffix(' ').map(Name::from);
-        if let Some(name) = named("service ").filter(|_| node.is_none()) {
-            return Self::Service(name);
+        if let Some(name) = name_after("monitoring of ", first) {
+            return Self::Unwatched(name, node);
         }
-        if let (Some(name), None) = (named("job "), &node) {
-            return Self::Job(name);
+        if node.is_some() {
+            return Self::Check(first.into(), node);
         }
-        if let (Some(id), None) = (named("finding "), &node) {
-            return Self::Finding(id);
-        }
-        match (named("node "), named("quorum at "), named("monitoring of "), node) {
-            (Some(name), _, _, None) => Self::Node(name),
-            (_, Some(name), _, None) => Self::Quorum(name),
-            (_, _, Some(name), node) => Self::Unwatched(name, node),
-            (.., None) if first == "master " => Self::Failover,
-            (.., node) => Self::Check(first.into(), node),
+        if let Some(name) = name_after("service ", first) {
+            Self::Service(name)
+        } else if let Some(name) = name_after("job ", first) {
+            Self::Job(name)
+        } else if let Some(id) = name_after("finding ", first) {
+            Self::Finding(id)
+        } else if let Some(name) = name_after("node ", first) {
+            Self::Node(name)
+        } else if let Some(name) = name_after("quorum at ", first) {
+            Self::Quorum(name)
+        } else if first == "master " {
+            Self::Failover
+        } else {
+            Self::Check(first.into(), None)
         }
     }
+}
+
+/// The name between `prefix` and the final space of a stored subject.
+fn name_after(prefix: &str, stored: &str) -> Option<Name> {
+    stored.strip_prefix(prefix)?.strip_suffix(' ').map(Name::from)
 }
 
 /// The cluster's verdict on a subject.
@@ -278,11 +292,11 @@ impl CheckState {
 #[serde(default)]
 pub struct SubjectState {
     pub state: CheckState,
-    /// Since when it holds.
+    /// When the subject entered that state.
     pub since: WallTime,
     /// Whether it has gone down and not come up since, whatever is known of it now.
     pub is_failing: bool,
-    /// When that last changed: a few times, oldest first (M5).
+    /// The last few times at which `is_failing` changed, oldest first (M5).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<WallTime>,
     /// When its present failure began, if a dependency explained that at first (R255).
@@ -297,7 +311,7 @@ pub struct SubjectState {
     /// A time since which no master has had a beat, recorded or not (M29).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_bound: Option<WallTime>,
-    /// The failure that this beat reported.
+    /// The failure that the last recorded beat reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_failure: Option<Arc<str>>,
     /// When its job started, until that has a result (M24).
@@ -314,12 +328,26 @@ pub struct SubjectState {
 }
 
 impl SubjectState {
-    /// Whether the subject has a warning, or else an outage, and when that last changed.
-    pub(super) fn state_changes(&self, is_warning: bool) -> (bool, &[WallTime]) {
-        match is_warning {
-            true => (self.warning.is_raised, &self.warning.changes),
-            false => (self.is_failing, &self.changes),
-        }
+    /// Whether the subject has a warning (if `is_warning`) or an outage (if not) at present.
+    pub(super) fn has_problem(&self, is_warning: bool) -> bool {
+        if is_warning { self.warning.is_raised } else { self.is_failing }
+    }
+
+    /// The last few times at which [`Self::has_problem`] changed, oldest first.
+    pub(super) fn problem_changes(&self, is_warning: bool) -> &[WallTime] {
+        if is_warning { &self.warning.changes } else { &self.changes }
+    }
+
+    /// Its times, all of which are past.
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
+        iter::once(&mut self.since)
+            .chain(&mut self.unreachable_since)
+            .chain(&mut self.worked_alone)
+            .chain(&mut self.beat_started)
+            .chain(&mut self.beat_bound)
+            .chain(&mut self.changes)
+            .chain(&mut self.beat)
+            .chain(&mut self.warning.changes)
     }
 
     /// The outcome that agrees with the last decisions.
@@ -345,7 +373,7 @@ pub struct Reach {
 #[serde(default)]
 pub struct WarningState {
     pub is_raised: bool,
-    /// When that last changed: a few times, oldest first (M5).
+    /// The last few times at which `is_raised` changed, oldest first (M5).
     pub changes: Vec<WallTime>,
 }
 
@@ -382,18 +410,18 @@ pub struct Incident {
     pub is_flapping: bool,
     /// Who acknowledged it, and when (N5).
     pub acknowledged: Option<(Arc<str>, WallTime)>,
-    /// The contacts that know of it, or have to.
+    /// The contacts that were told of it, or are due to be told.
     pub recipients: Vec<Recipient>,
     /// Whether it is a warning, and no outage (M19).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_warning: bool,
-    /// It stays as it began, since receivers identify an alert by its labels.
+    /// The severity never changes, since receivers identify an alert by its labels.
     #[serde(default, skip_serializing_if = "is_default")]
     pub severity: Severity,
     /// The state of its check before it began, unless that was up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_before: Option<CheckState>,
-    /// The same when it had ended.
+    /// The state of its check after it ended, unless that was up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_after: Option<CheckState>,
     /// The votes when it began, and when it ended.
@@ -407,10 +435,10 @@ pub struct Incident {
     /// Whether an outage of the uplink explains it (M28). Releases up to 0.11 drop it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_behind_uplink: bool,
-    /// When the planned work ended that it has outlasted.
+    /// The end of the planned work during which the incident began, if it lasted beyond that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overran: Option<WallTime>,
-    /// When the last failure ended, if it is flapping and no further one is part of it (M5).
+    /// For a flapping incident: when its last failure ended. None during a failure (M5).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered: Option<WallTime>,
     /// The causes that it has had, if it can have several (M32). Releases up to 0.11 drop them.
@@ -480,12 +508,18 @@ impl Incident {
 
     /// The next step, for as long as it is open (R271).
     pub fn next_step(&self) -> Option<&str> {
-        self.advice.as_deref().filter(|_| self.ended.is_none())
+        if self.ended.is_some() {
+            return None;
+        }
+        self.advice.as_deref()
     }
 
-    /// Its reason and its next step, where there is one place for both.
+    /// Its reason and its next step, for output that has only one field for both.
     pub fn explanation(&self) -> String {
-        self.next_step().iter().fold(self.reason.to_string(), |why, step| format!("{why}; {step}"))
+        match self.next_step() {
+            Some(step) => format!("{}; {step}", self.reason),
+            None => self.reason.to_string(),
+        }
     }
 
     /// Its key, which stays the same through failovers, recoveries and renames (N2, M16).
@@ -496,7 +530,8 @@ impl Incident {
     /// Makes it an outage or a warning of `check`, with the severity that follows.
     pub(crate) fn classify(&mut self, check: &CheckPolicy, is_warning: bool) {
         let highest = if is_warning { Severity::Warning } else { Severity::Critical };
-        (self.is_warning, self.severity) = (is_warning, check.severity.min(highest));
+        self.is_warning = is_warning;
+        self.severity = check.severity.min(highest);
     }
 
     /// The state that it stands for.
@@ -508,14 +543,37 @@ impl Incident {
     /// it was planned, if the uplink explains it (M28), or if its only failure has got an incident of
     /// its own (M5).
     pub fn unplanned_span(&self) -> Option<(WallTime, Option<WallTime>)> {
+        if self.is_planned || self.is_behind_uplink {
+            return None;
+        }
         let since = self.overran.unwrap_or(self.since);
-        (!self.is_planned && !self.is_behind_uplink && self.recovered.is_none_or(|it| it > since))
-            .then_some((self.overran.unwrap_or(self.began()), self.recovered.or(self.ended)))
+        if self.recovered.is_some_and(|recovered| recovered <= since) {
+            return None;
+        }
+        let from = self.overran.unwrap_or(self.began());
+        let until = self.recovered.or(self.ended);
+        Some((from, until))
     }
 
     /// What `contact` knows of it.
     pub fn recipient(&self, contact: &Name) -> Option<&Recipient> {
         self.recipients.iter().find(|recipient| recipient.contact == *contact)
+    }
+
+    /// Ends the incident without a recovery, because its subject is no longer watched.
+    pub(super) fn withdraw(&mut self, now: WallTime) {
+        self.ended.get_or_insert(now);
+        self.is_withdrawn = true;
+    }
+
+    /// The past times on which its messages depend.
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
+        iter::once(&mut self.since)
+            .chain(&mut self.ended)
+            .chain(&mut self.overran)
+            .chain(&mut self.spread)
+            .chain(&mut self.recovered)
+            .chain(self.recipients.iter_mut().flat_map(Recipient::times_mut))
     }
 }
 
@@ -575,6 +633,11 @@ pub struct Recipient {
 }
 
 impl Recipient {
+    /// Whether the last notice was delivered, rather than given up or not sent yet.
+    pub(super) fn was_reached(&self) -> bool {
+        self.told.is_some() && !self.is_given_up
+    }
+
     /// Its times, all of which are past.
     fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
         let retry = self.retry.iter_mut().flat_map(|it| [&mut it.since, &mut it.last]);
@@ -664,12 +727,15 @@ impl ContactState {
     pub(super) fn summarize(&mut self) {
         let all = self.messages.iter().flat_map(|message| &message.notices).copied();
         self.sending = all.filter(|(_, kind)| *kind != NoticeKind::Acknowledged).collect();
-        (self.attempt, self.is_repetition) = match &self.messages[..] {
-            [one] if one.notices == self.sending => {
-                (one.attempt.as_ref().map(|it| it.id), one.is_repetition)
-            }
-            _ => (None, !self.sending.is_empty()),
-        };
+        if let [only] = &self.messages[..]
+            && only.notices == self.sending
+        {
+            self.attempt = only.attempt.as_ref().map(|it| it.id);
+            self.is_repetition = only.is_repetition;
+        } else {
+            self.attempt = None;
+            self.is_repetition = !self.sending.is_empty();
+        }
     }
 
     /// Its times, all of which are past.
@@ -800,8 +866,9 @@ impl Record {
 
     /// The state of a check that has one for all nodes. It is added if the check is new.
     pub(super) fn state_mut(&mut self, check: &Name, now: WallTime) -> &mut SubjectState {
-        let new = || SubjectState { since: now, ..SubjectState::default() };
-        self.states.entry(Subject::Check(check.clone(), None)).or_insert_with(new)
+        self.states
+            .entry(Subject::Check(check.clone(), None))
+            .or_insert_with(|| SubjectState { since: now, ..SubjectState::default() })
     }
 
     /// When a voter last connected to a contact in order to send later (N17).
@@ -814,10 +881,20 @@ impl Record {
         self.incidents.iter().filter(|incident| incident.ended.is_none())
     }
 
+    pub(super) fn open_incidents_mut(&mut self) -> impl Iterator<Item = &mut Incident> {
+        self.incidents.iter_mut().filter(|incident| incident.ended.is_none())
+    }
+
+    pub(super) fn has_open_incident(&self, subject: &Subject) -> bool {
+        self.open_incidents().any(|incident| incident.subject == *subject)
+    }
+
     /// How many more outages may be opened. Warnings take none of that room (M20).
     pub(super) fn room_for_outages(&self) -> usize {
-        let counts = |it: &&Incident| !it.is_warning || !keeps(MonitorRule::RoomForOutages);
-        OPEN_MAX.saturating_sub(self.open_incidents().filter(counts).count())
+        let outages = self
+            .open_incidents()
+            .filter(|it| !it.is_warning || !keeps(MonitorRule::RoomForOutages));
+        OPEN_MAX.saturating_sub(outages.count())
     }
 
     /// The checks under planned work: those in `windows`, and the silenced ones. A silence does not
@@ -842,22 +919,27 @@ impl Record {
             }
         }
         windows.extend(silenced.into_iter().cloned());
-        let unplanned_in = |state: CheckState| {
-            let subjects = self.states.iter().filter(move |(_, it)| it.state == state);
-            let mut names = BTreeSet::new();
-            names
-                .extend(subjects.filter_map(|it| it.0.check()).filter(|it| !windows.contains(*it)));
-            names
-        };
-        let (down, mut behind) =
-            (unplanned_in(CheckState::Down), unplanned_in(CheckState::Unreachable));
+        let down = self.unplanned_checks_in(CheckState::Down, &windows);
+        let mut behind = self.unplanned_checks_in(CheckState::Unreachable, &windows);
         behind.retain(|name| {
-            let needs = config.checks.get(*name).map_or(&[][..], |it| it.needs.as_slice());
-            needs.iter().any(|it| windows.contains(it))
-                && !needs.iter().chain([*name]).any(|it| down.contains(it))
+            let Some(check) = config.checks.get(*name) else { return false };
+            let needs_planned_check = check.needs.iter().any(|it| windows.contains(it));
+            let has_other_cause =
+                down.contains(name) || check.needs.iter().any(|it| down.contains(it));
+            needs_planned_check && !has_other_cause
         });
         windows.extend(behind.into_iter().cloned());
         windows
+    }
+
+    /// The checks that have a subject in `state`, except for the `planned` ones.
+    fn unplanned_checks_in(&self, state: CheckState, planned: &BTreeSet<Name>) -> BTreeSet<&Name> {
+        self.states
+            .iter()
+            .filter(|(_, known)| known.state == state)
+            .filter_map(|(subject, _)| subject.check())
+            .filter(|name| !planned.contains(*name))
+            .collect()
     }
 
     /// The incident with that number.
@@ -872,21 +954,22 @@ impl Record {
         })
     }
 
-    /// Whether `contact` is an open incident (N3).
+    /// Whether an incident about `contact` is open (N3).
     pub fn is_failing(&self, contact: &Name) -> bool {
         self.open_incidents().any(|incident| incident.subject.is_contact(contact))
     }
 
     /// Takes over the messages that a master of release 0.6 has left.
     pub(super) fn adopt_messages(&mut self) {
-        for state in self.contacts.iter_mut().filter(|it| it.messages.is_empty()) {
-            let attempt = |id| SendAttempt { id, ..SendAttempt::default() };
-            state.messages.extend((!state.sending.is_empty()).then(|| OpenMessage {
-                notices: state.sending.clone(),
-                is_repetition: state.is_repetition,
-                attempt: state.attempt.map(attempt),
-                ..OpenMessage::default()
-            }));
+        for state in &mut self.contacts {
+            if state.messages.is_empty() && !state.sending.is_empty() {
+                state.messages.push(OpenMessage {
+                    notices: state.sending.clone(),
+                    is_repetition: state.is_repetition,
+                    attempt: state.attempt.map(|id| SendAttempt { id, ..SendAttempt::default() }),
+                    ..OpenMessage::default()
+                });
+            }
         }
     }
 
@@ -896,8 +979,11 @@ impl Record {
 
     /// The longest silence of `quorate silence` that covers `check` at `now`.
     pub fn silence_of(&self, check: &str, now: WallTime) -> Option<&Silence> {
-        let covers = |it: &&Silence| it.check.as_deref().is_none_or(|name| name == check);
-        self.silences.iter().filter(covers).filter(|it| now < it.until).max_by_key(|it| it.until)
+        self.silences
+            .iter()
+            .filter(|it| it.check.as_deref().is_none_or(|name| name == check))
+            .filter(|it| now < it.until)
+            .max_by_key(|it| it.until)
     }
 
     /// A number that was never used. It follows the wall clock, so that a cluster that was restored
@@ -925,21 +1011,9 @@ impl Record {
     }
 
     fn past_times(&mut self, mut visit: impl FnMut(&mut WallTime)) {
-        for state in self.states.values_mut() {
-            visit(&mut state.since);
-            state.unreachable_since.iter_mut().chain(&mut state.worked_alone).for_each(&mut visit);
-            state.beat_started.iter_mut().chain(&mut state.beat_bound).for_each(&mut visit);
-            state.changes.iter_mut().chain(&mut state.beat).for_each(&mut visit);
-            state.warning.changes.iter_mut().for_each(&mut visit);
-        }
+        self.states.values_mut().flat_map(SubjectState::times_mut).for_each(&mut visit);
         self.watch.times_mut().for_each(&mut visit);
-        for incident in &mut self.incidents {
-            visit(&mut incident.since);
-            incident.ended.iter_mut().chain(&mut incident.overran).for_each(&mut visit);
-            incident.spread.iter_mut().for_each(&mut visit);
-            incident.recovered.iter_mut().for_each(&mut visit);
-            incident.recipients.iter_mut().flat_map(Recipient::times_mut).for_each(&mut visit);
-        }
+        self.incidents.iter_mut().flat_map(Incident::times_mut).for_each(&mut visit);
         self.contacts.iter_mut().flat_map(ContactState::times_mut).for_each(&mut visit);
     }
 }

@@ -35,7 +35,7 @@ pub struct ObservationBatch {
 }
 
 impl ObservationBatch {
-    /// The same within the limits for names and results, whatever its sender has done (N7).
+    /// This batch, cut to the limits for names and results, whatever its sender has done (N7).
     pub fn bounded(mut self) -> Self {
         self.observations.retain(|(name, _)| name.len() <= NAME_BYTES_MAX);
         for (_, observation) in &mut self.observations {
@@ -53,7 +53,7 @@ pub struct NodeReport {
     pub observation: Observation,
     /// When its probe began, by this node's clock.
     pub probed: LocalTime,
-    /// That node's last observation of a failure, if this is none.
+    /// That node's last observation of a failure, unless `observation` is a failure itself.
     pub earlier_failure: Option<Observation>,
     revision: u64,
 }
@@ -76,8 +76,10 @@ impl NodeReport {
 
     /// Takes the next observation of the same node. Returns the previous outcome.
     fn replace(&mut self, new: Observation, probed: LocalTime, revision: u64) -> ProbeOutcome {
-        let (before, old) = (self.outcome(), mem::replace(&mut self.observation, new));
-        (self.probed, self.revision) = (probed, revision);
+        let before = self.outcome();
+        let old = mem::replace(&mut self.observation, new);
+        self.probed = probed;
+        self.revision = revision;
         if self.outcome() == ProbeOutcome::Down {
             self.earlier_failure = None;
         } else if before == ProbeOutcome::Down {
@@ -130,13 +132,19 @@ impl ReportTable {
                 continue;
             }
             let found = reports.nodes.binary_search_by(|report| report.node.cmp(node));
-            let (outcome, revision) = (observation.result.outcome, batch.revision);
+            let outcome = observation.result.outcome;
+            let revision = batch.revision;
             let probed = now.before(batch.sent.since(observation.probed));
             let before = match found {
                 Ok(place) => Some(reports.nodes[place].replace(observation, probed, revision)),
                 Err(place) => {
-                    let (node, earlier_failure) = (node.clone(), None);
-                    let new = NodeReport { node, observation, probed, earlier_failure, revision };
+                    let new = NodeReport {
+                        node: node.clone(),
+                        observation,
+                        probed,
+                        earlier_failure: None,
+                        revision,
+                    };
                     reports.nodes.insert(place, new);
                     None
                 }
@@ -150,7 +158,8 @@ impl ReportTable {
 
     fn note_batch(&mut self, node: &Name, now: LocalTime) {
         let Some(known) = self.heard.iter_mut().find(|it| it.node == *node) else {
-            return self.heard.push(Reporter { node: node.clone(), since: now, last: now });
+            self.heard.push(Reporter { node: node.clone(), since: now, last: now });
+            return;
         };
         if now.since(known.last) >= SILENT_AFTER {
             // The batches that have waited in the connection arrive now, and so are dated too late.
@@ -168,13 +177,19 @@ impl ReportTable {
 
     /// Forgets the checks that `revision` does not have, unless a later one has them.
     pub fn retain(&mut self, revision: u64, has_check: impl Fn(&str) -> bool) {
-        let is_later = |report: &NodeReport| report.revision > revision;
-        self.checks.retain(|name, reports| has_check(name) || reports.nodes.iter().any(is_later));
+        self.checks.retain(|name, reports| {
+            has_check(name) || reports.nodes.iter().any(|report| report.revision > revision)
+        });
     }
 
     /// The latest reports about a check, however old, in the order of their nodes.
     pub fn of(&self, check: &str) -> &[NodeReport] {
         self.checks.get(check).map_or(&[], |reports| &reports.nodes)
+    }
+
+    /// The latest report of `node` about a check, however old.
+    pub(super) fn of_node(&self, check: &str, node: &Name) -> Option<&NodeReport> {
+        self.of(check).iter().find(|report| report.node == *node)
     }
 
     /// When the last batch from `node` arrived.

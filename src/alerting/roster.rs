@@ -74,9 +74,18 @@ impl KnownVoter {
         self.link == VoterLink::Silent
     }
 
+    /// When it last responded, or when it was first listed if it never has.
+    pub(super) fn silent_since(&self) -> LocalTime {
+        self.last_heard.unwrap_or(self.listed)
+    }
+
     /// When it stopped cleanly, if it has not been heard since.
     pub(super) fn stopped(&self) -> Option<LocalTime> {
-        self.announced_stop.filter(|at| self.last_heard <= Some(at.after(STOP_WITHIN)))
+        let announced = self.announced_stop?;
+        if self.last_heard.is_some_and(|heard| heard > announced.after(STOP_WITHIN)) {
+            return None;
+        }
+        Some(announced)
     }
 }
 
@@ -112,7 +121,7 @@ pub struct Roster {
     pub(super) services: Vec<(ServiceSample, LocalTime)>,
     /// The findings of the assessment.
     pub findings: FindingTimes,
-    /// Those of this node and of the voters that it hears.
+    /// The last downtimes of this node and of the reachable voters.
     pub downtimes: Vec<Downtime>,
     /// Whether an operator has asked for maintenance of the whole cluster.
     pub is_in_maintenance: bool,
@@ -120,7 +129,7 @@ pub struct Roster {
     pub next_step: Option<String>,
     observed: Option<LocalTime>,
     current: Option<Tenure>,
-    /// The last one that counts, before the current one.
+    /// The last tenure before the current one that was long enough to count.
     previous: Option<Tenure>,
 }
 
@@ -131,28 +140,24 @@ impl Roster {
 
     /// Takes a sample. It expects about one per second.
     pub fn observe(&mut self, sample: ClusterSample, now: LocalTime) {
-        let known = |VoterSample { name, link, silent_for, is_excused }| {
-            let old = self.voter(&name);
-            let heard = silent_for.map(|span| now.before(span));
-            KnownVoter {
-                last_heard: heard.max(old.and_then(|old| old.last_heard)),
-                listed: old.map_or(now, |old| old.listed),
-                announced_stop: old.and_then(|old| old.announced_stop),
-                name,
-                link,
-                is_excused,
-            }
-        };
-        self.voters = sample.voters.into_iter().map(known).collect();
-        (self.master, self.is_upgraded) = (sample.master, sample.is_upgraded);
-        (self.knows_warnings, self.is_removed) = (sample.knows_warnings, sample.is_removed);
+        self.voters = sample.voters.into_iter().map(|it| self.updated_voter(it, now)).collect();
+        self.master = sample.master;
+        self.is_upgraded = sample.is_upgraded;
+        self.knows_warnings = sample.knows_warnings;
+        self.is_removed = sample.is_removed;
         self.knows_beat_bounds = sample.knows_beat_bounds;
-        (self.holders, self.small) = (sample.holders, sample.small);
+        self.holders = sample.holders;
+        self.small = sample.small;
         let ended =
             self.current.take_if(|it| Some(&it.lease_holder) != sample.lease_holder.as_ref());
-        self.previous = ended.filter(Tenure::counts).or(self.previous.take());
+        if let Some(ended) = ended
+            && ended.counts()
+        {
+            self.previous = Some(ended);
+        }
         if let Some(lease_holder) = sample.lease_holder {
-            self.current.get_or_insert(Tenure { lease_holder, from: now, until: now }).until = now;
+            let tenure = self.current.get_or_insert(Tenure { lease_holder, from: now, until: now });
+            tenure.until = now;
         }
         let passed = self.observed.replace(now).map_or(Duration::ZERO, |last| now.since(last));
         self.vacant_for = match self.lease_held_since() {
@@ -161,18 +166,39 @@ impl Roster {
         };
     }
 
+    /// Combines `sample` with what was known of that voter before.
+    fn updated_voter(&self, sample: VoterSample, now: LocalTime) -> KnownVoter {
+        let old = self.voter(&sample.name);
+        let heard = sample.silent_for.map(|span| now.before(span));
+        KnownVoter {
+            last_heard: heard.max(old.and_then(|old| old.last_heard)),
+            listed: old.map_or(now, |old| old.listed),
+            announced_stop: old.and_then(|old| old.announced_stop),
+            name: sample.name,
+            link: sample.link,
+            is_excused: sample.is_excused,
+        }
+    }
+
     /// Takes the states of all services. It expects them at each change.
     pub fn observe_services(&mut self, samples: Vec<ServiceSample>, now: LocalTime) {
-        let known = |new: ServiceSample| match self.services.iter().find(|it| it.0.name == new.name)
-        {
-            Some((old, since)) => old.followed_by(*since, new, now),
-            None => (new, now),
-        };
-        self.services = samples.into_iter().map(known).collect();
+        let mut services = Vec::new();
+        for new in samples {
+            services.push(match self.service(&new.name) {
+                Some((old, since)) => old.followed_by(*since, new, now),
+                None => (new, now),
+            });
+        }
+        self.services = services;
+    }
+
+    /// The service `name`, and since when it has been running, or has not.
+    pub(super) fn service(&self, name: &str) -> Option<&(ServiceSample, LocalTime)> {
+        self.services.iter().find(|(service, _)| *service.name == *name)
     }
 
     pub(super) fn has_service(&self, name: &Name) -> bool {
-        self.services.iter().any(|(service, _)| service.name == *name)
+        self.service(name).is_some()
     }
 
     /// Whether a service is down that no operator has stopped or is working on.
@@ -180,7 +206,7 @@ impl Roster {
         self.services.iter().any(|(it, _)| matches!(it.condition, ServiceCondition::Down(_)))
     }
 
-    /// Whether `voter` has taken services with it, which no node takes over because of maintenance.
+    /// Whether `voter` was the last master, and maintenance keeps its services from moving.
     pub(super) fn has_lost_services_with(&self, voter: &KnownVoter) -> bool {
         self.master.is_none()
             && self.previous.as_ref().is_some_and(|it| it.lease_holder == voter.name)
@@ -189,8 +215,11 @@ impl Roster {
 
     /// The daemon of `voter` is about to exit, on request.
     pub fn note_stop(&mut self, voter: &str, now: LocalTime) {
-        let named = self.voters.iter_mut().filter(|it| *it.name == *voter);
-        named.for_each(|it| it.announced_stop = Some(now));
+        for known in &mut self.voters {
+            if *known.name == *voter {
+                known.announced_stop = Some(now);
+            }
+        }
     }
 
     /// The voters that this node reaches directly.
@@ -201,6 +230,11 @@ impl Roster {
     /// Whether that voter is reachable only through a peer.
     pub fn is_behind_peer(&self, name: &str) -> bool {
         self.voter(name).is_some_and(|it| it.link == VoterLink::ThroughPeer)
+    }
+
+    /// Whether `name` is another voter that neither this node nor a peer reaches.
+    pub(super) fn is_silent(&self, name: &str) -> bool {
+        self.voter(name).is_some_and(KnownVoter::is_silent)
     }
 
     pub(super) fn voter(&self, name: &str) -> Option<&KnownVoter> {
@@ -224,7 +258,10 @@ impl Roster {
 
     /// When this process last knew of a lease holder.
     pub(super) fn lease_last_held(&self) -> Option<LocalTime> {
-        self.current.as_ref().filter(|it| it.counts()).or(self.previous.as_ref()).map(|it| it.until)
+        match &self.current {
+            Some(current) if current.counts() => Some(current.until),
+            Some(_) | None => self.previous.as_ref().map(|previous| previous.until),
+        }
     }
 
     /// For a node that has taken over at `took_over`: when the previous holder ended, if this

@@ -1,12 +1,12 @@
 //! When one node probes one check, and when a result is confirmed (M1, M2).
 
-use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::time::{LocalTime, WallTime, as_ms};
 
 use crate::config::CheckPolicy;
+use crate::hash::stable_hash;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::{Observation, ProbeOutcome, ProbeResult};
 use crate::time::Now;
@@ -43,11 +43,13 @@ impl ProbeSchedule {
     /// The schedule of `node`, whose first probe is due at `first`; none if it does not probe that
     /// check. The name spreads the checks over the interval, and the nodes divide it (M1).
     pub fn new(name: &str, check: &CheckPolicy, node: &str, first: LocalTime) -> Option<Self> {
-        let place = check.nodes.iter().position(|it| **it == *node).filter(|_| !check.is_paused)?;
+        if check.is_paused {
+            return None;
+        }
+        let place = check.nodes.iter().position(|it| **it == *node)?;
         let place = if keeps(MonitorRule::Stagger) { place as u64 } else { 0 };
-        let mix = |sum: u64, byte| (sum ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         Some(Self {
-            offset_ms: name.bytes().fold(0, mix) >> 32,
+            offset_ms: stable_hash(name.bytes()),
             place,
             next: Some(first),
             running: None,
@@ -61,7 +63,10 @@ impl ProbeSchedule {
 
     /// When the next probe is due; none while one runs.
     pub fn due(&self) -> Option<LocalTime> {
-        self.next.filter(|_| self.running.is_none())
+        if self.running.is_some() {
+            return None;
+        }
+        self.next
     }
 
     /// The confirmed view of this node.
@@ -84,11 +89,12 @@ impl ProbeSchedule {
         }
     }
 
-    /// The same, unless this node has also found `outcome`, or that is no finding. An error of
-    /// this node may have passed, like an overload, and its vote may be needed.
+    /// Asks for a probe out of turn because another node has found `outcome`, unless this node
+    /// agrees or `outcome` is an error. An error of this node is no reason to wait: it may have
+    /// passed, like an overload, and the vote of this node may be needed.
     pub fn probe_early_unless(&mut self, outcome: ProbeOutcome, time: LocalTime) {
-        let own = self.confirmed.as_ref().map_or(outcome, |known| known.result.outcome);
-        if own != outcome && outcome != ProbeOutcome::Error {
+        let Some(own) = &self.confirmed else { return };
+        if own.result.outcome != outcome && outcome != ProbeOutcome::Error {
             self.probe_early(time);
         }
     }
@@ -103,33 +109,36 @@ impl ProbeSchedule {
         let began = self.running.take()?;
         let outcome = result.outcome;
         let before = self.confirmed.as_ref().map(|known| known.result.outcome);
-        let needed = match outcome {
-            _ if before == Some(outcome) || !keeps(MonitorRule::Confirm) => 1,
-            ProbeOutcome::Warning if before == Some(ProbeOutcome::Down) => check.rises,
-            ProbeOutcome::Down | ProbeOutcome::Warning => check.fails,
-            ProbeOutcome::Up => check.rises,
-            ProbeOutcome::Error => 1,
+        let seen = match self.streak.take() {
+            Some((previous, count)) if previous == outcome => count + 1,
+            Some(_) | None => 1,
         };
-        let seen = self.streak.take().filter(|(it, _)| *it == outcome).map_or(1, |(_, n)| n + 1);
         if seen == 1 {
             self.streak_began = began.wall;
         }
         self.unconfirmed = self.unconfirmed.saturating_add(1);
         // A warning lies between up and down, so every other change is evidence for it too (M19).
         let is_between = outcome == ProbeOutcome::Warning && keeps(MonitorRule::MixedStreak);
-        if (if is_between { self.unconfirmed } else { seen }) < needed {
+        let supporting = if is_between { self.unconfirmed } else { seen };
+        if supporting < results_needed(check, before, outcome) {
             self.streak = Some((outcome, seen));
             self.next = Some(now.local.after(check.confirm));
             return None;
         }
         // A dependency that has failed too briefly to be down may still explain a failure (M5).
-        let has_wavered = mem::take(&mut self.unconfirmed) > 1
-            && outcome.is_up()
-            && keeps(MonitorRule::BriefFailure);
-        let same = self.confirmed.as_ref().filter(|_| before == Some(outcome));
-        let (confirmed, since) =
-            same.map_or((began.local, self.streak_began), |o| (o.confirmed, o.since));
-        let confirmed = if has_wavered { began.local } else { confirmed };
+        let has_failed_briefly =
+            self.unconfirmed > 1 && outcome.is_up() && keeps(MonitorRule::BriefFailure);
+        self.unconfirmed = 0;
+        let mut confirmed = began.local;
+        let mut since = self.streak_began;
+        if let Some(known) = &self.confirmed
+            && known.result.outcome == outcome
+        {
+            since = known.since;
+            if !has_failed_briefly {
+                confirmed = known.confirmed;
+            }
+        }
         let result =
             Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });
         self.confirmed = Some(Observation { result, probed: began.local, confirmed, since });
@@ -143,7 +152,8 @@ impl ProbeSchedule {
         if self.awaits_recovery() { check.every.min(FAILING_INTERVAL) } else { check.every }
     }
 
-    /// More probes would only prolong the refusal of a target that limits its rate.
+    /// Whether this node reports a failure, and so probes more often (M31). A target that limits
+    /// its rate is exempt: more probes would only prolong its refusal.
     fn awaits_recovery(&self) -> bool {
         let Some(Observation { result, .. }) = &self.confirmed else { return false };
         result.outcome == ProbeOutcome::Down
@@ -160,5 +170,18 @@ impl ProbeSchedule {
         let may_skip = !self.awaits_recovery() || left_ms + every_ms <= as_ms(FAILING_INTERVAL);
         let skipped_ms = if may_skip && left_ms < every_ms / 10 { every_ms } else { 0 };
         LocalTime(now.local.0 + left_ms + skipped_ms)
+    }
+}
+
+/// How many results in a row confirm a change from `before` to `outcome` (M2).
+fn results_needed(check: &CheckPolicy, before: Option<ProbeOutcome>, outcome: ProbeOutcome) -> u32 {
+    if before == Some(outcome) || !keeps(MonitorRule::Confirm) {
+        return 1;
+    }
+    match outcome {
+        ProbeOutcome::Warning if before == Some(ProbeOutcome::Down) => check.rises,
+        ProbeOutcome::Down | ProbeOutcome::Warning => check.fails,
+        ProbeOutcome::Up => check.rises,
+        ProbeOutcome::Error => 1,
     }
 }

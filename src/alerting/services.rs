@@ -43,7 +43,7 @@ pub enum ServiceCondition {
 }
 
 impl ServiceSample {
-    /// What follows from the `next` sample of this service, and since when that has been so.
+    /// The state of this service after the `next` sample, and since when it has had that state.
     pub(super) fn followed_by(
         &self,
         since: LocalTime,
@@ -65,17 +65,18 @@ impl ServiceSample {
 /// Ends an incident about the service `name` if that runs steadily, and withdraws the incident if
 /// the service was stopped or removed.
 pub(super) fn end_if_settled(open: &mut Incident, name: &str, roster: &Roster, now: Now) {
-    let service = roster.services.iter().find(|(it, _)| *it.name == *name);
-    match service.map(|(it, since)| (&it.condition, *since)) {
-        Some((ServiceCondition::Running, since)) if now.local.since(since) >= STEADY_AFTER => {
-            let is_outage = matches!(open.subject, Subject::Service(_));
-            open.ended =
-                Some(if is_outage { now.wall_at(since).max(open.since) } else { now.wall });
-        }
-        Some((ServiceCondition::Stopped, _)) | None => {
-            (open.ended, open.is_withdrawn) = (Some(now.wall), true)
-        }
-        Some(_) => {}
+    let Some((service, since)) = roster.service(name) else {
+        open.withdraw(now.wall);
+        return;
+    };
+    if service.condition == ServiceCondition::Stopped {
+        open.withdraw(now.wall);
+    } else if service.condition == ServiceCondition::Running
+        && now.local.since(*since) >= STEADY_AFTER
+    {
+        let is_outage = matches!(open.subject, Subject::Service(_));
+        let ended = if is_outage { now.wall_at(*since).max(open.since) } else { now.wall };
+        open.ended = Some(ended);
     }
 }
 
@@ -86,7 +87,7 @@ pub(super) fn update_incidents(
     roster: &Roster,
     now: Now,
 ) {
-    for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+    for open in record.open_incidents_mut() {
         if let Subject::Service(name) = open.subject.clone() {
             end_if_settled(open, &name, roster, now);
             // A reminder must not announce a try that is over.
@@ -97,40 +98,54 @@ pub(super) fn update_incidents(
             }
         }
     }
-    for (service, since) in roster.services.iter().filter(|_| !config.watch.notify.is_empty()) {
-        let (reason, delay) = match &service.condition {
-            ServiceCondition::Down(reason) => (reason.as_str(), ABSENCE_MIN),
-            ServiceCondition::Starting => ("its start has not finished", TRANSITION_MAX),
-            ServiceCondition::Stopping => ("its stop has not finished", TRANSITION_MAX),
-            ServiceCondition::Running
-            | ServiceCondition::Maintained
-            | ServiceCondition::Stopped => continue,
-        };
-        let subject = Subject::Service(service.name.clone());
-        // The time without a master is the quorum's incident. A new master gets its time to start.
-        let vacant_for = record.watch.vacant_within(now.wall_at(*since), now.wall);
-        if now.local.since(*since) >= vacant_for + delay
-            && record.open_incidents().all(|it| it.subject != subject)
-            && record.room_for_outages() > 0
-        {
-            let node = &roster.node;
-            let since = now.wall_at(*since);
-            let off_since = blackout::began(roster).filter(|_| !vacant_for.is_zero());
-            let advice = match service.condition {
-                ServiceCondition::Down(_) => advice_for_outage(service, roster),
-                ServiceCondition::Running
-                | ServiceCondition::Starting
-                | ServiceCondition::Stopping
-                | ServiceCondition::Maintained
-                | ServiceCondition::Stopped => {
-                    format!("if that lasts, read the log of the service runner on {node}")
-                }
-            };
-            let incident = incidents::begin(record, subject, reason.into(), now.wall);
-            incident.since = off_since.map_or(since, |it| it.min(since));
-            (incident.advice, incident.seen_by) = (Some(advice.into()), vec![node.clone()]);
-        }
+    if config.watch.notify.is_empty() {
+        return;
     }
+    for (service, since) in &roster.services {
+        open_if_due(record, roster, service, *since, now);
+    }
+}
+
+/// Opens an incident if `service`, whose state began at `since`, has been absent for too long.
+fn open_if_due(
+    record: &mut Record,
+    roster: &Roster,
+    service: &ServiceSample,
+    since: LocalTime,
+    now: Now,
+) {
+    let (reason, delay) = match &service.condition {
+        ServiceCondition::Down(reason) => (reason.as_str(), ABSENCE_MIN),
+        ServiceCondition::Starting => ("its start has not finished", TRANSITION_MAX),
+        ServiceCondition::Stopping => ("its stop has not finished", TRANSITION_MAX),
+        ServiceCondition::Running | ServiceCondition::Maintained | ServiceCondition::Stopped => {
+            return;
+        }
+    };
+    let subject = Subject::Service(service.name.clone());
+    // The time without a master is the quorum's incident. A new master gets its time to start.
+    let mut began = now.wall_at(since);
+    let vacant_for = record.watch.vacant_within(began, now.wall);
+    if now.local.since(since) < vacant_for + delay
+        || record.has_open_incident(&subject)
+        || record.room_for_outages() == 0
+    {
+        return;
+    }
+    if !vacant_for.is_zero()
+        && let Some(off_since) = blackout::began(roster)
+    {
+        began = began.min(off_since);
+    }
+    let advice = if matches!(service.condition, ServiceCondition::Down(_)) {
+        advice_for_outage(service, roster)
+    } else {
+        format!("if that lasts, read the log of the service runner on {}", roster.node)
+    };
+    let incident = incidents::begin(record, subject, reason.into(), now.wall);
+    incident.since = began;
+    incident.advice = Some(advice.into());
+    incident.seen_by = vec![roster.node.clone()];
 }
 
 fn find_down<'a>(name: &Name, roster: &'a Roster) -> Option<&'a ServiceSample> {

@@ -8,6 +8,7 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
 use crate::config::CheckPolicy;
+use crate::hash::stable_hash;
 use crate::incidents::Ballot;
 use crate::mutant::{MonitorRule, keeps};
 use crate::noise::SUMMARY_INTERVAL;
@@ -45,28 +46,38 @@ pub(super) fn follow(
 /// Updates an open warning. A probe lists all its warnings in its reason, and a further one counts
 /// once most nodes report it.
 pub(super) fn follow_warning(incident: &mut Incident, ballot: &Ballot<'_>, now: WallTime) {
-    let causes_in = |reason: &str| -> Vec<_> {
-        reason.split("; ").map(|text| IncidentCause::new("", text, None)).collect()
-    };
-    let reasons = ballot.reports.iter().map(|it| it.observation.result.reason.as_str());
-    for reason in reasons.clone() {
+    for report in &ballot.reports {
+        let reason = report.observation.result.reason.as_str();
         if reason == &*incident.reason {
             continue;
         }
         let told = causes_in(&incident.reason);
         let mut new = causes_in(reason);
         new.retain(|cause| !told.contains(cause) && !incident.causes.contains(cause));
-        new.retain(|cause| {
-            reasons.clone().filter(|it| causes_in(it).contains(cause)).count() * 2
-                > ballot.tally.able
-        });
+        new.retain(|cause| is_reported_by_most(cause, ballot));
         if new.is_empty() || incident.causes.len() >= CAUSES_MAX || !has_been_quiet(incident, now) {
             continue;
         }
-        told.into_iter().chain(new).for_each(|cause| add_cause(incident, cause));
+        for cause in told.into_iter().chain(new) {
+            add_cause(incident, cause);
+        }
         incident.reason = reason.into();
         tell_again(incident, now);
     }
+}
+
+/// The warnings that a probe has listed in its `reason`.
+fn causes_in(reason: &str) -> Vec<IncidentCause> {
+    reason.split("; ").map(|text| IncidentCause::new("", text, None)).collect()
+}
+
+fn is_reported_by_most(cause: &IncidentCause, ballot: &Ballot<'_>) -> bool {
+    let votes = ballot
+        .reports
+        .iter()
+        .filter(|report| causes_in(&report.observation.result.reason).contains(cause))
+        .count();
+    votes * 2 > ballot.tally.able
 }
 
 /// Whether the contacts of `incident` have to be told of `cause` now. One that returns waits for a
@@ -96,9 +107,12 @@ pub(super) fn add_cause(incident: &mut Incident, cause: IncidentCause) {
 pub(super) fn tell_again(incident: &mut Incident, now: WallTime) {
     incident.spread = Some(now);
     incident.acknowledged = None;
-    incident.recipients.iter_mut().for_each(|it| it.knows_acknowledgement = false);
+    for recipient in &mut incident.recipients {
+        recipient.knows_acknowledgement = false;
+    }
 }
 
+/// Whether `incident` has not been told again within the interval of summaries.
 fn has_been_quiet(incident: &Incident, now: WallTime) -> bool {
     incident.spread.is_none_or(|it| now.since(it) >= SUMMARY_INTERVAL)
 }
@@ -108,13 +122,12 @@ impl IncidentCause {
     /// count: its figures change while the cause stays the same.
     pub fn new(id: &str, text: &str, node: Option<Name>) -> Self {
         let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));
-        let mix = |sum: u64, byte| (sum ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let key = words.chain([id]).flat_map(str::bytes).fold(0, mix) >> 32;
+        let key = stable_hash(words.chain([id]).flat_map(str::bytes));
         Self { key, node, is_over: false }
     }
 }
 
-/// When `incident` spread, if `recipient` has heard nothing since.
+/// When `incident` spread, if `recipient` has got no notice since.
 pub(super) fn untold(incident: &Incident, recipient: &Recipient) -> Option<WallTime> {
     incident.spread.filter(|spread| recipient.at < *spread)
 }

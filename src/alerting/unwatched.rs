@@ -1,7 +1,7 @@
 //! Checks whose target no node sees up, although they have no incident. They are never shown as up
 //! (M12), and after some intervals that is an incident of its own (M11).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::LocalTime;
 
 use crate::config::{CheckMode, CheckPolicy};
-use crate::identity::{Renames, rename_keys};
+use crate::identity::Renames;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::ProbeOutcome;
 use crate::record::{CheckState, Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
 use crate::verdict::{Evidence, Tally};
-use crate::voters;
+use crate::{notify, voters};
 
 /// However short its interval, a check may be without a verdict for this long.
 const DELAY_MIN: Duration = Duration::from_secs(10);
@@ -53,13 +53,14 @@ impl UnseenTargets {
         let is_pending = tally.down > tally.fresh_down;
         let new = Unseen { since: now, not_before: now.after(DELAY_MIN), is_awaited, is_pending };
         let unseen = self.0.entry(subject.clone()).or_insert(new);
-        (unseen.is_awaited, unseen.is_pending) = (is_awaited, is_pending);
+        unseen.is_awaited = is_awaited;
+        unseen.is_pending = is_pending;
         (tally.down > 0 || now.since(unseen.since) >= check.validity())
             && keeps(MonitorRule::UnseenIsNotUp)
     }
 
     pub(super) fn rename(&mut self, renames: &Renames) {
-        rename_keys(&mut self.0, |old| Some(renames.of(old)).filter(|new| new != old));
+        renames.apply_to(&mut self.0);
     }
 
     pub(super) fn retain(&mut self, is_judged: impl Fn(&Subject) -> bool) {
@@ -82,17 +83,23 @@ impl UnseenTargets {
         if is_explained && keeps(MonitorRule::OneCause) {
             unseen.not_before = now.local.after(delay.max(DELAY_MIN));
         }
-        let first_probes = if unseen.is_awaited { check.validity() } else { Duration::ZERO };
+        let mut time_for_probes = if unseen.is_awaited { check.validity() } else { Duration::ZERO };
         // A failure waits for the verdicts on the dependencies, whose probes may be much slower (M5).
-        let needed = evidence.dependencies(check).filter(|_| unseen.is_pending);
-        let needed = needed.filter_map(|name| evidence.config.checks.get(name));
-        let probes = needed.map(CheckPolicy::validity).fold(first_probes, Duration::max);
+        if unseen.is_pending {
+            for name in evidence.dependencies(check) {
+                if let Some(needed) = evidence.config.checks.get(name) {
+                    time_for_probes = time_for_probes.max(needed.validity());
+                }
+            }
+        }
         let is_due = record.watch.is_active
             && now.wall.since(record.states.get(subject)?.since) >= delay
-            && now.local >= unseen.not_before.after(probes)
+            && now.local >= unseen.not_before.after(time_for_probes)
             && keeps(MonitorRule::UnwatchedCheck);
-        let name = subject.check()?;
-        is_due.then(|| reason(evidence, name, check, subject.nodes(check)))
+        if !is_due {
+            return None;
+        }
+        Some(reason(evidence, subject.check()?, check, subject.nodes(check)))
     }
 }
 
@@ -109,39 +116,45 @@ pub(super) fn are_nodes_away(
     roster: &Roster,
     subject: &Subject,
     check: &CheckPolicy,
-    is_silenced: impl Fn(&Name) -> bool,
+    windows: &BTreeSet<Name>,
     now: Now,
 ) -> bool {
     let config = evidence.config;
     let are_told = config.watch.nodes.is_some()
         && config.watch.covers_cluster()
         && check.notify.iter().all(|contact| config.watch.notify.contains(contact));
-    let has_vote = |node: &&Name| subject.check().is_none_or(|name| evidence.has_vote(name, node));
-    subject.nodes(check).iter().filter(has_vote).all(|node| {
-        roster.voter(node).filter(|voter| voter.is_silent()).is_some_and(|voter| {
+    subject
+        .nodes(check)
+        .iter()
+        .filter(|node| subject.check().is_none_or(|name| evidence.has_vote(name, node)))
+        .all(|node| {
+            let Some(voter) = roster.voter(node).filter(|voter| voter.is_silent()) else {
+                return false;
+            };
             let is_planned = voter.is_excused
-                || is_silenced(node)
+                || notify::is_name_silenced(record, node, windows, now.wall)
                 || voters::is_rebooting(&record.watch, config, voter, now);
             if is_planned { check.mode == CheckMode::EachNode } else { are_told }
         })
-    })
 }
 
 fn reason(evidence: &Evidence<'_>, name: &Name, check: &CheckPolicy, nodes: &[Name]) -> Arc<str> {
     let nodes: Vec<_> = nodes.iter().filter(|it| evidence.has_vote(name, it)).cloned().collect();
-    let with = |outcome| {
-        evidence.reports.of(name).iter().find(|it| {
-            it.outcome() == outcome && nodes.contains(&it.node) && it.is_valid(check, evidence.now)
-        })
-    };
-    let down = with(ProbeOutcome::Down)
-        .map(|it| format!("only {} sees it down: {}", it.node, it.observation.result.reason));
-    let error = with(ProbeOutcome::Error)
-        .map(|it| format!("{} cannot probe it: {}", it.node, it.observation.result.reason));
-    let found: Vec<_> = down.into_iter().chain(error).collect();
-    let text = match found.as_slice() {
-        [] => format!("no results from {}", nodes.join(", ")),
-        _ => found.join("; "),
-    };
-    one_line(&text, 2 * REASON_BYTES_MAX).into()
+    let reports: Vec<_> = evidence
+        .reports
+        .of(name)
+        .iter()
+        .filter(|it| nodes.contains(&it.node) && it.is_valid(check, evidence.now))
+        .collect();
+    let mut parts = Vec::new();
+    if let Some(down) = reports.iter().find(|it| it.outcome() == ProbeOutcome::Down) {
+        parts.push(format!("only {} sees it down: {}", down.node, down.observation.result.reason));
+    }
+    if let Some(error) = reports.iter().find(|it| it.outcome() == ProbeOutcome::Error) {
+        parts.push(format!("{} cannot probe it: {}", error.node, error.observation.result.reason));
+    }
+    if parts.is_empty() {
+        parts.push(format!("no results from {}", nodes.join(", ")));
+    }
+    one_line(&parts.join("; "), 2 * REASON_BYTES_MAX).into()
 }

@@ -17,7 +17,6 @@ use quorate_protocol::time::WallTime;
 
 use crate::config::{CheckPolicy, MonitorConfig};
 use crate::dependencies;
-use crate::dispatch::REACH_MAX;
 use crate::mutant::{MonitorRule, keeps};
 use crate::noise::HOLD_MAX;
 use crate::record::{BacklogPlan, CheckState, Incident, Record, Subject, SubjectState};
@@ -39,8 +38,8 @@ pub fn checks_behind(record: &Record, config: &MonitorConfig) -> BTreeSet<Name> 
 
 /// The uplink, and the checks that it needs.
 pub(super) fn checks(config: &MonitorConfig) -> impl Iterator<Item = &Name> {
-    let uplink = config.uplink.iter().filter_map(|name| config.checks.get_key_value(name));
-    uplink.flat_map(|(name, check)| check.needs.iter().chain([name]))
+    let uplink = config.uplink.as_ref().and_then(|name| config.checks.get_key_value(name));
+    uplink.into_iter().flat_map(|(name, check)| check.needs.iter().chain([name]))
 }
 
 /// Whether the present failure of `subject` is behind the uplink.
@@ -59,27 +58,31 @@ pub(super) fn explains(
     own.beat_failure.is_none() && outages.any(|(_, it)| it.changes.last() <= failed)
 }
 
-/// Makes the outages that have outlasted that of the uplink ordinary ones.
+/// Turns the outages behind the uplink into ordinary ones, once the uplink has been up for a while.
 pub(super) fn release_lasting_outages(record: &mut Record, config: &MonitorConfig, now: WallTime) {
-    let has_just_changed = |name: &Name| {
-        let state = record.states.get(&Subject::Check(name.clone(), None));
-        state.and_then(|it| it.changes.last()).is_some_and(|it| now.since(*it) < SETTLING)
-    };
     let is_failing = state(record, config).is_some_and(|it| it.is_failing);
-    if is_failing || is_down(record, config) || checks(config).any(has_just_changed) {
+    let is_settling = checks(config).any(|name| has_just_changed(record, name, now));
+    if is_failing || is_down(record, config) || is_settling {
         return;
     }
-    for incident in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+    for incident in record.open_incidents_mut() {
         incident.is_behind_uplink = false;
     }
+}
+
+/// Whether the check `name` has failed or recovered within [`SETTLING`].
+fn has_just_changed(record: &Record, name: &Name, now: WallTime) -> bool {
+    let Some(state) = record.states.get(&Subject::Check(name.clone(), None)) else { return false };
+    state.changes.last().is_some_and(|changed| now.since(*changed) < SETTLING)
 }
 
 /// The latest outage of the uplink or of a check that it needs. It may have ended.
 pub(super) fn last_outage<'a>(record: &'a Record, config: &MonitorConfig) -> Option<&'a Incident> {
     config.uplink.as_ref()?;
-    let is_meant = |name: &Name| checks(config).any(|it| it == name);
-    let mut outages = record.incidents.iter().filter(|it| !it.is_warning);
-    outages.rfind(|it| matches!(&it.subject, Subject::Check(name, None) if is_meant(name)))
+    record.incidents.iter().rfind(|incident| {
+        let Subject::Check(name, None) = &incident.subject else { return false };
+        !incident.is_warning && checks(config).any(|it| it == name)
+    })
 }
 
 /// Whether `outage` of the uplink keeps `incident` from `contact`.
@@ -99,28 +102,33 @@ pub(super) fn holds_back(
         record.states.get(&incident.subject).is_some_and(|it| it.beat_failure.is_some());
     let is_meanwhile = incident.since >= outage.since
         && outage.ended.is_none_or(|ended| incident.since < ended.after(SETTLING));
-    let applies = is_behind && !has_own_cause && is_meanwhile && keeps(MonitorRule::Uplink);
-    let Some(own) = outage.recipient(contact).filter(|_| applies) else { return false };
+    if !is_behind || has_own_cause || !is_meanwhile || !keeps(MonitorRule::Uplink) {
+        return false;
+    }
+    let Some(own) = outage.recipient(contact) else { return false };
     // By then, a flapping uplink that stays down has an alert of its own, which tests the way out.
     if incident.is_behind_uplink && now.since(incident.began()) < HOLD_MAX + SETTLING {
         return true;
     }
-    let reached = outage.recipients.iter().filter(|it| it.told.is_some() && !it.is_given_up);
-    match reached.map(|it| it.alerted.unwrap_or(it.at)).min() {
-        Some(_) if !keeps(MonitorRule::WayOut) => outage.ended.is_none(),
-        Some(first) => incident.since <= first && now.since(first) < SETTLING,
-        None => now.since(own.at) < SETTLING || own.retry.is_some() && is_away(record, contact),
+    let reached = outage.recipients.iter().filter(|it| it.was_reached());
+    let Some(first_delivery) = reached.map(|it| it.alerted.unwrap_or(it.at)).min() else {
+        let is_unreachable = own.retry.is_some() && is_away(record, contact);
+        return now.since(own.at) < SETTLING || is_unreachable;
+    };
+    if !keeps(MonitorRule::WayOut) {
+        return outage.ended.is_none();
     }
+    // The connection may just have returned, so the earlier incidents get the time to end.
+    incident.since <= first_delivery && now.since(first_delivery) < SETTLING
 }
 
-/// Forgets that voters could not send before the uplink returned: no fault of theirs is left.
-pub(super) fn clear_sender_failures(record: &mut Record, config: &MonitorConfig) {
-    let uplink = state(record, config).filter(|it| !it.is_failing);
-    let Some(&recovered) = uplink.and_then(|it| it.changes.last()) else { return };
-    for contact in &mut record.contacts {
-        // An attempt that began before the recovery may time out after it.
-        contact.unable.retain(|sender| sender.at > recovered.after(REACH_MAX));
+/// When the uplink last recovered; none while it is failing.
+pub(super) fn recovered_at(record: &Record, config: &MonitorConfig) -> Option<WallTime> {
+    let uplink = state(record, config)?;
+    if uplink.is_failing {
+        return None;
     }
+    uplink.changes.last().copied()
 }
 
 /// Whether the uplink is down, or fails behind a check that it needs.

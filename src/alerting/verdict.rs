@@ -1,6 +1,6 @@
 //! Whether a target is down: which nodes are able to judge, and their majority (M3-M7).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
@@ -82,19 +82,21 @@ impl Tally {
         }
     }
 
-    /// The loss of a node that saw the failure is no recovery: that takes a majority of its own, or
-    /// half of the nodes if a witness sees it up. Missing nodes count against it, unless a witness
-    /// sees it up and no node disagrees.
+    /// Whether the votes end an outage. The loss of a node that saw the failure is no recovery: that
+    /// takes a majority, or half of the nodes if one of them saw the incident begin. Missing nodes
+    /// count against a recovery, unless such a node sees the target up and no node disagrees.
     pub(super) fn has_recovered(&self, check: &CheckPolicy) -> bool {
         if self.able == 0 {
             return false;
         }
         if check.alerts_if_partly {
-            self.fresh_up == self.able + self.missing
-        } else {
-            let missing = if self.recovered > 0 && self.down == 0 { 0 } else { self.missing };
-            self.fresh_up * 2 + usize::from(self.recovered > 0) > self.able + missing
+            return self.fresh_up == self.able + self.missing;
         }
+        if self.recovered == 0 {
+            return self.fresh_up * 2 > self.able + self.missing;
+        }
+        let missing = if self.down == 0 { 0 } else { self.missing };
+        self.fresh_up * 2 >= self.able + missing
     }
 
     /// The verdict on a subject that was failing.
@@ -116,8 +118,10 @@ impl Tally {
     }
 
     pub(super) fn counts(&self) -> ReportCounts {
-        let [passing, failing] = [self.up, self.down].map(|it| it.try_into().unwrap_or(u16::MAX));
-        ReportCounts { passing, failing }
+        ReportCounts {
+            passing: self.up.try_into().unwrap_or(u16::MAX),
+            failing: self.down.try_into().unwrap_or(u16::MAX),
+        }
     }
 
     /// More than half of those that are able to judge, and two if more than two are assigned (M3).
@@ -125,6 +129,18 @@ impl Tally {
         let least = if self.assigned > 2 && keeps(MonitorRule::TwoWitnesses) { 2 } else { 1 };
         votes >= least && (votes * 2 > self.able || !keeps(MonitorRule::Majority))
     }
+}
+
+/// How one node takes part in a vote.
+enum Participation<'a> {
+    /// The node has a report that counts.
+    Votes(&'a NodeReport),
+    /// The node is able to judge, and its next report is still expected.
+    Expected,
+    /// The node has been unable to judge since that time.
+    UnableSince(LocalTime),
+    /// The node's own network is down (M3).
+    Isolated,
 }
 
 /// Everything from which a master counts votes.
@@ -145,7 +161,8 @@ pub(super) struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     /// The vote of `report`. It is never a warning.
     fn vote(&self, report: &NodeReport) -> ProbeOutcome {
-        Some(report.outcome()).filter(|it| *it != ProbeOutcome::Warning).unwrap_or(self.warning_is)
+        let outcome = report.outcome();
+        if outcome == ProbeOutcome::Warning { self.warning_is } else { outcome }
     }
 
     /// The checks whose outage would explain a failure of `check`.
@@ -170,24 +187,27 @@ impl<'a> Evidence<'a> {
                 && self.reports.is_heard(&it.node, self.now)
         });
         let host = hosts.next()?;
-        (hosts.next().is_none() && keeps(MonitorRule::OwnAddress)).then_some(&host.node)
+        if hosts.next().is_some() || !keeps(MonitorRule::OwnAddress) {
+            return None;
+        }
+        Some(&host.node)
     }
 
     /// Counts the votes of `nodes`, and returns the fresh reports of a failure with them. Only a
     /// probe that began at `decided` or later is fresh: nodes probe in turn, so some always lag
-    /// behind a decision, and must not reverse it when the others fall silent (M7). `witnesses` saw
-    /// the open incident begin.
+    /// behind a decision, and must not reverse it when the others fall silent (M7). The nodes in
+    /// `seen_by` saw the open incident begin.
     pub(super) fn tally(
         &self,
         name: &Name,
         check: &CheckPolicy,
         nodes: &[Name],
         decided: LocalTime,
-        witnesses: &[Name],
+        seen_by: &[Name],
     ) -> (Tally, Vec<&'a NodeReport>) {
-        let reports = self.reports.of(name);
         let mut tally = Tally::default();
         let mut failures = Vec::new();
+        // The host of the target comes last, and votes only if no other node is able to (M31).
         let host = self.host_of(name);
         let others = nodes.iter().filter(|node| Some(*node) != host && self.has_vote(name, node));
         for node in others.chain(host.filter(|host| nodes.contains(host))) {
@@ -195,131 +215,171 @@ impl<'a> Evidence<'a> {
             if Some(node) == host && tally.able > 0 {
                 continue;
             }
-            let report = reports.iter().find(|report| report.node == *node);
-            let missing = |since: LocalTime| {
-                // A success of a witness may be from before the incident.
-                let success = report.filter(|it| self.vote(it) == ProbeOutcome::Up);
-                let was_up =
-                    success.is_some_and(|it| it.probed >= decided || !witnesses.contains(node));
-                let is_recent = self.now.since(since) < MISSING_FOR;
-                usize::from(is_recent && !was_up && keeps(MonitorRule::MissingNode))
-            };
-            if !self.reports.is_heard(node, self.now) {
-                if self.now < self.took_over.after(SILENT_AFTER) {
-                    // A master that has just started has no reports yet.
+            let report = self.reports.of_node(name, node);
+            let saw_beginning = seen_by.contains(node);
+            // If the node saw the incident begin, an old success may be from before the incident.
+            let was_up = report.is_some_and(|it| {
+                self.vote(it) == ProbeOutcome::Up && (it.probed >= decided || !saw_beginning)
+            });
+            match self.participation(check, node, report) {
+                Participation::Expected => tally.able += 1,
+                Participation::UnableSince(since) => {
+                    if !was_up && self.is_still_missing(since) {
+                        tally.missing += 1;
+                    }
+                }
+                Participation::Isolated => {
+                    // Where one node's failure is an incident, doubts about the node do not end it.
+                    let upholds_incident = check.alerts_if_partly && saw_beginning;
+                    if upholds_incident && !was_up && self.is_still_missing(decided) {
+                        tally.missing += 1;
+                    }
+                }
+                Participation::Votes(report) => {
                     tally.able += 1;
-                } else {
-                    tally.missing +=
-                        missing(self.reports.last_heard(node).unwrap_or(self.took_over));
-                }
-                continue;
-            }
-            if check.mode == CheckMode::Majority && self.isolated.contains(node) {
-                // Where one node's failure is an incident, doubts about that node do not end it.
-                if check.alerts_if_partly && witnesses.contains(node) {
-                    tally.missing += missing(decided);
-                }
-                continue;
-            }
-            let Some(report) = report else {
-                tally.able += 1;
-                continue;
-            };
-            let is_fresh = report.probed >= decided || !keeps(MonitorRule::FreshReports);
-            match self.vote(report) {
-                ProbeOutcome::Error if keeps(MonitorRule::ErrorIsNoVote) => {
-                    tally.missing += missing(report.confirmed());
-                    continue;
-                }
-                _ if !report.is_valid(check, self.now) => {
-                    tally.missing += missing(report.probed.after(check.validity()));
-                    continue;
-                }
-                // Its next result is still expected.
-                _ if self.reports.is_failure_during_cut(report) => {}
-                ProbeOutcome::Up | ProbeOutcome::Warning => {
-                    tally.up += 1;
-                    tally.fresh_up += usize::from(is_fresh);
-                    tally.recovered += usize::from(is_fresh && witnesses.contains(node));
-                }
-                ProbeOutcome::Down | ProbeOutcome::Error => {
-                    tally.down += 1;
-                    if is_fresh && self.knows_dependencies(check, report, decided) {
-                        failures.push(report);
+                    let is_fresh = report.probed >= decided || !keeps(MonitorRule::FreshReports);
+                    if self.vote(report).is_up() {
+                        tally.up += 1;
+                        tally.fresh_up += usize::from(is_fresh);
+                        tally.recovered += usize::from(is_fresh && saw_beginning);
+                    } else {
+                        tally.down += 1;
+                        if is_fresh && self.knows_dependencies(check, report, decided) {
+                            failures.push(report);
+                        }
                     }
                 }
             }
-            tally.able += 1;
         }
-        (Tally { fresh_down: failures.len(), ..tally }, failures)
+        tally.fresh_down = failures.len();
+        (tally, failures)
     }
 
-    /// Whether the state that each dependency had at the time of `failure` is known: the same node
-    /// has seen it up before and after, or all of its nodes have probed it since (M5).
+    /// How `node` takes part in the vote on `check`, given its latest `report`.
+    fn participation(
+        &self,
+        check: &CheckPolicy,
+        node: &Name,
+        report: Option<&'a NodeReport>,
+    ) -> Participation<'a> {
+        if !self.reports.is_heard(node, self.now) {
+            // A master that has just started has no reports yet.
+            if self.now < self.took_over.after(SILENT_AFTER) {
+                return Participation::Expected;
+            }
+            let last_heard = self.reports.last_heard(node).unwrap_or(self.took_over);
+            return Participation::UnableSince(last_heard);
+        }
+        if check.mode == CheckMode::Majority && self.isolated.contains(node) {
+            return Participation::Isolated;
+        }
+        let Some(report) = report else { return Participation::Expected };
+        if self.vote(report) == ProbeOutcome::Error && keeps(MonitorRule::ErrorIsNoVote) {
+            return Participation::UnableSince(report.confirmed());
+        }
+        if !report.is_valid(check, self.now) {
+            return Participation::UnableSince(report.probed.after(check.validity()));
+        }
+        if self.reports.is_failure_during_cut(report) {
+            return Participation::Expected;
+        }
+        Participation::Votes(report)
+    }
+
+    /// Whether a node that became unable to judge at `since` may still hold up a recovery (M3).
+    fn is_still_missing(&self, since: LocalTime) -> bool {
+        self.now.since(since) < MISSING_FOR && keeps(MonitorRule::MissingNode)
+    }
+
+    /// Whether `failure` no longer has to wait for the probes of the dependencies (M5, R255).
     fn knows_dependencies(
         &self,
         check: &CheckPolicy,
         failure: &NodeReport,
         decided: LocalTime,
     ) -> bool {
+        if !keeps(MonitorRule::DependenciesFirst) {
+            return true;
+        }
         let since = failure.confirmed().max(decided);
-        let is_known = |name: &Name| {
-            let Some(needed) = self.config.checks.get(name).filter(|it| !it.is_paused) else {
-                return true;
-            };
-            let report_of = |node: &Name| self.reports.of(name).iter().find(|it| it.node == *node);
-            let is_final = |it: &NodeReport| it.probed >= since;
-            match report_of(&failure.node).filter(|own| self.vote(own) == ProbeOutcome::Up) {
-                Some(own) => is_final(own) && own.confirmed() <= failure.probed,
-                None => needed.nodes.iter().all(|node| {
-                    !self.reports.is_heard(node, self.now) || report_of(node).is_some_and(is_final)
-                }),
-            }
+        if self.now.since(since) >= DEPENDENCIES_WITHIN
+            && keeps(MonitorRule::DependenciesAreBounded)
+        {
+            return true;
+        }
+        self.dependencies(check).all(|name| self.knows_dependency(name, failure, since))
+    }
+
+    /// Whether the state that the dependency `name` had at the time of `failure` is known: the same
+    /// node has seen it up before and after, or all of its reachable nodes have probed it `since`.
+    fn knows_dependency(&self, name: &Name, failure: &NodeReport, since: LocalTime) -> bool {
+        let Some(needed) = self.config.checks.get(name).filter(|it| !it.is_paused) else {
+            return true;
         };
-        self.dependencies(check).all(is_known)
-            || self.now.since(since) >= DEPENDENCIES_WITHIN
-                && keeps(MonitorRule::DependenciesAreBounded)
-            || !keeps(MonitorRule::DependenciesFirst)
+        if let Some(own) = self.reports.of_node(name, &failure.node)
+            && self.vote(own) == ProbeOutcome::Up
+        {
+            return own.probed >= since && own.confirmed() <= failure.probed;
+        }
+        needed
+            .nodes
+            .iter()
+            .filter(|node| self.reports.is_heard(node, self.now))
+            .all(|node| self.reports.of_node(name, node).is_some_and(|it| it.probed >= since))
     }
 
     /// The nodes whose own network is down: all of their checks fail, although most of the other
     /// assigned nodes have reached several of these targets meanwhile (M3).
     pub(super) fn find_isolated(&self) -> Vec<Name> {
-        // For each node, how many of its failures others contradict; none once it reaches a target.
-        let mut nodes: Vec<(&Name, Option<usize>)> = Vec::new();
+        if !keeps(MonitorRule::IsolatedNode) {
+            return Vec::new();
+        }
+        // The nodes that reach a target, and how many failures of each node the others contradict.
+        let mut connected: BTreeSet<&Name> = BTreeSet::new();
+        let mut contradicted: BTreeMap<&Name, usize> = BTreeMap::new();
         let shared = self.config.checks.iter().filter(|(_, it)| it.mode == CheckMode::Majority);
         for (name, check) in shared {
-            let votes = self.reports.of(name).iter().filter(|report| {
-                report.outcome() != ProbeOutcome::Error
-                    && report.is_valid(check, self.now)
-                    && self.reports.is_heard(&report.node, self.now)
-                    && self.has_vote(name, &report.node)
-            });
-            let assigned = check.nodes.iter().filter(|node| self.has_vote(name, node)).count();
-            let host = self.host_of(name);
-            for vote in votes.clone() {
-                let place = nodes.partition_point(|(node, _)| **node < vote.node);
-                if nodes.get(place).is_none_or(|(node, _)| **node != vote.node) {
-                    nodes.insert(place, (&vote.node, Some(0)));
+            for report in self.current_reports(name, check) {
+                if self.vote(report) != ProbeOutcome::Down {
+                    connected.insert(&report.node);
+                } else if self.is_contradicted(name, check, report) {
+                    *contradicted.entry(&report.node).or_default() += 1;
                 }
-                let count = nodes[place].1.filter(|_| self.vote(vote) == ProbeOutcome::Down);
-                nodes[place].1 = count.map(|count| {
-                    let ups = votes.clone().filter(|it| self.vote(it) == ProbeOutcome::Up);
-                    let ups = ups.filter(|it| Some(&it.node) != host);
-                    // A failure from before the others' success only lags behind a recovery.
-                    let is_meanwhile = |it: &&NodeReport| {
-                        it.probed > vote.confirmed() && vote.probed > it.confirmed()
-                    };
-                    let later = ups.filter(is_meanwhile).count();
-                    let is_strict = keeps(MonitorRule::IsolationNeedsMost);
-                    let all = if is_strict { assigned } else { votes.clone().count() };
-                    count + usize::from(later * 2 >= all)
-                });
             }
         }
-        nodes.retain(|(_, count)| {
-            *count >= Some(ISOLATION_CHECKS_MIN) && keeps(MonitorRule::IsolatedNode)
-        });
-        nodes.into_iter().map(|(node, _)| node.clone()).collect()
+        contradicted
+            .retain(|node, count| *count >= ISOLATION_CHECKS_MIN && !connected.contains(node));
+        contradicted.into_keys().cloned().collect()
+    }
+
+    /// The recent results about the check `name` from reachable nodes that have a vote on it.
+    fn current_reports(
+        &self,
+        name: &Name,
+        check: &CheckPolicy,
+    ) -> impl Iterator<Item = &'a NodeReport> {
+        self.reports.of(name).iter().filter(move |report| {
+            report.outcome() != ProbeOutcome::Error
+                && report.is_valid(check, self.now)
+                && self.reports.is_heard(&report.node, self.now)
+                && self.has_vote(name, &report.node)
+        })
+    }
+
+    /// Whether at least half of the assigned nodes have reached the target during `failure`.
+    fn is_contradicted(&self, name: &Name, check: &CheckPolicy, failure: &NodeReport) -> bool {
+        let host = self.host_of(name);
+        let successes = self
+            .current_reports(name, check)
+            .filter(|it| self.vote(it) == ProbeOutcome::Up && Some(&it.node) != host)
+            // A failure from before the others' success only lags behind a recovery.
+            .filter(|it| it.probed > failure.confirmed() && failure.probed > it.confirmed())
+            .count();
+        let all = if keeps(MonitorRule::IsolationNeedsMost) {
+            check.nodes.iter().filter(|node| self.has_vote(name, node)).count()
+        } else {
+            self.current_reports(name, check).count()
+        };
+        successes * 2 >= all
     }
 }

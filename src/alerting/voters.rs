@@ -47,7 +47,7 @@ impl WatchRecord {
 
     /// For how long nothing was judged between two times.
     pub(super) fn vacant_within(&self, from: WallTime, until: WallTime) -> Duration {
-        self.vacancies.iter().map(|it| it.1.min(until).since(it.0.max(from))).sum()
+        self.vacancies.iter().map(|&(began, ended)| ended.min(until).since(began.max(from))).sum()
     }
 }
 
@@ -57,8 +57,15 @@ pub(super) struct VoterTracker {
     pub(super) roster: Roster,
     took_over: LocalTime,
     has_noted_vacancy: bool,
-    /// Whether a blackout is still to be reported; none before the first step.
-    awaits_blackout: Option<bool>,
+    blackout: BlackoutCheck,
+}
+
+/// Whether this master has yet to look for a blackout before its mastership (R272).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum BlackoutCheck {
+    BeforeFirstStep,
+    Pending,
+    Done,
 }
 
 impl VoterTracker {
@@ -67,7 +74,7 @@ impl VoterTracker {
             roster: Roster::default(),
             took_over: now.local,
             has_noted_vacancy: false,
-            awaits_blackout: None,
+            blackout: BlackoutCheck::BeforeFirstStep,
         }
     }
 
@@ -80,57 +87,75 @@ impl VoterTracker {
         now: Now,
     ) {
         let watch = &mut record.watch;
-        // The first master of a cluster ends no outage.
-        self.awaits_blackout.get_or_insert(watch.is_active);
+        if self.blackout == BlackoutCheck::BeforeFirstStep {
+            // The first master of a cluster ends no outage.
+            self.blackout =
+                if watch.is_active { BlackoutCheck::Pending } else { BlackoutCheck::Done };
+        }
         let was_active = watch.is_active && keeps(MonitorRule::UpgradeIsRecorded);
         let is_upgraded = self.roster.is_upgraded.unwrap_or(was_active);
         watch.is_active = (is_upgraded || !keeps(MonitorRule::UpgradeFirst))
             && (config.watch.covers_cluster() || config.watch.checks.is_some());
         self.note_vacancy(record, config, now);
         self.note_stops(&mut record.watch, config, now);
-        for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+        for open in record.open_incidents_mut() {
             let Subject::Node(name) = &open.subject else { continue };
             let is_heard = self.roster.voter(name).is_some_and(|it| !it.is_silent());
             let is_back = is_heard || *name == self.roster.node;
             let is_lost =
                 self.roster.holders.contains(name) || self.roster.findings.has(&open.subject);
-            open.ended = (is_back && !is_lost).then_some(now.wall);
+            if is_back && !is_lost {
+                open.ended = Some(now.wall);
+            }
         }
         // The roster may be older than the document.
         for voter in self.roster.voters.iter().filter(|it| config.watch.voters.contains(&it.name)) {
             self.update_voter(record, config, voter, now);
         }
         self.report_failover(record, config, windows, now);
-        if self.awaits_blackout == Some(true)
+        if self.blackout == BlackoutCheck::Pending
             && now.local.since(self.took_over) >= blackout::REPORT_AFTER
         {
-            self.awaits_blackout = Some(false);
-            let ended = now.wall_at(self.roster.vacancy(self.took_over).1);
-            blackout::report(record, config, windows, &self.roster, ended, now);
+            self.blackout = BlackoutCheck::Done;
+            let (_, ended) = self.roster.vacancy(self.took_over);
+            blackout::report(record, config, windows, &self.roster, now.wall_at(ended), now);
         }
     }
 
     /// Records for how long nothing was judged before this mastership.
     pub(super) fn note_vacancy(&mut self, record: &mut Record, config: &MonitorConfig, now: Now) {
         let vacancies = &mut record.watch.vacancies;
-        let Some(delay) = config.watch.quorum.filter(|_| config.watch.covers_cluster()) else {
-            return vacancies.clear();
+        let delay = match config.watch.quorum {
+            Some(delay) if config.watch.covers_cluster() => delay,
+            Some(_) | None => {
+                vacancies.clear();
+                return;
+            }
         };
-        if std::mem::replace(&mut self.has_noted_vacancy, true) {
+        if self.has_noted_vacancy {
             return;
         }
+        self.has_noted_vacancy = true;
         let (from, until) = self.roster.vacancy(self.took_over);
-        let from = from.map(|it| now.wall_at(it)).max(vacancies.last().map(|it| it.1));
-        let (from, until) = (from.unwrap_or_default(), now.wall_at(until));
+        let mut from = from.map(|it| now.wall_at(it)).unwrap_or_default();
+        let until = now.wall_at(until);
+        if let Some(&(_, previous_end)) = vacancies.last() {
+            from = from.max(previous_end);
+        }
         if until.since(from) >= VACANCY_MIN.min(delay) && keeps(MonitorRule::Vacancies) {
             vacancies.drain(..vacancies.len().saturating_sub(VACANCIES_KEPT - 1));
             vacancies.push((from, until));
         }
     }
 
+    /// Records which of the silent voters have stopped cleanly, and when.
     fn note_stops(&self, watch: &mut WatchRecord, config: &MonitorConfig, now: Now) {
+        if config.watch.nodes.is_none() {
+            watch.stopped.clear();
+            return;
+        }
         let silent = self.roster.voters.iter().filter(|it| it.is_silent());
-        let stopped = silent.filter(|_| config.watch.nodes.is_some()).filter_map(|voter| {
+        let stopped = silent.filter_map(|voter| {
             let recorded = watch.stopped.get(&voter.name).copied();
             let time = recorded.or(voter.stopped().map(|it| now.wall_at(it)))?;
             Some((voter.name.clone(), time))
@@ -138,6 +163,7 @@ impl VoterTracker {
         watch.stopped = stopped.collect();
     }
 
+    /// Opens the incident about `voter`, if one is due.
     fn update_voter(
         &self,
         record: &mut Record,
@@ -146,79 +172,99 @@ impl VoterTracker {
         now: Now,
     ) {
         let Some(delay) = config.watch.nodes else { return };
-        let subject = Subject::Node(voter.name.clone());
-        if record.open_incidents().any(|it| it.subject == subject) {
-            return;
-        }
         let is_reported = record.watch.is_active && config.watch.covers_cluster();
-        let holds = is_reported && self.roster.holders.contains(&voter.name);
-        if let Some(master) = self.roster.master.as_ref().filter(|_| holds) {
-            // This is the one case in which a resource may be on two nodes, so nothing delays it.
-            let name = &voter.name;
-            let confirm = format!("run quorate fence-confirm {name} on {master}");
-            let (reason, advice) = if voter.is_silent() {
-                let left = self.consequence();
-                (
-                    format!("it was master, and went silent without confirming its stop; {left}"),
-                    format!(
-                        "bring {name} back; if that has to wait, switch {name} off and {confirm}"
-                    ),
-                )
-            } else {
-                (
-                    format!(
-                        "it was master, and has not finished its cleanup although {master} has taken over"
-                    ),
-                    format!("read the log of {name}; or clean up by hand, then {confirm}"),
-                )
-            };
-            let incident = incidents::begin(record, subject, reason.into(), now.wall);
-            incident.advice = Some(advice.into());
-            incident.seen_by = vec![self.roster.node.clone()];
+        if !is_reported || record.has_open_incident(&Subject::Node(voter.name.clone())) {
             return;
         }
-        let stopped = record.watch.stopped.get(&voter.name).copied();
-        let last_heard = voter.last_heard.unwrap_or(voter.listed);
-        // An operator stops a daemon cleanly, so this is no part of the maintenance (R273).
-        let is_outage = stopped.is_none() && self.roster.has_lost_services_with(voter);
-        let is_due = is_reported
-            && voter.is_silent()
-            // A finding that explains the silence gives the better reason (M25).
-            && !self.roster.findings.has(&subject)
-            && now.local.since(last_heard) >= delay
-            // A node that was cut off until its election has yet to reach the others.
-            && now.local.since(self.took_over) >= SILENT_AFTER.min(delay)
-            && (is_outage || !(voter.is_excused && keeps(MonitorRule::Standby)))
-            && !is_rebooting(&record.watch, config, voter, now)
-            && keeps(MonitorRule::SilentVoter);
-        if is_due {
-            let since = stopped.unwrap_or(now.wall_at(last_heard));
-            let span = in_words(now.wall.since(since));
-            let what = match stopped {
-                Some(_) => format!("its daemon was stopped {span} ago"),
-                None => format!("no response for {span}"),
-            };
-            let vacancy = match self.roster.master {
-                None if is_outage => "; it was master, and no node takes over during maintenance",
-                // With services, the message begins with their state at the time of sending.
-                None if self.roster.services.is_empty() => "; no node is master",
-                Some(_) | None => "",
-            };
-            let reason = format!("{what}{vacancy}; {}", self.consequence());
-            let incident = incidents::begin(record, subject, reason.into(), now.wall);
-            (incident.since, incident.seen_by) = (since, vec![self.roster.node.clone()]);
-            let name = &voter.name;
-            let advice = match stopped {
-                Some(_) => format!("start quorate on {name}"),
-                None if is_outage => {
-                    format!("bring {name} back, or run quorate transfer {}", self.roster.node)
-                }
-                None => format!(
-                    "check the power and the network of {name}, and that quorate runs there"
-                ),
-            };
-            incident.advice = Some(advice.into());
+        if self.roster.holders.contains(&voter.name)
+            && let Some(master) = &self.roster.master
+        {
+            // This is the one case in which a resource may be on two nodes, so nothing delays it.
+            self.report_holder(record, voter, master, now);
+            return;
         }
+        if !self.has_been_silent_for(voter, delay, now)
+            || is_rebooting(&record.watch, config, voter, now)
+            || !keeps(MonitorRule::SilentVoter)
+        {
+            return;
+        }
+        // A finding that explains the silence gives the better reason (M25).
+        if self.roster.findings.has(&Subject::Node(voter.name.clone())) {
+            return;
+        }
+        let is_excused = voter.is_excused && keeps(MonitorRule::Standby);
+        if !is_excused || self.is_outage_during_maintenance(&record.watch, voter) {
+            self.report_silence(record, voter, now);
+        }
+    }
+
+    fn has_been_silent_for(&self, voter: &KnownVoter, delay: Duration, now: Now) -> bool {
+        voter.is_silent()
+&& now.local.since(voter.silent_since()) >= delay
+// A node that was cut off until its election has yet to reach the others.
+&& now.local.since(self.took_over) >= SILENT_AFTER.min(delay)
+    }
+
+    /// Whether `voter` was lost with its services during maintenance. An operator stops a daemon
+    /// cleanly, so any other loss is no part of the maintenance (R273).
+    fn is_outage_during_maintenance(&self, watch: &WatchRecord, voter: &KnownVoter) -> bool {
+        !watch.stopped.contains_key(&voter.name) && self.roster.has_lost_services_with(voter)
+    }
+
+    /// Opens the incident about a former master that may still hold a resource.
+    fn report_holder(&self, record: &mut Record, voter: &KnownVoter, master: &Name, now: Now) {
+        let name = &voter.name;
+        let reason = if voter.is_silent() {
+            let left = self.consequence();
+            format!("it was master, and went silent without confirming its stop; {left}")
+        } else {
+            format!(
+                "it was master, and has not finished its cleanup although {master} has taken over"
+            )
+        };
+        let confirm = format!("run quorate fence-confirm {name} on {master}");
+        let advice = if voter.is_silent() {
+            format!("bring {name} back; if that has to wait, switch {name} off and {confirm}")
+        } else {
+            format!("read the log of {name}; or clean up by hand, then {confirm}")
+        };
+        let incident =
+            incidents::begin(record, Subject::Node(name.clone()), reason.into(), now.wall);
+        incident.advice = Some(advice.into());
+        incident.seen_by = vec![self.roster.node.clone()];
+    }
+
+    /// Opens the incident about a voter that does not respond.
+    fn report_silence(&self, record: &mut Record, voter: &KnownVoter, now: Now) {
+        let name = &voter.name;
+        let stopped = record.watch.stopped.get(name).copied();
+        let is_outage = self.is_outage_during_maintenance(&record.watch, voter);
+        let since = stopped.unwrap_or(now.wall_at(voter.silent_since()));
+        let span = in_words(now.wall.since(since));
+        let what = match stopped {
+            Some(_) => format!("its daemon was stopped {span} ago"),
+            None => format!("no response for {span}"),
+        };
+        let vacancy = match self.roster.master {
+            None if is_outage => "; it was master, and no node takes over during maintenance",
+            // With services, the message begins with their state at the time of sending.
+            None if self.roster.services.is_empty() => "; no node is master",
+            Some(_) | None => "",
+        };
+        let reason = format!("{what}{vacancy}; {}", self.consequence());
+        let advice = if stopped.is_some() {
+            format!("start quorate on {name}")
+        } else if is_outage {
+            format!("bring {name} back, or run quorate transfer {}", self.roster.node)
+        } else {
+            format!("check the power and the network of {name}, and that quorate runs there")
+        };
+        let incident =
+            incidents::begin(record, Subject::Node(name.clone()), reason.into(), now.wall);
+        incident.since = since;
+        incident.seen_by = vec![self.roster.node.clone()];
+        incident.advice = Some(advice.into());
     }
 
     fn consequence(&self) -> String {
@@ -248,17 +294,16 @@ impl VoterTracker {
         if self.roster.master.as_ref() != Some(node) {
             return;
         }
-        let before = record.watch.master.replace(node.clone());
-        let Some(old) = before.filter(|old| old != node && keeps(MonitorRule::Failovers)) else {
+        let Some(old) = record.watch.master.replace(node.clone()) else { return };
+        if old == *node || !keeps(MonitorRule::Failovers) {
             return;
-        };
+        }
         let is_silenced = notify::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall);
-        let is_lost = self.roster.voter(&old).is_some_and(KnownVoter::is_silent);
-        let how = if is_lost { ", which is not responding" } else { "" };
+        let how = if self.roster.is_silent(&old) { ", which is not responding" } else { "" };
         let reason = format!("{node} took over from {old}{how}");
         let incident = incidents::begin(record, Subject::Failover, reason.into(), now.wall);
-        incident.since =
-            self.roster.vacancy(self.took_over).0.map_or(now.wall, |it| now.wall_at(it));
+        let (vacant_since, _) = self.roster.vacancy(self.took_over);
+        incident.since = vacant_since.map_or(now.wall, |it| now.wall_at(it));
         incident.ended = Some(now.wall);
         if !is_silenced && !self.roster.is_in_maintenance {
             notify::add_recipients_of_ended(incident, config, now.wall);
@@ -276,6 +321,8 @@ pub(super) fn is_rebooting(
 ) -> bool {
     let reboot = config.watch.reboot;
     let has_stopped = watch.stopped.get(&voter.name).is_some_and(|it| now.wall.since(*it) < reboot);
-    has_stopped && keeps(MonitorRule::CleanStop)
-        || voter.last_heard.is_none() && now.uptime() < reboot && keeps(MonitorRule::Boot)
+    if has_stopped && keeps(MonitorRule::CleanStop) {
+        return true;
+    }
+    voter.last_heard.is_none() && now.uptime() < reboot && keeps(MonitorRule::Boot)
 }

@@ -17,7 +17,7 @@ use quorate_protocol::time::LocalTime;
 
 use crate::config::CheckPolicy;
 use crate::flapping::note_change;
-use crate::identity::{Renames, rename_keys};
+use crate::identity::Renames;
 use crate::incidents::Ballot;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::ProbeOutcome;
@@ -34,7 +34,7 @@ pub(super) struct WarningTracker(BTreeMap<Subject, LocalTime>);
 /// What the vote on a warning depends on, besides the reports.
 pub(super) struct WarningContext<'a> {
     /// The nodes that saw the open warning begin.
-    pub(super) witnesses: &'a [Name],
+    pub(super) seen_by: &'a [Name],
     /// When the master last decided on an outage.
     pub(super) outage_decided: LocalTime,
     /// Whether a dependency is down.
@@ -43,7 +43,7 @@ pub(super) struct WarningContext<'a> {
 
 impl WarningTracker {
     pub(super) fn rename(&mut self, renames: &Renames) {
-        rename_keys(&mut self.0, |old| Some(renames.of(old)).filter(|new| new != old));
+        renames.apply_to(&mut self.0);
     }
 
     pub(super) fn retain(&mut self, is_judged: impl Fn(&Subject) -> bool) {
@@ -60,8 +60,10 @@ impl WarningTracker {
         context: &WarningContext<'_>,
         now: Now,
     ) -> Ballot<'a> {
-        let is_frozen = state.is_failing && keeps(MonitorRule::WarningWaitsForOutage);
-        let Some(name) = subject.check().filter(|_| !is_frozen) else { return Ballot::default() };
+        if state.is_failing && keeps(MonitorRule::WarningWaitsForOutage) {
+            return Ballot::default();
+        }
+        let Some(name) = subject.check() else { return Ballot::default() };
         let was_raised = state.warning.is_raised;
         let mut outcomes = evidence.reports.of(name).iter().map(NodeReport::outcome);
         if !was_raised && outcomes.all(|it| it != ProbeOutcome::Warning) {
@@ -70,7 +72,7 @@ impl WarningTracker {
         let decided = self.0.get(subject).copied().unwrap_or(evidence.took_over);
         let strict = Evidence { warning_is: ProbeOutcome::Down, ..*evidence };
         let (mut tally, mut reports) =
-            strict.tally(name, check, subject.nodes(check), decided, context.witnesses);
+            strict.tally(name, check, subject.nodes(check), decided, context.seen_by);
         // A failure from before a recovery only lags behind it.
         reports.retain(|it| {
             it.outcome() == ProbeOutcome::Warning
@@ -82,22 +84,21 @@ impl WarningTracker {
         let awaits_node = reach::awaits_outsider(evidence, name, check, context.outage_decided);
         let is_held =
             awaits_node || context.is_blocked || evidence.warning_is == ProbeOutcome::Down;
-        let is_raised = match was_raised {
-            true => {
-                !matches!(tally.verdict_if_down(check), CheckVerdict::Up | CheckVerdict::Partly)
-            }
-            false if is_held || reports.is_empty() => false,
-            false => {
-                matches!(tally.verdict_if_up(check), CheckVerdict::Down | CheckVerdict::PartlyDown)
-                    || !keeps(MonitorRule::WarningMajority)
-            }
+        let is_raised = if was_raised {
+            !matches!(tally.verdict_if_down(check), CheckVerdict::Up | CheckVerdict::Partly)
+        } else if is_held || reports.is_empty() {
+            false
+        } else {
+            matches!(tally.verdict_if_up(check), CheckVerdict::Down | CheckVerdict::PartlyDown)
+                || !keeps(MonitorRule::WarningMajority)
         };
-        if is_raised != was_raised || context.is_blocked && !is_raised {
-            self.0.insert(subject.clone(), now.local);
-        }
         if is_raised != was_raised {
+            self.0.insert(subject.clone(), now.local);
             state.warning.is_raised = is_raised;
             note_change(&mut state.warning.changes, check, now.wall);
+        } else if context.is_blocked && !is_raised {
+            // Only a probe from after the outage of the dependency may raise the warning.
+            self.0.insert(subject.clone(), now.local);
         }
         Ballot { tally, reports }
     }

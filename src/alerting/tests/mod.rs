@@ -7,6 +7,7 @@
 mod beats;
 mod delivery;
 mod evidence;
+mod finding_id;
 mod identity;
 mod jobs;
 mod messages;
