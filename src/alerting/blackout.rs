@@ -12,8 +12,8 @@ use quorate_protocol::time::WallTime;
 use crate::config::MonitorConfig;
 use crate::record::{Record, Subject, WHOLE_CLUSTER};
 use crate::roster::Roster;
+use crate::silences;
 use crate::time::{Now, in_words};
-use crate::{incidents, notify};
 
 /// How long a new master waits for the reports of the voters, and for an alert about the quorum
 /// that one of them has sent during the same outage.
@@ -59,17 +59,17 @@ pub(super) fn report(
     if lasted < delay || is_reported || !config.watch.covers_cluster() {
         return;
     }
-    let is_planned = notify::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall)
+    let is_planned = silences::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall)
         || roster.is_in_maintenance;
     let reason = "quorate was off on the nodes, as after a power cut, so services and monitoring \
                   were interrupted";
     let subject = Subject::Quorum(roster.node.clone());
-    let incident = incidents::begin(record, subject, reason.into(), now.wall);
+    let incident = record.begin_incident(subject, reason.into(), now.wall);
     incident.since = since;
     incident.ended = Some(ended);
     incident.title = Some(format!("the cluster was down for about {}", in_words(lasted)).into());
     incident.seen_by = roster.downtimes.iter().map(|it| it.node.clone()).collect();
     if !is_planned {
-        notify::add_recipients_of_ended(incident, config, now.wall);
+        incident.add_recipients_of_ended(config, now.wall);
     }
 }

@@ -18,10 +18,9 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::record::{Record, SendAttempt};
 use crate::reports::ReportTable;
 use crate::roster::Roster;
-use crate::services;
 use crate::time::Now;
 use crate::voters::VoterTracker;
-use crate::{delivery, dispatch, findings, job_incidents, notify, outcome, uplink};
+use crate::{delivery, dispatch, findings, job_incidents, notify, outcome, services, uplink};
 
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);

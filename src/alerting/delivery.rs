@@ -26,7 +26,7 @@ use crate::outcome::{QUICK_COPIES, RETRY_FOR, TOGETHER_FOR};
 use crate::record::{
     BacklogPlan, ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry,
 };
-use crate::{notify, spreading};
+use crate::{causes, notify, silences};
 
 /// `otherwise` gets what has failed for this long (N12). Of the three minutes in which an alert has
 /// to arrive, the rest is for detection (30 s), the first attempt (15 s), the voters that cannot
@@ -91,7 +91,7 @@ impl Waiting<'_> {
     fn is_new_reminder(&self) -> bool {
         self.kinds[0] == NoticeKind::StillDown
             && self.retry.is_none()
-            && spreading::untold(self.incident, self.recipient).is_none()
+            && causes::untold(self.incident, self.recipient).is_none()
     }
 
     fn is_repetition(&self) -> bool {
@@ -161,7 +161,7 @@ impl<'a> Outbox<'a> {
         self.state.connected.is_some_and(|time| self.now.since(time) < wait)
     }
 
-    /// New notices go first, then those that have failed, then those that a mail address has missed.
+    /// New notices go first, then failed ones, then those that a mail address has missed.
     fn choose(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
         if !keeps(MonitorRule::NoticesApart) && waiting.first()?.retry.is_some() {
             return self.of_failed(&waiting[..1]);
@@ -250,7 +250,7 @@ impl<'a> Outbox<'a> {
         if self.contact.keeps_alerts && matches!(kind, NoticeKind::Acknowledged | NoticeKind::Up) {
             return false;
         }
-        notify::is_silenced(self.record, incident, self.windows, self.now)
+        silences::is_silenced(self.record, incident, self.windows, self.now)
     }
 
     fn due(&self, incident: &'a Incident) -> Option<Waiting<'a>> {

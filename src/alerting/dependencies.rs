@@ -15,7 +15,7 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::record::{CheckState, Incident, Record, Subject, SubjectState};
 use crate::time::Now;
 use crate::verdict::Evidence;
-use crate::{notify, uplink};
+use crate::{silences, uplink};
 
 /// The time for the alert about a dependency to reach one of its contacts.
 const DEPENDENCY_TOLD_WITHIN: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ pub(super) fn is_blocked(
         record.open_incidents().filter(|it| it.subject == *needed && !it.is_warning).any(|outage| {
             has_all_contacts_of(outage, check, config)
                 || is_known(outage, state, now)
-                || notify::is_silenced(record, outage, windows, now)
+                || silences::is_silenced(record, outage, windows, now)
                 || !keeps(MonitorRule::DependencyIsTold)
         })
     })

@@ -20,7 +20,7 @@ use crate::record::{AttemptId, ContactState, OpenMessage, Record, SendAttempt};
 use crate::reports::ReportTable;
 use crate::roster::Roster;
 use crate::time::Now;
-use crate::{notify, uplink};
+use crate::uplink;
 
 /// The longest permit. It ends well before its attempt counts as lost.
 pub const PERMIT_MAX: Duration = Duration::from_secs(2);
@@ -143,7 +143,7 @@ impl Dispatcher {
             let Some(fallback) = fallback else { continue };
             for incident in &mut record.incidents {
                 if overdue.contains(&incident.number) && !incident.subject.is_contact(fallback) {
-                    notify::add_recipient(incident, fallback, now.wall);
+                    incident.add_recipient(fallback, now.wall);
                 }
             }
         }

@@ -16,7 +16,7 @@ use crate::finding_id::FindingId;
 use crate::record::{Incident, IncidentCause, Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
-use crate::{incidents, services, spreading};
+use crate::{causes, services};
 
 /// For how long a finding has to be absent before its incident ends.
 const ABSENCE_MIN: Duration = Duration::from_secs(6);
@@ -197,10 +197,10 @@ fn report(record: &mut Record, roster: &Roster, due: &Tracked, now: Now) {
     let incident = if let Some(incident) = known {
         // An incident without causes is from a master of an earlier release, which has told it.
         if !incident.causes.is_empty() {
-            if !spreading::is_news(incident, &sample.cause, now.wall) {
+            if !causes::is_news(incident, &sample.cause, now.wall) {
                 return;
             }
-            spreading::tell_again(incident, now.wall);
+            causes::tell_again(incident, now.wall);
         }
         incident
     } else if record.room_for_outages() > 0 {
@@ -208,17 +208,16 @@ fn report(record: &mut Record, roster: &Roster, due: &Tracked, now: Now) {
     } else {
         return;
     };
-    spreading::add_cause(incident, sample.cause.clone());
+    causes::add_cause(incident, sample.cause.clone());
     for other in roster.findings.causes().filter(|it| it.sample.subject == sample.subject) {
-        spreading::add_cause(incident, other.sample.cause.clone());
+        causes::add_cause(incident, other.sample.cause.clone());
     }
     describe(incident, sample, &roster.findings);
 }
 
 fn open<'a>(record: &'a mut Record, roster: &Roster, due: &Tracked, now: Now) -> &'a mut Incident {
     let Tracked { sample, since, .. } = due;
-    let incident =
-        incidents::begin(record, sample.subject.clone(), sample.reason.clone(), now.wall);
+    let incident = record.begin_incident(sample.subject.clone(), sample.reason.clone(), now.wall);
     incident.since = now.wall_at(*since);
     incident.seen_by = vec![roster.node.clone()];
     if !sample.is_outage && !matches!(sample.subject, Subject::Node(_)) {

@@ -2,7 +2,6 @@
 //! and planned work (M4, M5, M22).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
@@ -19,7 +18,7 @@ use crate::time::Now;
 use crate::unwatched::{self, UnseenTargets};
 use crate::verdict::{CheckVerdict, Evidence, Tally};
 use crate::warnings::{WarningContext, WarningTracker};
-use crate::{dependencies, flapping, notify, reach, spreading, uplink};
+use crate::{dependencies, flapping, reach, silences, spreading, uplink};
 
 /// What a master knows beyond the record in order to judge.
 #[derive(Clone, Debug)]
@@ -197,7 +196,7 @@ impl IncidentTracker {
         let ballots = self.decide(record, pass, tracked);
         self.update_unwatched(record, pass, tracked);
 
-        let is_planned = notify::is_name_silenced(record, name, pass.windows, now);
+        let is_planned = silences::is_name_silenced(record, name, pass.windows, now);
         if is_planned
             && keeps(MonitorRule::PlannedChanges)
             && let Some(state) = record.states.get_mut(subject)
@@ -247,7 +246,7 @@ impl IncidentTracker {
         let Some(reason) = overdue else { return };
         pass.outages.room -= 1;
         let since = record.states[subject].since;
-        let incident = begin(record, monitoring, reason, now.wall);
+        let incident = record.begin_incident(monitoring, reason, now.wall);
         incident.since = since;
         incident.severity = check.severity;
     }
@@ -546,7 +545,7 @@ fn open_incident<'a>(
     };
     let is_behind_uplink = !is_warning && uplink::explains(record, config, subject, check);
     let first_failure = first_failure(record, votes);
-    let incident = begin(record, subject.clone(), reason, now);
+    let incident = record.begin_incident(subject.clone(), reason, now);
     incident.first_failure = first_failure;
     incident.is_behind_uplink = is_behind_uplink;
     incident.classify(check, is_warning);
@@ -574,18 +573,6 @@ fn first_failure(record: &Record, votes: SubjectVotes<'_>) -> Option<WallTime> {
         .chain(state.unreachable_since)
         .filter(|failed| *failed >= earliest && recovered.is_none_or(|it| *failed >= it))
         .min()
-}
-
-/// Adds an incident to the record.
-pub(super) fn begin(
-    record: &mut Record,
-    subject: Subject,
-    reason: Arc<str>,
-    now: WallTime,
-) -> &mut Incident {
-    let number = record.next_number(now);
-    record.incidents.push(Incident::new(number, subject, reason, now));
-    record.incidents.last_mut().expect("it was just added")
 }
 
 /// Ends the incident at `index` if its subject is up. One that flaps lasts until the subject has

@@ -8,7 +8,6 @@ use quorate_protocol::text::Name;
 
 use crate::beats::Beats;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
-use crate::incidents;
 use crate::record::{Record, Subject};
 use crate::time::Now;
 
@@ -91,7 +90,7 @@ fn report(record: &mut Record, name: &Name, run: &JobRun, now: Now) {
     match (open, run.failure_with_output()) {
         (Some(open), None) if run.outcome == JobOutcome::Succeeded => open.ended = Some(now.wall),
         (None, Some(reason)) if has_room => {
-            incidents::begin(record, subject, reason.into(), now.wall);
+            record.begin_incident(subject, reason.into(), now.wall);
         }
         (Some(_) | None, _) => {}
     }

@@ -11,29 +11,7 @@ use quorate_protocol::time::WallTime;
 use crate::config::{ContactPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{ENDED_KEPT, Incident, NoticeKind, Recipient, Record, Retry, UNDELIVERED_MAX};
-use crate::{retention, spreading, uplink};
-
-/// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
-/// window of cluster.yaml (N5).
-pub(super) fn is_silenced(
-    record: &Record,
-    incident: &Incident,
-    windows: &BTreeSet<Name>,
-    now: WallTime,
-) -> bool {
-    incident.subject.silence_name().is_some_and(|name| is_name_silenced(record, name, windows, now))
-}
-
-/// Whether a silence or a maintenance window covers the check or voter of that name.
-pub(super) fn is_name_silenced(
-    record: &Record,
-    name: &str,
-    windows: &BTreeSet<Name>,
-    now: WallTime,
-) -> bool {
-    (windows.contains(name) || record.silence_of(name, now).is_some())
-        && keeps(MonitorRule::Silences)
-}
+use crate::{causes, retention, silences, uplink};
 
 /// Whether an open `incident` does not describe its check at present, and so is neither repeated nor
 /// escalated: a warning during an outage (M20), or a flapping check that is up (M5).
@@ -66,7 +44,7 @@ pub(super) fn add_recipients(
 ) {
     // A silenced outage of the uplink holds nothing back: no attempt would test the way out.
     let uplink = uplink::last_outage(record, config)
-        .filter(|outage| !is_silenced(record, outage, windows, now))
+        .filter(|outage| !silences::is_silenced(record, outage, windows, now))
         .and_then(|outage| record.index_of(outage.number));
     // That outage goes first. It holds other incidents back only from its own recipients, and may
     // be newer than those incidents.
@@ -75,7 +53,7 @@ pub(super) fn add_recipients(
         if incident.ended.is_some()
             || is_acknowledged(incident)
             || is_dormant(record, incident)
-            || is_silenced(record, incident, windows, now)
+            || silences::is_silenced(record, incident, windows, now)
         {
             continue;
         }
@@ -94,31 +72,9 @@ pub(super) fn add_recipients(
                 uplink::holds_back(record, config, &record.incidents[outage], incident, name, now)
             });
             if !is_held {
-                add_recipient(&mut record.incidents[index], name, now);
+                record.incidents[index].add_recipient(name, now);
             }
         }
-    }
-}
-
-/// Adds the default contacts to an incident that has ended before it became known.
-pub(super) fn add_recipients_of_ended(
-    incident: &mut Incident,
-    config: &MonitorConfig,
-    now: WallTime,
-) {
-    let lasted = incident.ended.unwrap_or(now).since(incident.since);
-    for name in &config.watch.notify {
-        if config.active_contact(name).is_some_and(|it| it.after <= lasted) {
-            add_recipient(incident, name, now);
-        }
-    }
-}
-
-/// Makes `contact` a recipient of `incident`, unless it is one.
-pub(super) fn add_recipient(incident: &mut Incident, contact: &Name, now: WallTime) {
-    if incident.recipient(contact).is_none() {
-        let new = Recipient { contact: contact.clone(), at: now, ..Recipient::default() };
-        incident.recipients.push(new);
     }
 }
 
@@ -170,7 +126,7 @@ fn follow_up(
         }
         return None;
     }
-    if let Some(spread) = spreading::untold(incident, recipient) {
+    if let Some(spread) = causes::untold(incident, recipient) {
         return Some((NoticeKind::StillDown, spread));
     }
     let repeat = contact.repeat?;

@@ -11,7 +11,6 @@ use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::{WallTime, as_ms};
 
 use crate::config::ContactPolicy;
-use crate::incidents;
 use crate::message::{NoticeOutcome, RefusedAddress, SendFailure, SendFailureKind, SendOutcome};
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{
@@ -313,7 +312,7 @@ impl Recording<'_> {
         let reason = failures.reason.clone();
         state.failures = Some(FailureStreak { plan, ..failures });
         if is_failing && !self.record.has_open_incident(&subject) {
-            incidents::begin(self.record, subject, reason, now);
+            self.record.begin_incident(subject, reason, now);
         }
     }
 }

@@ -21,9 +21,9 @@ use crate::config::MonitorConfig;
 use crate::delivery::PROBING_MIN;
 use crate::message::{ContactMessage, Notice, SendFailure, SendFailureKind};
 use crate::mutant::{MonitorRule, keeps};
-use crate::notify;
 use crate::record::{Incident, NoticeKind, Record, Subject, WHOLE_CLUSTER};
 use crate::roster::Roster;
+use crate::silences;
 use crate::time::{Now, in_words};
 
 /// How long a voter waits for each one before it: more than a request usually takes.
@@ -70,7 +70,7 @@ impl QuorumAlert {
     }
 
     fn mark_told(&mut self, contact: &Name, now: WallTime) {
-        notify::add_recipient(&mut self.incident, contact, now);
+        self.incident.add_recipient(contact, now);
         let own = self.incident.recipients.iter_mut().filter(|it| it.contact == *contact);
         for recipient in own.filter(|it| it.told.is_none()) {
             recipient.told = Some(NoticeKind::Down);
@@ -347,7 +347,7 @@ impl QuorumWatch {
         let lasted = now.wall.since(alert.incident.since);
         for name in &config.watch.notify {
             if config.active_contact(name).is_some_and(|contact| lasted >= contact.after) {
-                notify::add_recipient(&mut alert.incident, name, now.wall);
+                alert.incident.add_recipient(name, now.wall);
             }
         }
         for (name, attempts) in &self.attempts {
@@ -355,7 +355,7 @@ impl QuorumWatch {
                 && let Some(contact) = config.active_contact(name)
                 && let Some(fallback) = &contact.otherwise
             {
-                notify::add_recipient(&mut alert.incident, fallback, now.wall);
+                alert.incident.add_recipient(fallback, now.wall);
             }
         }
         let mut messages = Vec::new();
@@ -561,7 +561,7 @@ fn voters_before(roster: &Roster) -> u32 {
 /// Silences apply if they cover everything, all voters on this side, or all that are missing.
 fn is_silenced(inputs: &QuorumInputs<'_>) -> bool {
     let QuorumInputs { record, windows, roster, now, .. } = *inputs;
-    let covers = |name: &str| notify::is_name_silenced(record, name, windows, now.wall);
+    let covers = |name: &str| silences::is_name_silenced(record, name, windows, now.wall);
     if covers(WHOLE_CLUSTER) || side(roster).all(|name| covers(name)) {
         return true;
     }

@@ -18,7 +18,7 @@ use crate::identity::{ByEntry, EntryIdentity, FirstNames};
 use crate::message::SendFailure;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::ProbeOutcome;
-use crate::voters::WatchRecord;
+use crate::watch::WatchRecord;
 
 /// Most open outages, and most open warnings. A further one is opened when there is room.
 pub(crate) const OPEN_MAX: usize = 1000;
@@ -560,6 +560,24 @@ impl Incident {
         self.recipients.iter().find(|recipient| recipient.contact == *contact)
     }
 
+    /// Makes `contact` a recipient, unless it is one.
+    pub(super) fn add_recipient(&mut self, contact: &Name, now: WallTime) {
+        if self.recipient(contact).is_none() {
+            let new = Recipient { contact: contact.clone(), at: now, ..Recipient::default() };
+            self.recipients.push(new);
+        }
+    }
+
+    /// Adds the default contacts to an incident that has ended before it became known.
+    pub(super) fn add_recipients_of_ended(&mut self, config: &MonitorConfig, now: WallTime) {
+        let lasted = self.ended.unwrap_or(now).since(self.since);
+        for name in &config.watch.notify {
+            if config.active_contact(name).is_some_and(|it| it.after <= lasted) {
+                self.add_recipient(name, now);
+            }
+        }
+    }
+
     /// Ends the incident without a recovery, because its subject is no longer watched.
     pub(super) fn withdraw(&mut self, now: WallTime) {
         self.ended.get_or_insert(now);
@@ -887,6 +905,18 @@ impl Record {
 
     pub(super) fn has_open_incident(&self, subject: &Subject) -> bool {
         self.open_incidents().any(|incident| incident.subject == *subject)
+    }
+
+    /// Adds an open incident without recipients.
+    pub(super) fn begin_incident(
+        &mut self,
+        subject: Subject,
+        reason: Arc<str>,
+        now: WallTime,
+    ) -> &mut Incident {
+        let number = self.next_number(now);
+        self.incidents.push(Incident::new(number, subject, reason, now));
+        self.incidents.last_mut().expect("it was just added")
     }
 
     /// How many more outages may be opened. Warnings take none of that room (M20).

@@ -5,11 +5,11 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
+use crate::blackout;
 use crate::config::MonitorConfig;
 use crate::record::{Incident, Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
-use crate::{blackout, incidents};
 
 /// A shorter time without a service is a failover or a restart.
 const ABSENCE_MIN: Duration = Duration::from_secs(10);
@@ -142,7 +142,7 @@ fn open_if_due(
     } else {
         format!("if that lasts, read the log of the service runner on {}", roster.node)
     };
-    let incident = incidents::begin(record, subject, reason.into(), now.wall);
+    let incident = record.begin_incident(subject, reason.into(), now.wall);
     incident.since = began;
     incident.advice = Some(advice.into());
     incident.seen_by = vec![roster.node.clone()];

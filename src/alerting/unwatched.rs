@@ -16,7 +16,7 @@ use crate::record::{CheckState, Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
 use crate::verdict::{Evidence, Tally};
-use crate::{notify, voters};
+use crate::{silences, voters};
 
 /// However short its interval, a check may be without a verdict for this long.
 const DELAY_MIN: Duration = Duration::from_secs(10);
@@ -132,7 +132,7 @@ pub(super) fn are_nodes_away(
                 return false;
             };
             let is_planned = voter.is_excused
-                || notify::is_name_silenced(record, node, windows, now.wall)
+                || silences::is_name_silenced(record, node, windows, now.wall)
                 || voters::is_rebooting(&record.watch, config, voter, now);
             if is_planned { check.mode == CheckMode::EachNode } else { are_told }
         })

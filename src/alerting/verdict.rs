@@ -82,7 +82,7 @@ impl Tally {
         }
     }
 
-    /// Whether the votes end an outage. The loss of a node that saw the failure is no recovery: that
+    /// Whether the votes end an outage. Losing a node that saw the failure is no recovery: that
     /// takes a majority, or half of the nodes if one of them saw the incident begin. Missing nodes
     /// count against a recovery, unless such a node sees the target up and no node disagrees.
     pub(super) fn has_recovered(&self, check: &CheckPolicy) -> bool {

@@ -1,12 +1,11 @@
 //! What the master reports about the cluster itself: silent voters, changes of master, and the
 //! times without one (M8, M9).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
-use quorate_protocol::time::{LocalTime, WallTime};
-use serde::{Deserialize, Serialize};
+use quorate_protocol::time::LocalTime;
 
 use crate::config::MonitorConfig;
 use crate::mutant::{MonitorRule, keeps};
@@ -14,42 +13,12 @@ use crate::record::{Record, Subject, WHOLE_CLUSTER};
 use crate::reports::SILENT_AFTER;
 use crate::roster::{KnownVoter, Roster};
 use crate::time::{Now, in_words};
-use crate::{blackout, incidents, notify};
+use crate::watch::WatchRecord;
+use crate::{blackout, silences};
 
 /// A shorter time without a master is a failover, and is not recorded.
 pub(super) const VACANCY_MIN: Duration = Duration::from_secs(10);
 const VACANCIES_KEPT: usize = 4;
-
-/// The part of the record that is about the cluster itself. Releases before 0.7 drop it.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct WatchRecord {
-    /// Whether all voters were seen with a release that knows these incidents (M9).
-    pub is_active: bool,
-    /// The silent voters that stopped cleanly, and when.
-    pub stopped: BTreeMap<Name, WallTime>,
-    /// The last master, while failovers are reported.
-    pub master: Option<Name>,
-    /// The latest times without a lease holder, oldest first. One whose beginning is not known begins
-    /// where the one before it ends, or at zero.
-    pub vacancies: Vec<(WallTime, WallTime)>,
-}
-
-impl WatchRecord {
-    pub(super) fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
-    pub(super) fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
-        let vacancies = self.vacancies.iter_mut().flat_map(|(from, until)| [from, until]);
-        self.stopped.values_mut().chain(vacancies)
-    }
-
-    /// For how long nothing was judged between two times.
-    pub(super) fn vacant_within(&self, from: WallTime, until: WallTime) -> Duration {
-        self.vacancies.iter().map(|&(began, ended)| ended.min(until).since(began.max(from))).sum()
-    }
-}
 
 /// What a master knows beyond the record in order to judge the voters.
 #[derive(Clone, Debug)]
@@ -229,8 +198,7 @@ impl VoterTracker {
         } else {
             format!("read the log of {name}; or clean up by hand, then {confirm}")
         };
-        let incident =
-            incidents::begin(record, Subject::Node(name.clone()), reason.into(), now.wall);
+        let incident = record.begin_incident(Subject::Node(name.clone()), reason.into(), now.wall);
         incident.advice = Some(advice.into());
         incident.seen_by = vec![self.roster.node.clone()];
     }
@@ -260,8 +228,7 @@ impl VoterTracker {
         } else {
             format!("check the power and the network of {name}, and that quorate runs there")
         };
-        let incident =
-            incidents::begin(record, Subject::Node(name.clone()), reason.into(), now.wall);
+        let incident = record.begin_incident(Subject::Node(name.clone()), reason.into(), now.wall);
         incident.since = since;
         incident.seen_by = vec![self.roster.node.clone()];
         incident.advice = Some(advice.into());
@@ -298,15 +265,15 @@ impl VoterTracker {
         if old == *node || !keeps(MonitorRule::Failovers) {
             return;
         }
-        let is_silenced = notify::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall);
+        let is_silenced = silences::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall);
         let how = if self.roster.is_silent(&old) { ", which is not responding" } else { "" };
         let reason = format!("{node} took over from {old}{how}");
-        let incident = incidents::begin(record, Subject::Failover, reason.into(), now.wall);
+        let incident = record.begin_incident(Subject::Failover, reason.into(), now.wall);
         let (vacant_since, _) = self.roster.vacancy(self.took_over);
         incident.since = vacant_since.map_or(now.wall, |it| now.wall_at(it));
         incident.ended = Some(now.wall);
         if !is_silenced && !self.roster.is_in_maintenance {
-            notify::add_recipients_of_ended(incident, config, now.wall);
+            incident.add_recipients_of_ended(config, now.wall);
         }
     }
 }
