@@ -8,12 +8,12 @@ use std::time::Duration;
 use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use serde::{Deserialize, Serialize};
 
-use crate::beats::Beats;
+use crate::checks::beats::Beats;
+use crate::cluster::roster::Roster;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::record::{Incident, Note, Record, Silence};
-use crate::roster::Roster;
+use crate::sending::{outcome, quorum};
 use crate::time::Now;
-use crate::{outcome, quorum};
 
 /// How many notes are kept.
 pub(crate) const NOTES_MAX: usize = 30;
@@ -133,7 +133,7 @@ impl MonitorCommand {
         }
     }
 
-    pub(super) fn apply(
+    pub(crate) fn apply(
         self,
         record: &mut Record,
         config: &MonitorConfig,

@@ -8,8 +8,8 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 use serde::{Deserialize, Serialize};
 
-use crate::beats::BeatPolicy;
-use crate::identity::{ByEntry, Definition};
+use crate::checks::beats::BeatPolicy;
+use crate::record::identity::{ByEntry, Definition};
 
 /// Most checks in a document.
 pub const CHECKS_MAX: usize = 1000;

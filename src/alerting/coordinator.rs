@@ -9,18 +9,20 @@ use quorate_protocol::jobs::JobRecord;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
+use crate::checks::incidents::IncidentTracker;
+use crate::checks::{job_incidents, uplink};
+use crate::cluster::roster::Roster;
+use crate::cluster::voters::VoterTracker;
+use crate::cluster::{findings, services};
 use crate::command::{CommandRefusal, MonitorCommand};
 use crate::config::MonitorConfig;
-use crate::dispatch::{Dispatcher, PermitRequest};
-use crate::incidents::IncidentTracker;
 use crate::message::{ContactMessage, Receipt};
 use crate::mutant::{MonitorRule, keeps};
+use crate::probing::reports::ReportTable;
 use crate::record::{Record, SendAttempt};
-use crate::reports::ReportTable;
-use crate::roster::Roster;
+use crate::sending::dispatch::{Dispatcher, PermitRequest};
+use crate::sending::{delivery, dispatch, notify, outcome};
 use crate::time::Now;
-use crate::voters::VoterTracker;
-use crate::{delivery, dispatch, findings, job_incidents, notify, outcome, services, uplink};
 
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);

@@ -13,6 +13,17 @@
 //! it before any message is sent. `contrib/doc/internals/rules.md` explains the rules that comments cite,
 //! such as M1 and N1.
 //!
+//! A folder uses only the folders above it in this table.
+//!
+//! | folder | subject |
+//! |---|---|
+//! | [`probing`] | when each node probes, and the latest results of all nodes |
+//! | [`record`] | the replicated record, renames, and whether a node's copy is current |
+//! | [`policy`] | rules for every incident: silences, the hourly limit, causes, retention |
+//! | [`cluster`] | incidents about voters, failovers, services and findings |
+//! | [`checks`] | verdicts and incidents of checks, beats and jobs |
+//! | [`sending`] | due notices, their delivery and retries, and the alert about a lost quorum |
+//!
 //! | word | meaning |
 //! |---|---|
 //! | check | an entry of `checks` in cluster.yaml |
@@ -25,49 +36,22 @@
 //! | message | the notices that go to one contact in one attempt |
 //! | attempt | one voter's try to send one message |
 
-// data
+// shared by all folders
 pub mod time;
+pub mod clock;
 pub mod config;
 pub mod observation;
-pub mod record;
-mod finding_id;
-mod hash;
-pub mod watch;
-mod causes;
-mod silences;
-pub mod identity;
-pub mod retention;
 pub mod message;
 pub mod mutant;
-// on every node
-pub mod schedule;
-pub mod common_cause;
-pub mod reports;
-pub mod clock;
-pub mod currency;
-pub mod roster;
-pub mod services;
-pub mod quorum;
-// on the master
-pub mod verdict;
-pub mod reach;
-mod dependencies;
-pub mod uplink;
-pub mod findings;
-mod incidents;
-mod flapping;
-mod warnings;
-mod spreading;
-mod unwatched;
-pub mod voters;
-pub mod blackout;
-pub mod beats;
-mod job_incidents;
-mod notify;
-pub mod noise;
-pub mod delivery;
-mod outcome;
-pub mod dispatch;
+mod hash;
+// the folders
+pub mod probing;
+pub mod record;
+pub mod policy;
+pub mod cluster;
+pub mod checks;
+pub mod sending;
+// the master's entry points
 pub mod command;
 pub mod coordinator;
 

@@ -169,7 +169,7 @@ impl SendOutcome {
     }
 
     /// Whether the sender's lease or permit ended before the first notice was sent.
-    pub(super) fn has_lease_ended(&self) -> bool {
+    pub(crate) fn has_lease_ended(&self) -> bool {
         self.of(0).failure().is_some_and(|it| it.kind == SendFailureKind::LeaseEnded)
     }
 

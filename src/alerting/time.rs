@@ -15,17 +15,17 @@ pub struct Now {
 
 impl Now {
     /// The time of day at `earlier`.
-    pub(super) fn wall_at(self, earlier: LocalTime) -> WallTime {
+    pub(crate) fn wall_at(self, earlier: LocalTime) -> WallTime {
         self.wall.before(self.local.since(earlier))
     }
 
     /// The time since this machine booted.
-    pub(super) fn uptime(self) -> Duration {
+    pub(crate) fn uptime(self) -> Duration {
         self.local.since(LocalTime(0))
     }
 }
 
 /// `span` in whole seconds, such as `2m 5s`.
-pub(super) fn in_words(span: Duration) -> String {
+pub(crate) fn in_words(span: Duration) -> String {
     humantime::format_duration(Duration::from_secs(span.as_secs().max(1))).to_string()
 }

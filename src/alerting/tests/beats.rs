@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_protocol::time::WallTime;
 
 use super::{NOTHING, check, settled, shows};
-use crate::beats::{BeatSchedule, Calendar, JobScheduler};
+use crate::checks::beats::{BeatSchedule, Calendar, JobScheduler};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::MonitorRule;

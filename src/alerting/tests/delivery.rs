@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 
 use super::{NOTHING, check, contact, settled, shows};
 use crate::command::MonitorCommand;
-use crate::delivery;
 use crate::message::{Receipt, SendFailure, SendOutcome};
 use crate::mutant::MonitorRule;
 use crate::record::BacklogPlan;
 use crate::record::{NoticeKind, Record};
+use crate::sending::delivery;
 use crate::tests::sim::watching::{self, WatchedWorld};
 use crate::tests::sim::world::{Provider, Route, World, check_name, config, contact_name};
 

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, settled, shows};
+use crate::checks::verdict::Tally;
 use crate::command::MonitorCommand;
 use crate::config::CheckMode;
 use crate::mutant::MonitorRule;
 use crate::observation::{ProbeOutcome, ProbeResult};
-use crate::schedule::ProbeSchedule;
+use crate::probing::schedule::ProbeSchedule;
 use crate::tests::sim::world::{check_name, config, true_time};
 use crate::time::Now;
-use crate::verdict::Tally;
 
 const DAY: Duration = Duration::from_secs(86_400);
 

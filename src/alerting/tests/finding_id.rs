@@ -1,6 +1,6 @@
 //! The ids of findings as stored values, which other releases write and read.
 
-use crate::finding_id::FindingId;
+use crate::record::finding_id::FindingId;
 use crate::record::{Subject, WHOLE_CLUSTER};
 
 /// M25

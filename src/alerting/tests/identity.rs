@@ -9,10 +9,10 @@ use quorate_protocol::time::WallTime;
 use super::{NOTHING, check, settled, shows};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig};
-use crate::identity::Definition;
 use crate::mutant::MonitorRule;
+use crate::policy::retention;
+use crate::record::identity::Definition;
 use crate::record::{Incident, Record, Subject};
-use crate::retention;
 use crate::tests::sim::edits::Rename;
 use crate::tests::sim::world::{check_name, config};
 

@@ -10,8 +10,8 @@ use quorate_protocol::jobs::{
 use quorate_protocol::time::{LocalTime, WallTime};
 
 use crate::coordinator::Coordinator;
+use crate::probing::reports::ReportTable;
 use crate::record::{Record, Subject};
-use crate::reports::ReportTable;
 use crate::tests::sim::watching::config;
 use crate::time::Now;
 

@@ -6,12 +6,12 @@ use quorate_protocol::time::LocalTime;
 
 use super::{NOTHING, check, contact, settled, shows};
 use crate::command::MonitorCommand;
-use crate::common_cause::CommonCause;
 use crate::config::CheckMode;
 use crate::mutant::MonitorRule;
-use crate::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
 use crate::observation::{ProbeOutcome, ProbeResult};
-use crate::schedule::ProbeSchedule;
+use crate::policy::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
+use crate::probing::common_cause::CommonCause;
+use crate::probing::schedule::ProbeSchedule;
 use crate::tests::sim::world::{World, check_name, config};
 use crate::time::Now;
 

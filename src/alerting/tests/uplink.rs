@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{NOTHING, check, contact, settled, shows};
+use crate::checks::uplink::checks_behind;
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::CheckState;
 use crate::tests::sim::world::{Provider, World, check_name, config, contact_name};
-use crate::uplink::checks_behind;
 
 /// Three nodes, whose uplink is the first check.
 fn with_uplink(config: MonitorConfig) -> World {

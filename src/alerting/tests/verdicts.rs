@@ -6,14 +6,14 @@ use std::time::Duration;
 use quorate_protocol::time::{LocalTime, WallTime};
 
 use super::{NOTHING, check, settled, shows};
+use crate::checks::verdict::{CheckVerdict, MISSING_FOR, Tally};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, CheckPolicy};
-use crate::currency::UptimeCounter;
 use crate::mutant::MonitorRule;
+use crate::record::currency::UptimeCounter;
 use crate::record::{CheckState, Record};
 use crate::tests::sim::world::{World, check_name, config};
 use crate::time::Now;
-use crate::verdict::{CheckVerdict, MISSING_FOR, Tally};
 
 /// M1
 #[test]

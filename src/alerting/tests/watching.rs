@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, contact, shows};
-use crate::blackout::Downtime;
+use crate::cluster::blackout::Downtime;
+use crate::cluster::findings::FindingSample;
+use crate::cluster::services::{ServiceCondition, ServiceSample};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
-use crate::findings::FindingSample;
 use crate::mutant::MonitorRule;
 use crate::record::{CheckState, IncidentCause, Subject};
-use crate::services::{ServiceCondition, ServiceSample};
 use crate::tests::sim::watching::{self, WatchedWorld, node_name};
 use crate::tests::sim::world::check_name;
 

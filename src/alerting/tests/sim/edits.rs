@@ -7,7 +7,7 @@ use quorate_protocol::text::Name;
 
 use super::world::{World, index_of};
 use crate::config::CheckMode;
-use crate::identity::Definition;
+use crate::record::identity::Definition;
 
 /// What an edit changes beside the name.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::currency::{Confirmation, RecordSpan, UptimeCounter};
 use crate::record::Record;
+use crate::record::currency::{Confirmation, RecordSpan, UptimeCounter};
 use crate::time::Now;
 
 #[derive(Default)]

@@ -7,13 +7,13 @@ use std::mem;
 use quorate_protocol::types::Rng;
 
 use super::world::World;
-use crate::delivery;
-use crate::dispatch::{MESSAGES_MAX, PermitRequest};
 use crate::message::{
     ContactMessage, Notice, NoticeOutcome, Receipt, RefusedAddress, SendFailure, SendFailureKind,
     SendOutcome,
 };
 use crate::record::{AttemptId, NoticeKind, SendAttempt};
+use crate::sending::delivery;
+use crate::sending::dispatch::{MESSAGES_MAX, PermitRequest};
 
 /// The pause that a provider asks for when it limits the rate, in seconds.
 pub(crate) const RETRY_AFTER: u64 = 20;

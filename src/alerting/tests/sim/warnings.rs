@@ -11,8 +11,8 @@ use quorate_protocol::types::Rng;
 
 use super::faults::{may_lead, repair_nodes};
 use super::world::{self, World, check_name, contact_name, index_of, node_name};
+use crate::cluster::roster::{ClusterSample, Roster};
 use crate::record::{AttemptId, CheckState, Incident, NoticeKind, Record, Subject};
-use crate::roster::{ClusterSample, Roster};
 
 /// What a stable cluster sees for this many seconds is its verdict.
 const DETECTED_WITHIN: u64 = 24;

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 pub(crate) use super::world::node_name;
 use super::world::{self, World};
+use crate::cluster::findings::{FindingSample, FindingsSample};
+use crate::cluster::roster::{ClusterSample, Roster, VoterLink, VoterSample};
 use crate::command::MonitorCommand;
 use crate::config::{MonitorConfig, WatchPolicy};
-use crate::findings::{FindingSample, FindingsSample};
 use crate::message::{ContactMessage, SendFailure};
-use crate::quorum::{QuorumInputs, QuorumMemory, QuorumWatch};
 use crate::record::{Incident, NoticeKind, Record};
-use crate::roster::{ClusterSample, Roster, VoterLink, VoterSample};
+use crate::sending::quorum::{QuorumInputs, QuorumMemory, QuorumWatch};
 
 #[derive(Default)]
 pub(crate) struct Watcher {

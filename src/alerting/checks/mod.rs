@@ -1,0 +1,14 @@
+//! From the results of probes, beats and jobs to verdicts and incidents. Begin reading at
+//! [`incidents`].
+
+pub mod verdict;
+pub mod reach;
+pub mod beats;
+pub(crate) mod incidents;
+mod dependencies;
+pub mod uplink;
+mod flapping;
+mod warnings;
+mod spreading;
+mod unwatched;
+pub(crate) mod job_incidents;
