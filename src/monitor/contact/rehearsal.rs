@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_alerting::beats::BeatPolicy;
+use quorate_alerting::checks::beats::BeatPolicy;
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::config::{CheckMode, CheckPolicy, MonitorConfig};
 use quorate_alerting::coordinator::Coordinator;
 use quorate_alerting::message::Notice;
 use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
+use quorate_alerting::probing::reports::{ObservationBatch, ReportTable};
 use quorate_alerting::record::{NoticeKind, Record};
-use quorate_alerting::reports::{ObservationBatch, ReportTable};
 use quorate_alerting::time::Now;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::mutant::{MonitorRule, keeps};
-use quorate_alerting::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
+use quorate_alerting::policy::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
 use quorate_alerting::record::{NoticeKind, Subject};
 use quorate_config::settings::cluster::hash;
 use quorate_protocol::text::{one_line, shortened};

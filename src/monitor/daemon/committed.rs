@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_alerting::config::{MonitorConfig, WatchPolicy};
-use quorate_alerting::identity::ByEntry;
 use quorate_alerting::record::Record;
+use quorate_alerting::record::identity::ByEntry;
 use quorate_node::core::driver::Driver;
 use quorate_protocol::durable::Document;
 use quorate_protocol::text::Name;

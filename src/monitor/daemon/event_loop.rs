@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use quorate_alerting::command::MonitorCommand;
-use quorate_alerting::dispatch::PermitRequest;
 use quorate_alerting::message::Receipt;
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
-use quorate_alerting::reports::ObservationBatch;
+use quorate_alerting::probing::reports::ObservationBatch;
+use quorate_alerting::sending::dispatch::PermitRequest;
 use quorate_config::wire::attachment::has_incident_record;
 use quorate_protocol::text::Name;
 use quorate_supervisor::child_limits;

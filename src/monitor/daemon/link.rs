@@ -1,11 +1,11 @@
 //! What nodes say to each other about monitoring, in the frames of [`quorate_config::wire::peer_link`].
 
 use quorate_alerting::command::MonitorCommand;
-use quorate_alerting::dispatch::PermitRequest;
 use quorate_alerting::message::Receipt;
 use quorate_alerting::observation::ProbeResult;
-use quorate_alerting::quorum::QuorumAlert;
-use quorate_alerting::reports::ObservationBatch;
+use quorate_alerting::probing::reports::ObservationBatch;
+use quorate_alerting::sending::dispatch::PermitRequest;
+use quorate_alerting::sending::quorum::QuorumAlert;
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_protocol::text::Name;
 use quorate_protocol::types::{Position, Term};

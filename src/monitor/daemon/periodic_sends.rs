@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use log::Level;
-use quorate_alerting::dispatch;
+use quorate_alerting::sending::dispatch;
 use quorate_node::events::logger::repeated;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::as_ms;

@@ -6,12 +6,12 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_alerting::common_cause::CommonCause;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
+use quorate_alerting::probing::common_cause::CommonCause;
+use quorate_alerting::probing::reports::ObservationBatch;
+use quorate_alerting::probing::schedule::ProbeSchedule;
 use quorate_alerting::record::{CheckState, Subject};
-use quorate_alerting::reports::ObservationBatch;
-use quorate_alerting::schedule::ProbeSchedule;
 use quorate_alerting::time::Now;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use quorate_alerting::currency::UptimeCounter;
+use quorate_alerting::checks::uplink;
+use quorate_alerting::record::currency::UptimeCounter;
 use quorate_alerting::record::{Record, Subject};
-use quorate_alerting::uplink;
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;

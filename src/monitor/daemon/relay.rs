@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use quorate_alerting::currency::Confirmation;
+use quorate_alerting::record::currency::Confirmation;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::as_ms;
 use quorate_protocol::types::{NodeId, Position};

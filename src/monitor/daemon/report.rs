@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_alerting::checks::reach;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
-use quorate_alerting::reach;
+use quorate_alerting::probing::reports::NodeReport;
 use quorate_alerting::record::{CheckState, Incident, NoticeKind, Recipient, Subject};
-use quorate_alerting::reports::NodeReport;
 use quorate_config::wire::control::SCHEMA;
 use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport, count_states};
 use quorate_protocol::text::Name;

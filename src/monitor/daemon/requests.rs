@@ -9,7 +9,7 @@ use crossbeam_channel::{RecvTimeoutError, bounded};
 use quorate_alerting::command::{CommandRefusal, MonitorCommand};
 use quorate_alerting::config::MonitorConfig;
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
-use quorate_alerting::reports::ObservationBatch;
+use quorate_alerting::probing::reports::ObservationBatch;
 use quorate_config::settings::masks;
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_config::wire::monitoring::ObstacleReport;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_alerting::blackout::Downtime;
-use quorate_alerting::findings::{FindingSample, FindingsSample};
+use quorate_alerting::cluster::blackout::Downtime;
+use quorate_alerting::cluster::findings::{FindingSample, FindingsSample};
+use quorate_alerting::cluster::services::{ServiceCondition, ServiceSample};
 use quorate_alerting::record::{IncidentCause, Subject};
-use quorate_alerting::services::{ServiceCondition, ServiceSample};
 use quorate_config::assessment::{
     Causes, SelfReports, awaits_pull, is_about_obstacle, is_about_probe,
 };

@@ -9,10 +9,12 @@ use std::{fs, io};
 
 use crossbeam_channel::bounded;
 use log::Level;
+use quorate_alerting::cluster::roster::{ClusterSample, Roster, VoterLink, VoterSample};
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::message::{ContactMessage, SendFailure};
-use quorate_alerting::quorum::{self, QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
-use quorate_alerting::roster::{ClusterSample, Roster, VoterLink, VoterSample};
+use quorate_alerting::sending::quorum::{
+    self, QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch,
+};
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_node::core::driver::Driver;
 use quorate_node::events::logger::repeated;

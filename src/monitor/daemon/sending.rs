@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
 use log::Level;
-use quorate_alerting::delivery;
-use quorate_alerting::dispatch::{PERMIT_INTERVAL, PERMIT_MAX, PermitRequest};
 use quorate_alerting::message::{ContactMessage, Receipt, SendFailure, SendOutcome};
 use quorate_alerting::record::{AttemptId, NoticeKind, SendAttempt};
+use quorate_alerting::sending::delivery;
+use quorate_alerting::sending::dispatch::{PERMIT_INTERVAL, PERMIT_MAX, PermitRequest};
 use quorate_config::assessment::Impact;
 use quorate_config::wire::peer_link;
 use quorate_node::events::logger::repeated;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use quorate_alerting::clock::{ClockSample, ClusterClock};
-use quorate_alerting::currency::Confirmation;
+use quorate_alerting::probing::reports::ReportTable;
+use quorate_alerting::record::currency::Confirmation;
 use quorate_alerting::record::{Incident, Record, Subject};
-use quorate_alerting::reports::ReportTable;
 use quorate_alerting::time::Now;
 use quorate_config::wire::attachment::has_incident_record;
 use quorate_node::control::Control;

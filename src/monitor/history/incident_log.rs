@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_alerting::policy::retention;
 use quorate_alerting::record::{Incident, Record};
-use quorate_alerting::retention;
 use quorate_config::wire::json;
 use quorate_protocol::time::WallTime;
 

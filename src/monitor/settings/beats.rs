@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_alerting::beats::{BeatPolicy, BeatSchedule, JobScheduler};
+use quorate_alerting::checks::beats::{BeatPolicy, BeatSchedule, JobScheduler};
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_config::settings::duration::LONGEST;
 use quorate_config::settings::error::ConfigError;

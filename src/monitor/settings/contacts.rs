@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_alerting::config::{CONTACTS_MAX, ContactPolicy};
-use quorate_alerting::identity::Definition;
+use quorate_alerting::record::identity::Definition;
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,

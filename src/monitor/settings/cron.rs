@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use croner::{CivilDateTime, Cron, CronDateTime, CronError, Resolution, Weekday};
-use quorate_alerting::beats::{BeatSchedule, Calendar, JobScheduler};
+use quorate_alerting::checks::beats::{BeatSchedule, Calendar, JobScheduler};
 use quorate_alerting::config::MonitorConfig;
 use quorate_config::settings::duration::LONGEST;
 use quorate_protocol::time::WallTime;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_alerting::identity::Definition;
+use quorate_alerting::record::identity::Definition;
 use quorate_config::settings::cluster::hash;
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::Key;

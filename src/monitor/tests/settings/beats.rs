@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use quorate_alerting::beats::due_after;
+use quorate_alerting::checks::beats::due_after;
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_monitor::daemon::http::beat_command;
