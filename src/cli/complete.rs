@@ -69,7 +69,7 @@ impl Before {
                 self.take(value);
             }
         } else if word.len() > 1 && word.starts_with('-') {
-            let short = word.chars().nth(1).filter(|_| word.len() == 2);
+            let short = if word.len() == 2 { word.chars().nth(1) } else { None };
             self.flag = self.flags().find(|flag| flag.short == short && flag.value.is_some());
         } else if self.name_words > 0 {
             self.name_words -= 1;
@@ -122,8 +122,10 @@ pub(super) fn complete(words: &[OsString], paths: &Paths) -> String {
     if before.is_over {
         return offers.text;
     }
-    let joined = last.split_once('=').filter(|_| last.starts_with("--"));
-    if let Some((flag, _)) = joined.filter(|_| before.flag.is_none()) {
+    if before.flag.is_none()
+        && last.starts_with("--")
+        && let Some((flag, _)) = last.split_once('=')
+    {
         before.take(flag);
         offers.prefix = &last[..=flag.len()];
     }

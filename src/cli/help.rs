@@ -32,8 +32,11 @@ pub fn shown_names() -> impl Iterator<Item = &'static str> {
 
 /// The message for a command or group that this build does not have, if the full build has it.
 pub(super) fn full_build_refusal(name: &str) -> Option<String> {
+    if extension::is_full() {
+        return None;
+    }
     let is_it = |own: &&str| name == *own || name.split(' ').next() == Some(own);
-    let own = commands::FULL_ONLY.into_iter().find(is_it).filter(|_| !extension::is_full())?;
+    let own = commands::FULL_ONLY.into_iter().find(is_it)?;
     Some(format!("`quorate {own}` {NEEDS_FULL_BUILD}"))
 }
 

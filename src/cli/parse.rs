@@ -194,7 +194,10 @@ fn access_of(spec: &CommandSpec, args: &Args) -> Access {
 /// `--host`. A command that would ignore it, and act on this machine, refuses it.
 fn host(spec: Option<&CommandSpec>, args: &mut Args) -> Result<Option<String>, UsageError> {
     let host = args.text("host")?;
-    let Some(spec) = spec.filter(|_| !args.has("help")) else { return Ok(host) };
+    let Some(spec) = spec else { return Ok(host) };
+    if args.has("help") {
+        return Ok(host);
+    }
     let path_flag = ["socket", "config", "state-dir"].into_iter().find(|flag| args.has(flag));
     let access = access_of(spec, args);
     let message = match (&host, path_flag) {

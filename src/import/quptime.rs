@@ -26,7 +26,9 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     for alert in root.items("alerts") {
         let is_default = alert.is_on("default");
         let name = conversion.contact(alert, [id_of(alert), alert.text("name")], contact(alert));
-        conversion.notify.extend(name.filter(|_| is_default));
+        if is_default {
+            conversion.notify.extend(name);
+        }
     }
     for source in root.items("checks") {
         let mut drafted = check(source, root);

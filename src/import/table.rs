@@ -181,8 +181,10 @@ impl<'a> UrlTable<'a> {
                 && !masks::is_sensitive(heading)
         });
         let full = counts.iter().find(|(_, count)| 2 * **count >= entries.len());
-        full.or(counts.first_key_value().filter(|_| self.header.is_none()))
-            .map(|(column, _)| *column)
+        if let Some((column, _)) = full {
+            return Some(*column);
+        }
+        if self.header.is_none() { counts.keys().next().copied() } else { None }
     }
 
     pub(super) fn convert(&self, conversion: &mut Conversion) {

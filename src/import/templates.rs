@@ -69,7 +69,11 @@ impl<'a> TemplateDraft<'a> {
                 let (format, name) = split(rest);
                 let width = format.strip_prefix("\"%")?.strip_suffix('"')?;
                 let kind = width.trim_start_matches(|c: char| c == '-' || c.is_ascii_digit());
-                self.variable(name).filter(|_| ["s", "d", "v"].contains(&kind))?.to_owned()
+                let variable = self.variable(name)?;
+                if !["s", "d", "v"].contains(&kind) {
+                    return None;
+                }
+                variable.to_owned()
             }
             _ => self.variable(action)?.to_owned(),
         };

@@ -109,7 +109,7 @@ impl<K: Ord> LogThrottle<K> {
         told.retain(|_, quiet| !quiet.until.plus(FORGOTTEN).has_passed());
         let subject = Some(subject);
         let has_place = told.contains_key(&subject) || told.len() < self.subjects_max;
-        let key = subject.filter(|_| has_place);
+        let key = if has_place { subject } else { None };
         let fresh = Quiet { until: Deadline::after(self.quiet), said: 1, suppressed: 0 };
         match told.get_mut(&key) {
             Some(quiet) if quiet.until.has_passed() => {

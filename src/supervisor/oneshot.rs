@@ -263,7 +263,9 @@ fn unblocked<T: AsFd>(line: Option<T>) -> Option<T> {
 fn read_available<T: Read>(line: &mut Option<T>, mut keep: impl FnMut(&[u8])) {
     let mut buffer = [0; 4096];
     let mut taken = 0;
-    while let Some(open) = line.as_mut().filter(|_| taken < ROUND_BYTES_MAX) {
+    while taken < ROUND_BYTES_MAX
+        && let Some(open) = line.as_mut()
+    {
         match open.read(&mut buffer) {
             Ok(0) => *line = None,
             Ok(count) => {

@@ -160,8 +160,11 @@ impl Killable for Descendant {
 
     fn signal(&self, signal: Signal) -> io::Result<()> {
         let outcome = send(self.0.pid, signal);
-        let led_group = Pid::from_raw(self.0.pid).filter(|_| self.0.pid == self.0.group);
-        if let Some(group) = led_group.filter(|_| signal == Signal::KILL) {
+        let leads_group = self.0.pid == self.0.group;
+        if signal == Signal::KILL
+            && leads_group
+            && let Some(group) = Pid::from_raw(self.0.pid)
+        {
             // The kernel kills a process group in one step, new processes included. It may be
             // empty by now.
             kill_process_group(group, signal).ok();

@@ -419,11 +419,17 @@ pub(crate) fn path(field: &[u8]) -> PathBuf {
     let mut bytes = Vec::new();
     let mut rest = field;
     while let Some((first, after)) = rest.split_first() {
-        let digits = after.get(..3).filter(|_| *first == b'\\');
-        let code = digits.and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = code.and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        bytes.push(code.unwrap_or(*first));
-        rest = if code.is_some() { &after[3..] } else { after };
+        if *first == b'\\'
+            && let Some(digits) = after.get(..3)
+            && let Ok(digits) = std::str::from_utf8(digits)
+            && let Ok(code) = u8::from_str_radix(digits, 8)
+        {
+            bytes.push(code);
+            rest = &after[3..];
+        } else {
+            bytes.push(*first);
+            rest = after;
+        }
     }
     OsString::from_vec(bytes).into()
 }

@@ -66,7 +66,7 @@ impl Race {
             {
                 return self.failed(target, error);
             }
-            let next_at = Some(self.next_at).filter(|_| !self.untried.is_empty());
+            let next_at = if self.untried.is_empty() { None } else { Some(self.next_at) };
             let Some(until) = self.attempts.iter().map(|it| it.until).chain(next_at).min() else {
                 return RaceEvent::Exhausted;
             };

@@ -87,7 +87,7 @@ impl Interface {
 
     /// Its Ethernet address, if it has neighbours that learn it.
     pub fn ethernet_address(&self) -> Option<[u8; 6]> {
-        self.hardware.filter(|_| self.flags & (IFF_NOARP | IFF_LOOPBACK) == 0)
+        if self.flags & (IFF_NOARP | IFF_LOOPBACK) == 0 { self.hardware } else { None }
     }
 }
 

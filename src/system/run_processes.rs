@@ -126,8 +126,10 @@ fn numbers(one: &Process) -> [i32; 3] {
 }
 
 fn has_group(number: i32) -> bool {
-    let group = Pid::from_raw(number).filter(|_| number > 1);
-    group.is_some_and(|group| test_kill_process_group(group) != Err(Errno::SRCH))
+    if number <= 1 {
+        return false;
+    }
+    Pid::from_raw(number).is_some_and(|group| test_kill_process_group(group) != Err(Errno::SRCH))
 }
 
 /// Our supervisors above `one`, or itself, which end it in time. None if a process above it is

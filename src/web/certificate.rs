@@ -68,7 +68,9 @@ impl WebCertificate {
     /// While files are half replaced, the previous certificate stays in use.
     fn current(&self) -> Result<Arc<CertifiedKey>, String> {
         let (next_poll, current) = &mut *lock(&self.current);
-        if let Some(current) = current.as_ref().filter(|_| !next_poll.has_passed()) {
+        if let Some(current) = current
+            && !next_poll.has_passed()
+        {
             return Ok(Arc::clone(current));
         }
         *next_poll = Deadline::after(POLL_EVERY);
@@ -108,8 +110,12 @@ fn from_files(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, Strin
 
 fn parsed(chain: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, String> {
     let chain: Vec<_> = CertificateDer::pem_slice_iter(chain).flatten().collect();
-    let key = PrivateKeyDer::from_pem_slice(key).ok().filter(|_| !chain.is_empty());
-    let key = key.ok_or("both must be PEM, and the key must have no passphrase")?;
+    let key = match PrivateKeyDer::from_pem_slice(key) {
+        Ok(key) if !chain.is_empty() => key,
+        Ok(_) | Err(_) => {
+            return Err("both must be PEM, and the key must have no passphrase".into());
+        }
+    };
     CertifiedKey::from_der(chain, key, &default_provider()).map(Arc::new).map_err(|error| {
         if matches!(error, rustls::Error::InconsistentKeys(_)) {
             "the key does not belong to the first certificate in that file".to_owned()

@@ -202,9 +202,12 @@ impl WebRouter {
         };
         let report =
             clock::retry(DECIDED_WITHIN, RETRY_PAUSE, once, |it| it.as_ref().is_ok_and(may_pass))?;
-        let Some(revision) = report.revision.filter(|_| report.reason.is_none()) else {
-            let status = if may_pass(&report) || report.reason.is_none() { 503 } else { 409 };
+        if report.reason.is_some() {
+            let status = if may_pass(&report) { 503 } else { 409 };
             return Err(ApiError::new(status, &report.message));
+        }
+        let Some(revision) = report.revision else {
+            return Err(ApiError::new(503, &report.message));
         };
         let known = || driver.committed().revision;
         clock::retry(KNOWN_WITHIN, RETRY_PAUSE, known, |known| *known < revision);

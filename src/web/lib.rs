@@ -107,8 +107,10 @@ struct ApiError {
 impl Handler for WebRouter {
     /// Visitors of the public page take no thread from operators.
     fn answer_at_once(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
-        let routes =
-            self.pages.exposing(request).filter(|_| self.client(request, source).is_ok())?;
+        let routes = self.pages.exposing(request)?;
+        if self.client(request, source).is_err() {
+            return None;
+        }
         routes.exposed_at_once(request).map(secured)
     }
 

@@ -128,13 +128,13 @@ impl WebThread {
                 log::info!("no longer serving the web interface at {sockets}");
                 return false;
             }
-            let state = match sockets.failure().filter(|_| !sockets.is_open()) {
-                Some(failure) => {
+            let state = match sockets.failure() {
+                Some(failure) if !sockets.is_open() => {
                     let why = format!("cannot listen on {}: {failure}", plan.address);
                     repeated(Level::Warn, format!("web: {why}; trying again"));
                     Err(why)
                 }
-                None => Ok((
+                Some(_) | None => Ok((
                     plan.listener.url(&plan.address, &plan.member_address),
                     certificate.clone(),
                 )),

@@ -152,8 +152,10 @@ impl WebRouter {
         let client = device.as_ref().map_or(Guesser::at(call.client), |it| Guesser::Known(it.id));
         let stored = operator.as_ref().and_then(|it| it.password.as_ref());
         let is_right = self.verify(client, call.client, stored, &call.body.password)?;
-        let wrong = || ApiError::new(401, "wrong name or password");
-        let operator = operator.filter(|_| is_right).ok_or_else(wrong)?;
+        let operator = match operator {
+            Some(operator) if is_right => operator,
+            Some(_) | None => return Err(ApiError::new(401, "wrong name or password")),
+        };
         self.upgrade_hash(&operator, &call.body.password);
         self.begin(call, operator, &document)
     }

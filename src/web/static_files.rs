@@ -75,7 +75,10 @@ impl PageAssets {
     /// A shared asset or one of its own. Behind a proxy, the page may be from a node of another release:
     /// then this node's file is better than none, but must not be kept under that path.
     pub(super) fn asset(&self, path: &str) -> Option<HttpResponse> {
-        let (folder, name) = path.rsplit_once('/').filter(|_| path.starts_with("assets/"))?;
+        if !path.starts_with("assets/") {
+            return None;
+        }
+        let (folder, name) = path.rsplit_once('/')?;
         let (_, text) = SHARED.iter().chain(self.own).find(|(known, _)| *known == name)?;
         let cache = if folder == self.folder { "max-age=31536000, immutable" } else { "no-store" };
         Some(HttpResponse { lines: format!("Cache-Control: {cache}\r\n"), ..file(name, text) })

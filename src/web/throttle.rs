@@ -89,7 +89,9 @@ impl LoginThrottle {
             state = lock(&self.state);
             state.is_hashing = false;
         }
-        if let Some(paid_at) = state.paid_at.get_mut(&client).filter(|_| outcome != Ok(false)) {
+        if outcome != Ok(false)
+            && let Some(paid_at) = state.paid_at.get_mut(&client)
+        {
             *paid_at = paid_at.minus(ATTEMPT_COST);
         }
         self.changed.notify_all();

@@ -42,15 +42,16 @@ pub(super) fn obstacle(web: &WebInterface, status: &StatusReport) -> Option<Obst
     let Some(targets) =
         resolve_with_timeout(Address { host: &url.host, port: url.port }.for_others())
     else {
-        let matters = !is_everywhere && member.may_lead();
-        return report("cannot be checked, since its name does not resolve here".to_owned())
-            .filter(|_| matters);
+        if is_everywhere || !member.may_lead() {
+            return None;
+        }
+        return report("cannot be checked, since its name does not resolve here".to_owned());
     };
     let own = resolve_with_timeout(member.address.to_string()).unwrap_or_default();
+    let services = if member.may_lead() { status.services.as_slice() } else { &[] };
     targets.iter().find_map(|target| {
-        let mut services = status.services.iter().filter(|_| member.may_lead());
         let service =
-            services.find(|it| it.addresses.iter().any(|ip| ip.parse() == Ok(target.ip())));
+            services.iter().find(|it| it.addresses.iter().any(|ip| ip.parse() == Ok(target.ip())));
         let is_served = is_everywhere || sockets.contains(target);
         // At another port, a proxy or a rule of the firewall may take the connections.
         let is_web_port = u32::from(target.port()) == settings.port

@@ -152,7 +152,7 @@ fn row(all: &[DocumentReport], at: usize, with_patch: bool) -> RevisionReport {
         added: lines('+'),
         removed: lines('-'),
         change: patch.as_deref().and_then(summary_line),
-        patch: patch.filter(|_| with_patch),
+        patch: if with_patch { patch } else { None },
     }
 }
 

@@ -157,7 +157,7 @@ fn parse(args: &mut Args) -> Parsed {
         let installed = || installation::program()?.into_os_string().into_string().ok();
         let binary = binary.or_else(|| installed().filter(|path| is_plain(path)));
         let is_for_here = root.as_ref().is_none_or(|root| root == Path::new("/"));
-        if let Some(warning) = warning(manager, binary.as_deref()).filter(|_| is_for_here) {
+        if is_for_here && let Some(warning) = warning(manager, binary.as_deref()) {
             console.note(&format!(
                 "{warning}: install quorate with contrib/install, or name its place with --binary"
             ));

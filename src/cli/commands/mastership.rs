@@ -63,7 +63,8 @@ fn transfer(args: &mut Args) -> Parsed {
             request_handover(&paths.socket, &request, console).map(|report| (wanted, report))
         };
         let (mut target, mut report) = ask(wanted.as_ref().map(ToString::to_string))?;
-        if let Some(typed) = wanted.filter(|_| report.outcome == HandoverOutcome::Refused)
+        if report.outcome == HandoverOutcome::Refused
+            && let Some(typed) = wanted
             && let Some(member) = in_other_case(&paths.socket, &typed)
         {
             (target, report) = ask(Some(member.to_string()))?;
@@ -208,11 +209,11 @@ fn set_position(args: &mut Args) -> Parsed {
     };
     let word = word.to_string_lossy();
     let is_number = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
-    let position = word.parse().ok().filter(|_| is_number).ok_or_else(|| {
-        let word = word.escape_debug();
-        args.error(format!("`{word}` is not an integer from 0 to {}", u64::MAX))
-    })?;
-    submit(Request::SetPosition { position })
+    if is_number && let Ok(position) = word.parse() {
+        return submit(Request::SetPosition { position });
+    }
+    let word = word.escape_debug();
+    Err(args.error(format!("`{word}` is not an integer from 0 to {}", u64::MAX)))
 }
 
 pub(super) const FORGET_PROGRAMS: CommandSpec = CommandSpec {

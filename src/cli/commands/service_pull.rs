@@ -368,8 +368,13 @@ impl Pull<'_> {
             return Err(Failure::new(Exit::TryAgain, why));
         }
         let local = service::parse(name, &old, "").ok();
-        let lost =
-            local.as_ref().filter(|_| !self.is_forced).and_then(|it| lost_interface(it, &new));
+        let lost = if !self.is_forced
+            && let Some(local) = &local
+        {
+            lost_interface(local, &new)
+        } else {
+            None
+        };
         if text == old && self.is_in_force(&new) {
             console.print(&format!("{name} is up to date\n"))?;
             return Ok(None);

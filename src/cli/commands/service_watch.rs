@@ -50,9 +50,9 @@ fn port_of(probe: &str, ip: IpAddr) -> Option<u16> {
     let (_, target) = probe.split_once(' ').filter(|it| ["http", "tcp", "tls"].contains(&it.0))?;
     let (scheme, rest) = target.split_once("://").unwrap_or(("", target));
     let authority = rest.split('/').next()?;
-    let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-        Some((host, port)) => (host, port.parse().ok()?),
-        None => (authority, if scheme == "https" { 443 } else { 80 }),
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) if !authority.ends_with(']') => (host, port.parse().ok()?),
+        Some(_) | None => (authority, if scheme == "https" { 443 } else { 80 }),
     };
     let is_own = |it: IpAddr| it.is_loopback() || it == ip;
     (host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(is_own)).then_some(port)

@@ -346,9 +346,14 @@ fn write(args: &mut Args) -> Parsed {
 
 /// Recommends a check of addresses that the file `old` did not have. The small build has no checks.
 fn advise_check(paths: &Paths, name: &str, [old, text]: [&str; 2], console: &mut Console<'_>) {
+    if !extension::is_full() {
+        return;
+    }
     let [old, new] = [old, text].map(|it| service::parse(name, it, "").ok());
-    let is_changed = |new: &Service| old.is_none_or(|old| old.addresses != new.addresses);
-    let Some(new) = new.filter(is_changed).filter(|_| extension::is_full()) else { return };
+    let Some(new) = new else { return };
+    if old.is_some_and(|old| old.addresses == new.addresses) {
+        return;
+    }
     // A daemon that does not answer was reported before.
     let document = client::committed(&paths.socket).ok();
     if let Some(advice) = document.and_then(|it| service_watch::check_advice(&new, &it.body)) {
@@ -387,7 +392,7 @@ pub(super) fn could_run(
     let is_fine = print_results(problems, console)?;
     // For a user who forgot sudo the trial fails too, and --force would not help.
     let directory = path.ancestors().skip(1).find(|it| it.exists());
-    if let Some(directory) = directory.filter(|_| !is_fine) {
+    if !is_fine && let Some(directory) = directory {
         rustix::fs::access(directory, rustix::fs::Access::WRITE_OK)
             .map_err(|errno| cannot("write", directory, &errno.into()))?;
     }
@@ -409,7 +414,10 @@ pub fn install(
     }
     let Some(status) = activate(paths, name, console)? else { return Ok(Exit::Done) };
     let is_chosen = choose(paths, name, console);
-    let Some(service) = find(&status, name).filter(|_| is_chosen) else { return Ok(Exit::Done) };
+    if !is_chosen {
+        return Ok(Exit::Done);
+    }
+    let Some(service) = find(&status, name) else { return Ok(Exit::Done) };
     let digest = service.on(&status.node).and_then(|it| it.digest.as_ref());
     let before = before.as_ref().and_then(|it| find(it, name));
     if let Some(before) = before.filter(|it| it.on(&status.node).is_some_and(|it| it.differs)) {
@@ -431,7 +439,9 @@ pub fn install(
     }
     let others: Vec<_> = others.iter().map(|it| it.node.as_str()).collect();
     let master = status.master.as_ref().map(|it| it.id.as_str()).filter(|it| others.contains(it));
-    if let Some(master) = master.filter(|_| !is_ordered(paths, name)) {
+    if let Some(master) = master
+        && !is_ordered(paths, name)
+    {
         console.note(&format!(
             "next: copy the file to the master, {master}, and reload quorate there. Its release \
              does not record changes on other nodes, so a pull would undo this one"
@@ -549,12 +559,11 @@ pub(super) fn examine(
     let is_master = status
         .as_ref()
         .is_some_and(|it| it.master.as_ref().is_some_and(|master| master.id == it.node));
-    let held: Vec<_> = installed
-        .iter()
-        .filter(|_| is_master)
-        .flat_map(|it| &it.addresses)
-        .map(|it| it.ip)
-        .collect();
+    let held = if is_master {
+        installed.iter().flat_map(|it| &it.addresses).map(|it| it.ip).collect()
+    } else {
+        Vec::new()
+    };
     trial.examine(service, &service::directory(&paths.config.path), &held)
 }
 
@@ -622,7 +631,10 @@ pub(super) fn print_results<'a>(
 
 /// Enables and starts the runner's shipped service, if the system's daemon has one.
 fn start_runner(paths: &Paths, console: &mut Console<'_>) {
-    let init = Init::running().filter(|_| paths.config.path == Path::new(SYSTEM_CONFIG));
+    if paths.config.path != Path::new(SYSTEM_CONFIG) {
+        return;
+    }
+    let init = Init::running();
     let service = init.and_then(|init| InitService::installed(init, init_service::RUNNER));
     let is_wanted = |service: &InitService| match service.init {
         // The daemon's unit starts it later.
@@ -633,8 +645,8 @@ fn start_runner(paths: &Paths, console: &mut Console<'_>) {
     if let Some(Err(why)) = service.filter(is_wanted).map(InitService::enable) {
         console.note(&format!("cannot start the service {}: {why}", init_service::RUNNER));
     }
-    if let Some(advice) =
-        init_service::runit_shutdown_advice().filter(|_| init == Some(Init::Runit))
+    if init == Some(Init::Runit)
+        && let Some(advice) = init_service::runit_shutdown_advice()
     {
         console.note(&format!("note: {advice}"));
     }
@@ -823,15 +835,11 @@ fn await_state(
         let service = known(socket, name)?;
         let is_new = before.is_none() || service.since != before;
         if is_new && service.state == wanted {
-            let place = service
-                .node
-                .filter(|_| wanted == ServiceState::Running)
-                .map(|node| format!(" on {node}"));
-            console.print(&format!(
-                "{name} is {}{}\n",
-                wanted.word(),
-                place.unwrap_or_default()
-            ))?;
+            let place = match service.node {
+                Some(node) if wanted == ServiceState::Running => format!(" on {node}"),
+                Some(_) | None => String::new(),
+            };
+            console.print(&format!("{name} is {}{place}\n", wanted.word()))?;
             return Ok(Exit::Done);
         }
         let reason = service.reason.map(|why| format!(": {why}")).unwrap_or_default();

@@ -67,7 +67,7 @@ fn initialize(args: &mut Args) -> Parsed {
     }
     action(move |paths, console| {
         let options = InitOptions { paths: paths.clone(), name, advertise, cluster, from };
-        if let Some(cluster) = options.cluster.as_deref().filter(|_| starts) {
+        if starts && let Some(cluster) = options.cluster.as_deref() {
             let by_hand = format!("quorate init --cluster {cluster} | quorate init --from -");
             let service = daemon_service(paths, &by_hand)?;
             let found = || founder::found_to_start(&options, cluster);

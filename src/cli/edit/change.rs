@@ -268,8 +268,10 @@ pub fn edit(
         }
         if !is_moved(&report) || left.is_zero() {
             // That a repetition was rejected does not mean that nothing was changed.
-            let report =
-                unconfirmed.filter(|_| report.outcome == EditVerdict::Rejected).unwrap_or(report);
+            let report = match unconfirmed {
+                Some(earlier) if report.outcome == EditVerdict::Rejected => earlier,
+                Some(_) | None => report,
+            };
             let message = match hint {
                 Some(hint) if report.outcome == EditVerdict::Rejected => format!(
                     "there is still no master, so cluster.yaml is unchanged; {hint}. {MORE}"
@@ -370,8 +372,12 @@ fn edits(socket: &ResolvedPath, change: &Change) -> Result<Vec<YamlEdit>, Failur
                 YamlEdit::of_node(id, key, Some(value.clone()))
             };
             let sets_role = keys.iter().any(|(key, _)| *key == "role");
-            let over = over(id).into_iter().filter(|_| sets_role);
-            over.chain(keys.iter().map(set)).collect()
+            let mut edits = Vec::new();
+            if sets_role {
+                edits.extend(over(id));
+            }
+            edits.extend(keys.iter().map(set));
+            edits
         }
         Change::Standby(id, span) => {
             let entry = overrides::entry(socket, Some(id), *span, false)?;

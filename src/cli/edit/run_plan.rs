@@ -59,15 +59,15 @@ pub(crate) fn carry_out(
                 return Err(Failure::new(failure.exit, message));
             }
         };
-        match report.revision.filter(|_| report.outcome == EditVerdict::Committed) {
-            Some(committed) => {
+        match report.revision {
+            Some(committed) if report.outcome == EditVerdict::Committed => {
                 revision = committed;
                 if index + 1 < steps.len() {
                     console.note(&report.message);
                 }
                 last = Some(report);
             }
-            None => {
+            Some(_) | None => {
                 let message = account(&steps, index, count, &report.message);
                 return Ok(EditReport { message, ..report });
             }

@@ -135,7 +135,10 @@ impl MastershipBuilder {
     /// Ends a run that has reported no stop by `now`. It lasted until its last event or write.
     fn end_killed_run(&mut self, last_write: Option<&str>, now: &str) {
         let is_watching = self.periods.last().is_some_and(|(last, _)| last.kind != NOT_WATCHED);
-        let Some(last_event) = self.last_event.take().filter(|_| is_watching) else { return };
+        let Some(last_event) = self.last_event.take() else { return };
+        if !is_watching {
+            return;
+        }
         // These texts sort by time. A write has no uptime, so it belongs to no run.
         let written = last_write.filter(|time| (last_event.time.as_str()..=now).contains(time));
         let written =

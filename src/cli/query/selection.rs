@@ -69,7 +69,7 @@ impl Selection {
 
     /// The name of the entry whose settings are to be printed.
     pub fn detailed(&self) -> Option<&str> {
-        self.name.as_deref().filter(|_| self.has_settings)
+        if self.has_settings { self.name.as_deref() } else { None }
     }
 
     /// For `show`, prints the entry as `body`, a cluster.yaml, has it. Secrets are masked.

@@ -45,7 +45,7 @@ impl Style {
             is_coloured: terminal.is_some() && !is_dumb && set("NO_COLOR").is_none(),
             is_unicode: locale.contains("utf-8") || locale.contains("utf8"),
             // On a dumb terminal nothing can be redrawn, so it counts as none.
-            size: terminal.filter(|_| !is_dumb),
+            size: if is_dumb { None } else { terminal },
         }
     }
 

@@ -40,7 +40,8 @@ pub fn pairs(
             true => Some("command"),
             false => spelling::main_key(it, text),
         });
-        if let Some(main) = main.filter(|_| !text.is_empty() && !text.starts_with(['{', '['])) {
+        let is_scalar = !text.is_empty() && !text.starts_with(['{', '[']);
+        if is_scalar && let Some(main) = main {
             let is_status = inner.0.name == "expect"
                 && kind.is_none_or(|it| it == "http")
                 && spelling::is_status(text);
@@ -101,10 +102,11 @@ pub fn usual_pairs(
 /// The kind that `key=text` selects. `tls=true` is an option of another kind.
 pub(super) fn kind_of(mapping: &Mapping, key: &str, text: &str) -> Option<&'static str> {
     let is_option = ["true", "false", "yes", "no", "on", "off"].contains(&&*text.to_lowercase());
+    if text.is_empty() || (is_option && !key.contains('.')) {
+        return None;
+    }
     let mut kinds = mapping.kinds.iter().map(|kind| kind.key.name);
-    kinds
-        .find(|kind| Some(*kind) == key.split('.').next())
-        .filter(|_| !text.is_empty() && (!is_option || key.contains('.')))
+    kinds.find(|kind| Some(*kind) == key.split('.').next())
 }
 
 fn split(mapping: &Mapping, word: &str) -> Result<(String, String), String> {
@@ -174,7 +176,7 @@ pub fn parse<'a>(
     let (declared, depth) = declaration(mapping, key).unzip();
     // The key of a scalar, such as a JSON pointer, may contain dots.
     let has_scalars = declared.is_some_and(|it| it.value == ValueType::Scalar);
-    let parts = depth.filter(|_| has_scalars).map_or(DEPTH_MAX, |depth| depth + 1);
+    let parts = if has_scalars && let Some(depth) = depth { depth + 1 } else { DEPTH_MAX };
     let path: Vec<&str> = key.splitn(parts, '.').collect();
     let value = match declared {
         Some(declared) if depth == Some(path.len()) => value(declared, text)?,

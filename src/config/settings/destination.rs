@@ -42,7 +42,9 @@ pub(super) fn refuse_moved_secrets(
     for secret in &new {
         let key = &secret.place.key;
         let stored = old.iter().find(|it| it.place.key == *key && it.value == secret.value);
-        if let Some(stored) = stored.filter(|_| !is_given(key)) {
+        if let Some(stored) = stored
+            && !is_given(key)
+        {
             secret.refuse_other_hosts(&stored.hosts).map_err(|why| {
                 format!(
                     "{why}\n  to remove it, also set `{key}` to nothing; to use it there, also set \
@@ -248,8 +250,13 @@ impl Outgoing {
 
     /// The hosts that can read what is sent to `target`, which is one of these `entries`.
     fn readers(&self, target: &YamlNode, entries: &Entries) -> Vec<String> {
-        let proxy = self.proxy.clone().filter(|_| !is_encrypted(target, entries));
-        [host_of(target)].into_iter().chain(proxy).collect()
+        let mut readers = vec![host_of(target)];
+        if let Some(proxy) = &self.proxy
+            && !is_encrypted(target, entries)
+        {
+            readers.push(proxy.clone());
+        }
+        readers
     }
 }
 

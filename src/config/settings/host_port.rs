@@ -66,10 +66,10 @@ impl HostPort {
     pub fn host(field: &Field<'_>) -> Result<String, ConfigError> {
         let text = Self::text_of(field)?;
         let has_port = text.matches(':').count() == 1 || text.contains("]:");
-        let found = Self::parse(text, Some(1)).ok().filter(|_| !has_port);
-        found.map(|it| it.host).ok_or_else(|| {
-            field.invalid("a host", "write a name or an IP address, without a scheme or port")
-        })
+        if !has_port && let Ok(found) = Self::parse(text, Some(1)) {
+            return Ok(found.host);
+        }
+        Err(field.invalid("a host", "write a name or an IP address, without a scheme or port"))
     }
 
     pub fn text_of<'a>(field: &'a Field<'_>) -> Result<&'a str, ConfigError> {

@@ -141,13 +141,16 @@ fn restored_by(scalars: ScalarSearch, text: &str, known: &str) -> String {
     let Some(own) = find_mask(text).and_then(|_| scalars(text)) else { return text.to_owned() };
     let originals = scalars(known).unwrap_or_default();
     let unmask = |part: &str, own_mask: &str| {
+        let Some(mask) = find_mask(part) else { return part.to_owned() };
+        let mut secret = secret_of(&originals, mask);
         // A text that renames an entry has the masks of the old name when it is applied again.
-        let same_place =
-            || secret_of(&originals, own_mask).filter(|_| find_mask(part) == Some(part));
-        let found = find_mask(part).and_then(|mask| {
-            Some(part.replace(mask, secret_of(&originals, mask).or_else(same_place)?))
-        });
-        found.unwrap_or_else(|| part.to_owned())
+        if secret.is_none() && mask == part {
+            secret = secret_of(&originals, own_mask);
+        }
+        match secret {
+            Some(secret) => part.replace(mask, secret),
+            None => part.to_owned(),
+        }
     };
     let write = |scalar: &Scalar| Some(scalar.with(&unmask)).filter(|value| *value != scalar.value);
     let safe = rewritten(text, &own, &|scalar| Some(quoted(&write(scalar)?)));
@@ -481,9 +484,13 @@ fn texts_of(value: &str, secrets: Vec<Range<usize>>) -> Vec<String> {
     for range in secrets {
         let is_login = value[range.end..].starts_with('@');
         let secret = &value[range];
-        let password = secret.split_once(':').filter(|_| is_login).map(|(_, password)| password);
-        let parts = [Some(secret), password, secret.strip_prefix("Bearer ")];
-        texts.extend(parts.into_iter().flatten().map(str::to_owned));
+        texts.push(secret.to_owned());
+        if is_login && let Some((_, password)) = secret.split_once(':') {
+            texts.push(password.to_owned());
+        }
+        if let Some(token) = secret.strip_prefix("Bearer ") {
+            texts.push(token.to_owned());
+        }
     }
     texts
 }
@@ -580,8 +587,11 @@ fn is_harmless(value: &str) -> bool {
 fn login_start(previous: &str, word: &str) -> Option<usize> {
     let is_login = ["-u", "-U", "-b", "--user", "--proxy-user"].contains(&previous)
         || ["-u", "-U", "-b", "--user=", "--proxy-user="].iter().any(|it| word.starts_with(it));
-    let colon = word.find(':').filter(|at| !word[..*at].contains('/') && !word.contains("://"));
-    Some(colon.filter(|_| is_login)? + 1)
+    if !is_login || word.contains("://") {
+        return None;
+    }
+    let colon = word.find(':').filter(|at| !word[..*at].contains('/'))?;
+    Some(colon + 1)
 }
 
 /// The user and password of a URL, and the tokens in its query.

@@ -25,7 +25,9 @@ pub(super) fn merge(
     let (before, mut given) = (entries.clone(), Vec::new());
     let present = spelling::kind(mapping, entries);
     let kind = pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
-    if let Some(kind) = kind.filter(|_| kind != present) {
+    if kind != present
+        && let Some(kind) = kind
+    {
         entries.retain(|(name, _)| mapping.kinds.iter().all(|it| it.key.name != name));
         // The meaning of `expect` depends on the kind, whichever argument comes first.
         entries.push((kind.to_owned(), YamlNode::Nothing));
@@ -77,7 +79,10 @@ fn assign(
     let (&name, rest) = path.split_first().expect("a key has at least one part");
     let key = mapping.and_then(|it| it.get(name));
     let is_unknown = key.is_none() && index(entries, name).is_none();
-    if let Some(mapping) = mapping.filter(|_| is_unknown && value.is_none()) {
+    if is_unknown
+        && value.is_none()
+        && let Some(mapping) = mapping
+    {
         return Err(format!("`{name}` is not a key; valid keys: {}", mapping.names().join(", ")));
     }
     // `{file: PATH}` is a single value, which stands for a text.
@@ -123,9 +128,8 @@ fn assign(
         }
         (.., None) => return Err(format!("`{name}` has no keys: write {name}=VALUE")),
     }
-    let shorthand = inner
-        .and_then(|it| it.shorthand)
-        .filter(|_| rest.is_empty() && !stored.is_some_and(is_long));
+    let may_be_short = rest.is_empty() && !stored.is_some_and(is_long);
+    let shorthand = if may_be_short { inner.and_then(|it| it.shorthand) } else { None };
     let value = keys.filter(|it| !it.is_empty()).map(|keys| match keys.as_slice() {
         [(only, value)] if Some(only.as_str()) == shorthand => value.clone(),
         _ => YamlNode::Table(keys),
@@ -178,7 +182,10 @@ fn refuse_one_of_several(
 /// `+NAME` and `-NAME` change the default contacts, but read like a change of the stored list.
 fn refuse_signs(stored: Option<&YamlNode>, typed: &str) -> Result<(), String> {
     const SIGNS: [char; 2] = ['+', '-'];
-    let Some(stored) = stored.filter(|_| typed.starts_with(SIGNS)) else { return Ok(()) };
+    if !typed.starts_with(SIGNS) {
+        return Ok(());
+    }
+    let Some(stored) = stored else { return Ok(()) };
     let stored: Vec<_> = items(stored).iter().map(spelling::scalar).collect();
     let named: Vec<_> = typed.split(',').filter_map(|it| it.trim().strip_prefix(SIGNS)).collect();
     let is_named = |it: &String| it.strip_prefix(SIGNS).is_some_and(|name| named.contains(&name));

@@ -396,7 +396,9 @@ impl<'a> Field<'a> {
         let had_unknown = self.source.has_unknown.replace(false);
         let value = match read() {
             Err(_) if self.ignores_unknown() => None,
-            result => Some(result?).filter(|_| self.source.is_understood()),
+            Err(error) => return Err(error),
+            Ok(value) if self.source.is_understood() => Some(value),
+            Ok(_) => None,
         };
         self.source.has_unknown.set(had_unknown || value.is_none());
         Ok(value)
@@ -462,11 +464,14 @@ impl<'a> Field<'a> {
         let is_typed = self.source.strictness == Strictness::Strict;
         let has_room = self.source.respellings.borrow().len() < RESPELLINGS_MAX;
         let is_wanted = is_number && is_typed && has_room;
-        let (spans, path) = is_wanted.then(|| self.source.spans(&self.path))??;
-        self.source
-            .text
-            .get(spans.value(&path)?)
-            .filter(|_| spans.tree.at(&path) == Some(self.tree))
+        if !is_wanted {
+            return None;
+        }
+        let (spans, path) = self.source.spans(&self.path)?;
+        if spans.tree.at(&path) != Some(self.tree) {
+            return None;
+        }
+        self.source.text.get(spans.value(&path)?)
     }
 
     /// The value, if it is text.
@@ -756,8 +761,11 @@ impl<'a> Table<'a> {
         if self.only == Some(name) {
             return Some(self.field.clone());
         }
-        let entry = self.entries.iter().find(|(key, _)| key == name);
-        Some(self.below(name, &entry.filter(|_| self.known.has(name))?.1))
+        let (_, value) = self.entries.iter().find(|(key, _)| key == name)?;
+        if !self.known.has(name) {
+            return None;
+        }
+        Some(self.below(name, value))
     }
 
     fn below<'b>(&self, name: &str, tree: &'b YamlNode) -> Field<'b>

@@ -233,7 +233,7 @@ impl Service {
 impl ServiceAddress {
     /// The interface of a link-local address. On another one, it would be another address.
     pub fn link(&self) -> Option<&str> {
-        self.interface.as_deref().filter(|_| is_link_local(self.ip))
+        if is_link_local(self.ip) { self.interface.as_deref() } else { None }
     }
 
     /// Whether a machine can have only one of the two.

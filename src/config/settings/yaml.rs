@@ -148,7 +148,10 @@ pub fn excess_bracket(text: &str, product_max: usize) -> Option<usize> {
 fn closes_soon(text: &[u8]) -> bool {
     let (mut depth, mut at) = (0, 0);
     let (mut quote, mut last_quoted) = (None, None);
-    while let Some(&byte) = text.get(at).filter(|_| at < SHORT_BYTES_MAX && depth <= DEPTH_MAX) {
+    while at < SHORT_BYTES_MAX
+        && depth <= DEPTH_MAX
+        && let Some(&byte) = text.get(at)
+    {
         match (quote, byte) {
             (Some(b'"'), b'\\') => at += 1,
             (Some(_), _) => (quote, last_quoted) = (quote.filter(|end| *end != byte), Some(at)),

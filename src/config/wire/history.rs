@@ -42,7 +42,8 @@ impl EventLog {
             (Some(_), None) | (None, Some(_)) => false,
         };
         let mut log = Self::default();
-        for file in [older.filter(|_| !same), newer].into_iter().flatten() {
+        let older = if same { None } else { older };
+        for file in [older, newer].into_iter().flatten() {
             let mut bytes = Vec::new();
             file.take(READ_BYTES_MAX).read_to_end(&mut bytes)?;
             log.add(&bytes);

@@ -41,8 +41,10 @@ impl InviteId {
     /// Parses the eight hexadecimal digits that `Display` writes.
     pub fn from_hex(text: &str) -> Option<Self> {
         let is_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-        let fits = text.len() == 8 && text.bytes().all(is_hex);
-        let number = u32::from_str_radix(text, 16).ok().filter(|_| fits)?;
+        if text.len() != 8 || !text.bytes().all(is_hex) {
+            return None;
+        }
+        let number = u32::from_str_radix(text, 16).ok()?;
         Some(Self(number.to_be_bytes()))
     }
 }
@@ -189,7 +191,7 @@ impl Token {
             cluster: config.cluster,
             invite: InviteId([a, b, c, d]),
             secret: Secret(secret),
-            name: names.first().filter(|_| names.len() == 1).cloned(),
+            name: if let [only] = names { Some(only.clone()) } else { None },
             seeds: members.map(|member| Seed::new(&member.pin, &member.address)).collect(),
             address: None,
         }

@@ -67,7 +67,8 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
         }
     }
     check.nest("headers", headers.text("Host", host));
-    check.text("sni", host.split(':').next().filter(|_| is_https).unwrap_or_default());
+    let sni = if is_https { host.split(':').next().unwrap_or_default() } else { "" };
+    check.text("sni", sni);
     check.copy(options, "user=basic_auth.username password=basic_auth.password");
     check.copy_files(options, "password=basic_auth.password_file");
     if is_among(options.text_or("authorization.type", "Bearer"), "Bearer") {

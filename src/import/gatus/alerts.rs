@@ -80,7 +80,7 @@ impl<'a> Alert<'a> {
         let text = |key| with(key).text(key);
         let count = |key| with(key).number(key).filter(|it| *it > 0);
         // These two providers have no `overrides`.
-        let grouped = provider.filter(|_| !is_among(kind, "gotify pushover"));
+        let grouped = if is_among(kind, "gotify pushover") { None } else { provider };
         let mut groups = grouped.into_iter().flat_map(|it| it.items("overrides"));
         let of_group = groups.find(|it| it.text("group") == endpoint.text("group"));
         (!with("enabled").is_off("enabled")).then(|| Self {

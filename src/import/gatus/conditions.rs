@@ -204,14 +204,17 @@ impl<'a> Comparison<'a> {
 
     /// Keeps the statuses that meet it.
     fn narrow(&self, statuses: &mut Vec<u16>) -> Option<()> {
-        (self.placeholder == "[STATUS]" && self.function.is_empty()).then_some(())?;
-        let (pattern, mut named) = (argument("pat", self.right), Vec::new());
-        if let Some(glob) = pattern {
+        if self.placeholder != "[STATUS]" || !self.function.is_empty() {
+            return None;
+        }
+        let mut named = Vec::new();
+        if let Some(glob) = argument("pat", self.right) {
             let regex = Regex::new(&glob_as_regex(glob)).ok()?;
             named.extend(statuses.iter().filter(|status| regex.is_match(&status.to_string())));
-        }
-        for value in self.values().iter().filter(|_| pattern.is_none()) {
-            named.push(value.parse::<u16>().ok()?);
+        } else {
+            for value in self.values() {
+                named.push(value.parse::<u16>().ok()?);
+            }
         }
         let bound = if self.operator.contains(['<', '>']) { self.right.parse().ok()? } else { 0 };
         statuses.retain(|status| match self.operator {
@@ -311,7 +314,10 @@ impl Conditions {
         let part = glob.and_then(|glob| glob.strip_prefix('*')?.strip_suffix('*'));
         let flags = if is_dns { "(?m)" } else { "(?s)" };
         // Our records have no final dot.
-        let end = |text: &str| text.strip_suffix('.').filter(|_| is_dns).unwrap_or(text).to_owned();
+        let end = |text: &str| match text.strip_suffix('.') {
+            Some(name) if is_dns => name.to_owned(),
+            Some(_) | None => text.to_owned(),
+        };
         match (part.filter(|part| !part.contains(['*', '?', '[', '\\'])), glob) {
             (Some(part), _) => texts.push(part.into()),
             (None, Some(glob)) => {

@@ -27,14 +27,17 @@ pub(super) fn convert(
                 first.word(1)
             ));
         }
-        let lines = ["nopreempt", "preempt_delay"].map(|keyword| instance.last(keyword));
-        for line in lines.into_iter().flatten().filter(|_| always_preempts(instance, file)) {
-            notes.push(format!(
-                "{}: `{}` is ignored, as by keepalived with `state MASTER` or priority 255. The \
-                 file of the node with the highest priority gives the right `failback`",
-                line.place,
-                line.keyword()
-            ));
+        for keyword in ["nopreempt", "preempt_delay"] {
+            if let Some(line) = instance.last(keyword)
+                && always_preempts(instance, file)
+            {
+                notes.push(format!(
+                    "{}: `{}` is ignored, as by keepalived with `state MASTER` or priority 255. \
+                     The file of the node with the highest priority gives the right `failback`",
+                    line.place,
+                    line.keyword()
+                ));
+            }
         }
         if let Some(line) = instance.last("advert_int").filter(|line| line.word(1) != "1") {
             notes.push(format!(
@@ -73,10 +76,14 @@ fn priority(instance: &Directive) -> &str {
 
 /// None if it preempts at once.
 fn failback(instance: &Directive, file: &Directive) -> Option<String> {
-    let delay = instance
-        .last("preempt_delay")
-        .filter(|_| !always_preempts(instance, file) && !is_strict(instance, file));
-    never_preempts(instance, file).then(|| "never".to_owned()).or_else(|| duration(delay?.word(1)))
+    if never_preempts(instance, file) {
+        return Some("never".to_owned());
+    }
+    let delay = instance.last("preempt_delay")?;
+    if always_preempts(instance, file) || is_strict(instance, file) {
+        return None;
+    }
+    duration(delay.word(1))
 }
 
 fn always_preempts(instance: &Directive, file: &Directive) -> bool {

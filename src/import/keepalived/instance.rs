@@ -119,7 +119,7 @@ impl ServiceDraft {
         }
         // The interface of an address is always tracked, so only there is the keyword a loss.
         let is_tracked = !has_address && block.last("dont_track_primary").is_none();
-        if let Some(interface) = interface.filter(|_| is_tracked) {
+        if is_tracked && let Some(interface) = interface {
             add(&mut self.interface, YamlValue::Word(interface.to_owned()));
         }
         Ok(())

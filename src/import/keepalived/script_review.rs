@@ -259,8 +259,12 @@ fn refers_to_keepalived(token: &str) -> bool {
 
 /// The file that a script in `folder` means by `name`.
 fn locate(name: &str, folder: &Path) -> Option<PathBuf> {
-    let searched = PATH.split(':').map(Path::new).filter(|_| !name.contains('/'));
-    searched.chain([folder]).map(|it| it.join(name)).find(|path| path.is_file())
+    let mut folders = Vec::new();
+    if !name.contains('/') {
+        folders.extend(PATH.split(':').map(Path::new));
+    }
+    folders.push(folder);
+    folders.iter().map(|it| it.join(name)).find(|path| path.is_file())
 }
 
 fn is_of_system(path: &Path) -> bool {

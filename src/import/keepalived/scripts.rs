@@ -87,7 +87,10 @@ fn simple_words(line: &str) -> Option<Vec<String>> {
     for discarded in ["2>&1", "2>/dev/null", "&>/dev/null", "> /dev/null", ">/dev/null"] {
         line = line.strip_suffix(discarded).unwrap_or(line).trim_end();
     }
-    let mut words = Some(syntax::words(line)).filter(|_| !line.contains(SHELL_CHARACTERS))?;
+    if line.contains(SHELL_CHARACTERS) {
+        return None;
+    }
+    let mut words = syntax::words(line);
     let program = words.first_mut()?;
     let folders = ["/usr/bin/", "/usr/sbin/", "/bin/", "/sbin/"];
     if let Some(name) = folders.iter().find_map(|folder| program.strip_prefix(folder)) {

@@ -205,7 +205,8 @@ impl<'a> Parser<'a> {
                 None => part.split_at(part.find(char::is_whitespace).unwrap_or(part.len())),
             };
             let own = self.parameters.get(name).map(String::as_str);
-            match own.or(folder.as_deref().filter(|_| name == "_PWD")) {
+            let predefined = if name == "_PWD" { folder.as_deref() } else { None };
+            match own.or(predefined) {
                 // Too long a line is refused when it is parsed.
                 Some(value) if text.len() <= BYTES_MAX => {
                     text.extend([value, rest]);

@@ -27,10 +27,12 @@ pub(super) struct WarningDays(Vec<u64>);
 impl WarningDays {
     pub(super) fn of(tables: &Tables<'_>, setting: &str) -> Self {
         let is_list = tables.settings.row(setting).is_some_and(|it| it.text("value").contains('['));
-        Self(match tables.setting(setting).filter(|_| is_list) {
-            Some(days) => days.children.iter().filter_map(|it| it.value.parse().ok()).collect(),
-            None => vec![7, 14, 21],
-        })
+        if let Some(days) = tables.setting(setting)
+            && is_list
+        {
+            return Self(days.children.iter().filter_map(|it| it.value.parse().ok()).collect());
+        }
+        Self(vec![7, 14, 21])
     }
 
     fn apply(&self, check: &mut EntryDraft) {
@@ -108,7 +110,10 @@ pub(super) fn add_domains(
         }
     }
     let days = WarningDays::of(tables, "domainExpiryNotifyDays");
-    for (domain, notify) in watched.iter().filter(|_| !days.0.is_empty()) {
+    if days.0.is_empty() {
+        return;
+    }
+    for (domain, notify) in &watched {
         let mut check = EntryDraft::default();
         days.apply(check.text("domain", domain));
         conversion.check(&format!("{domain} domain"), &Foreign::default(), Ok(check), notify);

@@ -55,7 +55,7 @@ impl<'a> Rows<'a> {
     }
 
     fn place(&self, id: &str) -> Option<usize> {
-        self.1.get(id).copied().filter(|_| !id.is_empty())
+        if id.is_empty() { None } else { self.1.get(id).copied() }
     }
 
     fn row(&self, id: &str) -> Option<&'a Foreign> {

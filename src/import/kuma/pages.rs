@@ -69,12 +69,14 @@ impl<'a> StatusPages<'a> {
         }
         let page = self.open.iter().find(|it| pages.contains(it.text("id")));
         // The heading of a shared group must not name one customer to another.
-        let wanted = match page.filter(|_| pages.len() == 1) {
-            Some(page) => format!("{} / {section}", page.text("title").trim()),
-            None if sections.iter().all(|it| it.text("name").trim() == section) => {
-                format!("Shared / {section}")
-            }
-            None => "Shared".to_owned(),
+        let wanted = if pages.len() == 1
+            && let Some(page) = page
+        {
+            format!("{} / {section}", page.text("title").trim())
+        } else if sections.iter().all(|it| it.text("name").trim() == section) {
+            format!("Shared / {section}")
+        } else {
+            "Shared".to_owned()
         };
         let is_shared = pages.len() > 1;
         let (_, group) = self.groups.entry((wanted.clone(), pages)).or_insert_with(|| {

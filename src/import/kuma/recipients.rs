@@ -29,7 +29,10 @@ impl<'a> Recipients<'a> {
             let chosen = monitor.items("notification_idlist").iter().filter(|it| it.is_set());
             ids.extend(chosen.map(|it| if it.key.is_empty() { &*it.value } else { &*it.key }));
             let period = resend_s(monitor);
-            for id in ids.iter().filter(|_| !monitor.is_off("active")) {
+            if ids.is_empty() || monitor.is_off("active") {
+                continue;
+            }
+            for id in ids.iter() {
                 let common = repeats.entry(*id).or_insert(period);
                 *common = if *common == period { period } else { 0 };
             }

@@ -35,7 +35,7 @@ pub(super) fn of_probe(check: &mut EntryDraft, monitor: &Foreign) {
     set_at_most(check, "timeout", timeout, TIMEOUT_MAX);
     set_at_most(check, "every", monitor.number("interval").map(Duration::from_secs), EVERY_MAX);
     check.number("fails", Some(retries.saturating_add(1).min(FAILS_MAX)));
-    let pause = pause.filter(|_| retries > 0).map(Duration::from_secs);
+    let pause = if retries > 0 { pause.map(Duration::from_secs) } else { None };
     set_at_most(check, "confirm", pause, CONFIRM_MAX);
 }
 

@@ -335,7 +335,7 @@ impl EntryCommand {
                 return Err(wrong("is given twice"));
             }
             let (path, value) = assignment::parse(mapping, key, text).map_err(wrong)?;
-            let value = Some(value).filter(|_| !text.is_empty());
+            let value = if text.is_empty() { None } else { Some(value) };
             if value.is_none() && !mapping.has(path[0]) {
                 return Err(wrong(&format!("is not a key of a {noun}")));
             }

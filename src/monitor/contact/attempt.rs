@@ -221,7 +221,7 @@ impl<'a> Attempt<'a> {
         if !quote.is_empty() {
             reason += &format!(": {quote}");
         }
-        let least_ms = retry_min_ms.filter(|_| kind != SendFailureKind::Rejected);
+        let least_ms = if kind == SendFailureKind::Rejected { None } else { *retry_min_ms };
         let retry_after_ms = retry_after_ms(&response, &text).max(least_ms);
         let is_unread = response.status == 429;
         Err(SendFailure { retry_after_ms, is_unread, ..self.failure(kind, &reason) })

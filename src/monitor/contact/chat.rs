@@ -99,7 +99,7 @@ impl ChatMessage for Outgoing<'_> {
 
     fn runbook(&self) -> Option<String> {
         let [only] = self.wording.latest[..] else { return None };
-        self.wording.runbook(only).filter(|_| only.kind != NoticeKind::Up)
+        if only.kind == NoticeKind::Up { None } else { self.wording.runbook(only) }
     }
 }
 

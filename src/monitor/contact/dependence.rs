@@ -47,12 +47,16 @@ impl AlertTopology<'_> {
                 add(check.name.to_string(), &policy.notify, target);
             }
         }
-        // No node is left to report the loss of the only one.
-        let voters = self.voters.iter().filter(|_| self.voters.len() > 1);
-        let parts =
-            voters.map(|it| ("node", it)).chain(self.services.iter().map(|it| ("service", it)));
-        for (noun, (name, host)) in parts.filter(|_| config.watch.nodes.is_some()) {
-            add(format!("{noun} {name}"), &config.watch.notify, (host, None));
+        if config.watch.nodes.is_some() {
+            // No node is left to report the loss of the only one.
+            if self.voters.len() > 1 {
+                for (name, host) in &self.voters {
+                    add(format!("node {name}"), &config.watch.notify, (host, None));
+                }
+            }
+            for (name, host) in &self.services {
+                add(format!("service {name}"), &config.watch.notify, (host, None));
+            }
         }
         let sentences = found.into_iter().map(|(contacts, outages)| {
             let subjects: Vec<_> = outages.iter().map(|(subject, _)| subject.as_str()).collect();
@@ -69,8 +73,8 @@ impl AlertTopology<'_> {
 
     fn heartbeat_within_cluster(&self) -> Option<String> {
         let server = &self.heartbeat.first()?.server.host;
-        let mut own =
-            self.services.iter().chain(self.voters.iter().filter(|_| self.voters.len() == 1));
+        let only_voter = if self.voters.len() == 1 { self.voters.first() } else { None };
+        let mut own = self.services.iter().chain(only_voter);
         let (name, _) = own.find(|it| !self.is_loopback(server) && self.is_on(server, it.1))?;
         Some(format!(
             "`heartbeat` goes to the address of {name}, and cannot report the loss of this cluster; \

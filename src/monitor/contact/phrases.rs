@@ -70,12 +70,14 @@ pub(super) fn without_repeated_vacancies<'a>(notices: &[&'a Notice]) -> Vec<&'a 
         matches!(incident.subject, Subject::Quorum(_)) && incident.title.is_some()
     };
     let overlap = |one: &Notice, other: &Notice| {
-        let ends = [one, other].map(|it| it.incident.ended.filter(|_| is_vacancy(it)));
-        ends[0] > Some(other.incident.since) && ends[1] > Some(one.incident.since)
+        one.incident.ended > Some(other.incident.since)
+            && other.incident.ended > Some(one.incident.since)
     };
     let mut kept: Vec<&Notice> = Vec::new();
     for notice in notices {
-        if !is_vacancy(notice) || kept.iter().all(|it| !overlap(it, notice)) {
+        let is_repeated =
+            is_vacancy(notice) && kept.iter().any(|it| is_vacancy(it) && overlap(it, notice));
+        if !is_repeated {
             kept.push(notice);
         }
     }

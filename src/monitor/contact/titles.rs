@@ -17,7 +17,8 @@ const NAMES_BYTES_MAX: usize = 50;
 impl Wording<'_> {
     /// The state of the services, if one of `notices` is about the cluster.
     pub(super) fn impact(&self, notices: &[&Notice]) -> Option<&Impact> {
-        self.context.impact.filter(|_| notices.iter().any(|it| phrases::is_about_cluster(it)))
+        let is_about_cluster = notices.iter().any(|it| phrases::is_about_cluster(it));
+        if is_about_cluster { self.context.impact } else { None }
     }
 
     /// The subject of `notices`, which are sorted by verb. Names have at most `limit` bytes.

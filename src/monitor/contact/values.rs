@@ -98,10 +98,10 @@ impl Wording<'_> {
         let base = self.context.settings.web_url(self.context.node)?;
         let first = notices[0].incident.subject.check();
         let is_one = notices.iter().all(|notice| notice.incident.subject.check() == first);
-        Some(match self.check(notices[0]).filter(|_| is_one) {
-            Some(check) => format!("{base}/checks/{}", Syntax::Url.escape(&check.name)),
-            None => base + "/",
-        })
+        if is_one && let Some(check) = self.check(notices[0]) {
+            return Some(format!("{base}/checks/{}", Syntax::Url.escape(&check.name)));
+        }
+        Some(base + "/")
     }
 
     /// In the contact's zone, such as `2026-01-01 01:00:00 CET`. A node that lacks the zone writes

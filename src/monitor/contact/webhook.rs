@@ -65,7 +65,10 @@ pub(super) fn send(
     webhook: &Webhook,
 ) -> Result<(), SendFailure> {
     let is_recovery = notices.iter().all(|notice| notice.kind == NoticeKind::Up);
-    let request = webhook.recovery.as_ref().filter(|_| is_recovery).unwrap_or(&webhook.request);
+    let request = match &webhook.recovery {
+        Some(recovery) if is_recovery => recovery,
+        Some(_) | None => &webhook.request,
+    };
     let values = |variable, limit| wording.value(notices, variable, limit);
     let short_values = |variable, limit: usize| {
         shortened(values(variable, limit.min(HEAD_VALUE_BYTES_MAX)), HEAD_VALUE_BYTES_MAX)
@@ -149,8 +152,10 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
             incident.explanation()
         }
     };
-    let since =
-        incident.ended.filter(|_| notice.kind == NoticeKind::Up).unwrap_or(incident.began());
+    let since = match incident.ended {
+        Some(ended) if notice.kind == NoticeKind::Up => ended,
+        Some(_) | None => incident.began(),
+    };
     let contact = wording.contact;
     let has_words = (contact.subject.is_some() || contact.text.is_some()) && !contact.is_combined;
     let optional = [

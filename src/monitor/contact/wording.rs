@@ -229,7 +229,9 @@ impl<'a> Wording<'a> {
         let mut advice =
             self.link(notices).map(|link| format!("\nLink: {link}")).unwrap_or_default();
         let mut open = notices.iter().filter_map(|notice| phrases::name_to_acknowledge(notice));
-        if let Some(first) = open.next().filter(|_| self.context.purpose != SendPurpose::Test) {
+        if self.context.purpose != SendPurpose::Test
+            && let Some(first) = open.next()
+        {
             let name = if open.all(|other| other == first) { first } else { "NAME" };
             advice += &format!("\nTo acknowledge: {}", phrases::ack_command(name));
         }

@@ -146,9 +146,11 @@ impl Monitor {
                 return Err(CommandError::Refused("only voters report a lost quorum".into()));
             }
             MonitorRequest::Record(command) => {
-                let known = view.filter(|_| !self.is_about_service(&command));
-                let verdict = known.map(|view| command.validate(&view.settings.config));
-                if let Some(Err(CommandRefusal::NoSuchCheck(name))) = verdict {
+                if let Some(known) = view
+                    && !self.is_about_service(&command)
+                    && let Err(CommandRefusal::NoSuchCheck(name)) =
+                        command.validate(&known.settings.config)
+                {
                     return Err(no_such_check(view, &name));
                 }
                 self.command(with_author(command, byline))?;

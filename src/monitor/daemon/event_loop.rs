@@ -135,8 +135,11 @@ impl MonitorLoop<'_> {
             }
             self.prober.reprobe_disagreeing(&before, &self.committed, self.monitor.now());
         }
-        let acting = acting.filter(|term| *term == self.committed.document.position.term);
-        let acting = acting.filter(|_| self.mastership.is_some() || self.monitor.has_time());
+        let mut acting = acting.filter(|term| *term == self.committed.document.position.term);
+        let is_beginning = acting.is_some() && self.mastership.is_none();
+        if is_beginning && !self.monitor.has_time() {
+            acting = None;
+        }
         if acting != self.mastership.as_ref().map(MonitorMastership::term) {
             self.mastership = acting.map(|_| {
                 let mut mastership = MonitorMastership::new(self.monitor, &self.committed);

@@ -130,11 +130,14 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
             add(&mut found, Code::ContactBroken, Risk, message);
         }
         let is_passed_on = contact.failures.is_none() && contact.messages.is_empty();
-        for sender in contact.unable.iter().filter(|_| is_passed_on) {
-            let (node, at, reason) = (&sender.node, time(sender.at), &sender.reason);
-            let message =
-                format!("{node} could not send to {name} at {at}, so other voters do: {reason}");
-            add(&mut found, Code::ContactBroken, Risk, message);
+        if is_passed_on {
+            for sender in &contact.unable {
+                let (node, at, reason) = (&sender.node, time(sender.at), &sender.reason);
+                let message = format!(
+                    "{node} could not send to {name} at {at}, so other voters do: {reason}"
+                );
+                add(&mut found, Code::ContactBroken, Risk, message);
+            }
         }
         if contact.given_up > 0 {
             let count = names::count(contact.given_up.try_into().unwrap_or(usize::MAX), "notice");

@@ -82,7 +82,8 @@ fn ask(
     request: &LinkRequest,
 ) -> Result<(LinkAnswer, Vec<u8>), String> {
     let roster = monitor.watch.roster();
-    let peers: Vec<_> = roster.peers().filter(|_| roster.is_behind_peer(node)).cloned().collect();
+    let peers =
+        if roster.is_behind_peer(node) { roster.peers().cloned().collect() } else { Vec::new() };
     drop(roster);
     let mut answer = None;
     for peer in peers {

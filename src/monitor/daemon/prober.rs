@@ -196,6 +196,7 @@ impl Prober {
             new.shown.record.last_connection() > old.shown.record.last_connection();
         let (time, mut failing_here) = (now.local.after(DISSENT_DELAY), Vec::new());
         for (name, ProbedCheck { policy, schedule, .. }) in &mut self.checks {
+            let Some(schedule) = schedule else { continue };
             let node = (policy.mode == CheckMode::EachNode).then(|| self.monitor.node.clone());
             let verdict_in = |committed: &CommittedState, name: &Name, node: &Option<Name>| {
                 let subject = Subject::Check(name.clone(), node.clone());
@@ -217,10 +218,10 @@ impl Prober {
                 || policy
                     .dependencies(self.uplink.as_ref())
                     .any(|it| failing(old, it) && !failing(new, it));
-            if let Some(schedule) = schedule.as_mut().filter(|_| has_reconnected) {
+            if has_reconnected {
                 schedule.probe_early_unless(ProbeOutcome::Up, now.local);
             }
-            if let Some(schedule) = schedule.as_mut().filter(|_| is_news) {
+            if is_news {
                 schedule.probe_early_unless(verdict, time);
                 let own = schedule.observation().map(|it| it.result.outcome);
                 if matches!(own, Some(ProbeOutcome::Down | ProbeOutcome::Warning))

@@ -88,10 +88,12 @@ impl Recording {
         // All nodes look in the middle of the same second, and so mostly see the same verdicts.
         let pause = || Duration::from_millis(1000 - (self.monitor.now().wall.0 + 500) % 1000);
         while stopped.recv_timeout(pause()) == Err(RecvTimeoutError::Timeout) {
-            let view = self.monitor.view().filter(|view| view.master.is_some());
-            let Some(view) = view.filter(|_| self.monitor.has_time()) else {
-                counter.interrupt();
-                continue;
+            let view = match self.monitor.view() {
+                Some(view) if view.master.is_some() && self.monitor.has_time() => view,
+                Some(_) | None => {
+                    counter.interrupt();
+                    continue;
+                }
             };
             if !Arc::ptr_eq(&record, &view.record) {
                 history.note_incidents(&record, &view.record, view.now.wall);

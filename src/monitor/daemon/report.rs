@@ -187,8 +187,10 @@ pub fn status(view: &MonitorView, obstacles: &[ObstacleReport]) -> MonitoringRep
     }
     // A finding is shown by itself.
     let is_down = |it: &Subject| it.check().is_none() && !matches!(it, Subject::Finding(_));
-    let contacts = view.record.open_incidents().filter(|it| is_down(&it.subject));
-    down.extend(contacts.filter(|_| view.master.is_some()).map(|it| it.subject.clone()));
+    if view.master.is_some() {
+        let contacts = view.record.open_incidents().filter(|it| is_down(&it.subject));
+        down.extend(contacts.map(|it| it.subject.clone()));
+    }
     MonitoringReport {
         states: count_states(&states),
         down: down.len(),
@@ -363,7 +365,9 @@ fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) {
             }
         }
     }
-    if let Some(reason) = warning.filter(|_| row.down_at.is_empty()) {
+    if row.down_at.is_empty()
+        && let Some(reason) = warning
+    {
         row.reason = Some(reason.clone());
     }
     row.latency_us = total_us.checked_div(row.up_at.len() as u64);

@@ -334,10 +334,13 @@ impl Monitor {
             request,
             LinkRequest::Permit { .. } | LinkRequest::Receipt(_) | LinkRequest::PeriodicSend { .. }
         );
-        match NodeId::new(node).filter(|_| is_voter && is_about_sending) {
-            Some(node) => self.answer(&node, request, &[]).map_or(LinkAnswer::Noted, |it| it.0),
-            None => LinkAnswer::Refused(format!("{peer} may not relay this request")),
+        if is_voter
+            && is_about_sending
+            && let Some(node) = NodeId::new(node)
+        {
+            return self.answer(&node, request, &[]).map_or(LinkAnswer::Noted, |it| it.0);
         }
+        LinkAnswer::Refused(format!("{peer} may not relay this request"))
     }
 
     /// The monitoring of the cluster.yaml `body`, if that has a probe of this name.

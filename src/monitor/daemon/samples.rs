@@ -42,7 +42,10 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
         };
         let subject = if root.id == finding.id && family.clone().any(is_lost) {
             // A voter that is only silent is judged with the times of reboots (M8).
-            Subject::Node(finding.node.as_deref().filter(|_| !finding.is(Code::NodeSilent))?.into())
+            if finding.is(Code::NodeSilent) {
+                return None;
+            }
+            Subject::Node(finding.node.as_deref()?.into())
         } else if let Some(service) = &finding.service {
             // One service that fails on several nodes has one incident.
             let topic = if awaits_pull(finding) { "/definition" } else { "" };

@@ -172,8 +172,10 @@ impl Monitor {
         let (committed, now) = (self.committed(), self.now());
         let roster = &*self.watch.roster();
         let mut watch = lock(&self.watch.quorum);
-        let windows = committed.settings.as_ref().filter(|_| watch.memory().open.is_some());
-        let windows = &windows.map(|(_, windows)| windows.active(now.wall)).unwrap_or_default();
+        let windows = &match &committed.settings {
+            Some((_, windows)) if watch.memory().open.is_some() => windows.active(now.wall),
+            Some(_) | None => Default::default(),
+        };
         let (config, record) = (committed.config(), &*committed.record);
         decide(&mut watch, &QuorumInputs { config, record, windows, roster, now })
     }
@@ -191,7 +193,7 @@ impl Monitor {
         let may_send = &|| is_withdrawal || !self.watch.roster().has_lease_holder();
         let context = SendContext { impact: impact.as_ref(), may_send, ..context };
         let outcome = contact::send(contact, message, &context);
-        outcome.failure().filter(|_| outcome.delivered(1) == 0).cloned()
+        if outcome.delivered(1) == 0 { outcome.failure().cloned() } else { None }
     }
 }
 
@@ -338,9 +340,10 @@ impl QuorumAlerter {
 
     fn hand_over(&self) {
         let memory = self.monitor.watch.memory();
-        for incident in
-            memory.ended.into_iter().filter(|_| self.monitor.watch.roster().has_lease_holder())
-        {
+        for incident in memory.ended {
+            if !self.monitor.watch.roster().has_lease_holder() {
+                continue;
+            }
             let number = incident.number;
             match self.monitor.command(MonitorCommand::AdoptOutage(Box::new(incident))) {
                 Ok(()) => {}

@@ -168,7 +168,9 @@ impl Blocks {
             self.loaded.remove(saved);
         }
         let oldest = self.loaded.iter().map(|it| it.block.id.period).min();
-        if let Some(period) = oldest.filter(|_| self.loaded.len() > self.loaded_max()) {
+        if self.loaded.len() > self.loaded_max()
+            && let Some(period) = oldest
+        {
             self.loaded.retain(|it| it.block.id.period != period);
             let block = self.read(period).block;
             enter(&mut self.index, &block);
@@ -199,12 +201,11 @@ fn place(index: &[Entry], period: u64) -> Result<usize, usize> {
 
 fn enter(index: &mut Vec<Entry>, block: &Block) {
     let BlockId { tier, period } = block.id;
-    let rows = || block.rows().filter(|_| tier == Tier::Hours);
-    let keys: Vec<u64> = rows().map(|row| row.key()).collect();
+    let rows = if tier == Tier::Hours { block.rows().collect() } else { Vec::new() };
+    let keys: Vec<u64> = rows.iter().map(|row| row.key()).collect();
     let known = index.iter().rev().find(|entry| *entry.keys == *keys);
     let keys = known.map_or_else(|| keys.as_slice().into(), |entry| Arc::clone(&entry.keys));
-    let mut totals = Vec::with_capacity(rows().count());
-    totals.extend(rows().map(|row| row.sum(0..tier.samples()).packed(TOTAL_BITS)));
+    let totals = rows.iter().map(|row| row.sum(0..tier.samples()).packed(TOTAL_BITS)).collect();
     let entry = Entry { period, digest: block.digest(), keys, totals };
     match place(index, period) {
         Ok(place) => index[place] = entry,

@@ -371,7 +371,10 @@ pub(super) fn notify(
     let mut contacts = if replaces { Vec::new() } else { default.to_vec() };
     for item in &items {
         let text = item.text()?;
-        let name = text.strip_prefix(['+', '-']).filter(|_| !is_plain(item)).unwrap_or(text);
+        let name = match text.strip_prefix(['+', '-']) {
+            Some(unsigned) if !is_plain(item) => unsigned,
+            Some(_) | None => text,
+        };
         if !known.contains(&name) {
             return Err(unknown(item, "contact", name, &known));
         }

@@ -261,7 +261,8 @@ fn policy(
     let keys = PolicyKeys::read(table)?;
     let is_for_people = contact.channel.is_for_people();
     let webhook = if let ContactChannel::Webhook(it) = &contact.channel { Some(it) } else { None };
-    let combine = table.find("combine").filter(|_| !is_for_people && !keys.combine.is_zero());
+    let combine =
+        if is_for_people || keys.combine.is_zero() { None } else { table.find("combine") };
     if let Some(field) = &combine {
         if webhook.is_none() {
             let message = format!("`{}` gets each notice separately and at once", contact.kind);

@@ -278,7 +278,10 @@ fn read(
 
 fn refuse_size(table: &Table<'_>, bytes: usize) -> Result<(), ConfigError> {
     let most = DOCUMENT_BYTES_MAX + table.find("forced").map_or(0, |_| RECOVERY_BYTES_MAX);
-    let Some(checks) = table.find("checks").filter(|_| bytes > most) else { return Ok(()) };
+    if bytes <= most {
+        return Ok(());
+    }
+    let Some(checks) = table.find("checks") else { return Ok(()) };
     let message = format!("the file has {bytes} bytes, but with checks at most {most} are allowed");
     Err(checks.problem(message).hint("move certificates and long bodies to files: {file: PATH}"))
 }

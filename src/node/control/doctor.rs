@@ -52,7 +52,7 @@ impl DoctorFacts {
             writes: self.writes(now),
             alarms: alarms(driver),
             files_max: getrlimit(Resource::Nofile).current,
-            locked_max: getrlimit(Resource::Memlock).current.filter(|_| !oom::may_exceed()),
+            locked_max: if oom::may_exceed() { None } else { getrlimit(Resource::Memlock).current },
             user: rustix::process::geteuid().as_raw(),
             has_guard: self.has_guard,
             uncontained: Vec::new(),

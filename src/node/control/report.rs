@@ -325,7 +325,10 @@ pub(super) fn waits_for_holder(view: &View) -> Option<HandoverReport> {
     let (record, former) = (&view.holders, FormerMasters::of(view));
     let winner = &view.status.master.as_ref().filter(|it| it.term == record.term)?.id;
     let is_waiting = !record.names(winner, record.term) && !record.may_act(winner);
-    let node = former.awaited.iter().chain(&former.unfenced).next().filter(|_| is_waiting)?;
+    if !is_waiting {
+        return None;
+    }
+    let node = former.awaited.iter().chain(&former.unfenced).next()?;
     let message = format!(
         "nothing was changed: {node} may still be running its services, and has not been \
          fenced; switch {node} off or clean up there by hand, then run quorate fence-confirm \
@@ -583,7 +586,7 @@ pub fn ranking(status: &Status, ranking: &[RankedMember]) -> RankingReport {
     let can_elect = status.quorum_have >= status.quorum_need;
     let place = |(index, ranked_member): (usize, &RankedMember)| {
         let may_lead = can_elect && ranked_member.ineligibility.is_none();
-        let rank = u32::try_from(index + 1).ok().filter(|_| may_lead);
+        let rank = if may_lead { u32::try_from(index + 1).ok() } else { None };
         RankReport {
             id: ranked_member.id.to_string(),
             rank,

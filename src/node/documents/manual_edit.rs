@@ -263,8 +263,12 @@ impl ManualEdits {
     fn readmission(&self, edited: &Document) -> io::Result<Option<String>> {
         let present = self.driver.committed();
         let [new, old] = [edited, &present].map(ClusterDocument::of).map(Credentials::of);
-        let state_dir = self.path.parent().filter(|_| !new.ids().is_subset(&old.ids()));
-        let archive = state_dir.map(Archive::read).transpose()?.unwrap_or_default();
+        let adds_credentials = !new.ids().is_subset(&old.ids());
+        let archive = if adds_credentials && let Some(state_dir) = self.path.parent() {
+            Archive::read(state_dir)?
+        } else {
+            Archive::default()
+        };
         let earlier = archive.documents.iter().map(|document| document.body.as_str());
         let found = new.readmissions(&old, &revocations::revoked(&present), earlier);
         Ok((!found.is_empty()).then(|| {

@@ -124,8 +124,10 @@ pub fn describe(event: &Event) -> DaemonEvent {
                 || "there is no master".to_owned(),
                 |to| format!("{to} is now master"),
             );
-            let other = from.as_ref().filter(|_| from != to);
-            let before = other.map_or_else(String::new, |from| format!(", previously {from}"));
+            let before = match from {
+                Some(previous) if from != to => format!(", previously {previous}"),
+                Some(_) | None => String::new(),
+            };
             new(Code::MasterChanged, format!("{now}{before} (term {term}): {reason}"))
                 .with_reason(codes::of_change(reason))
         }

@@ -104,8 +104,8 @@ impl InvocationBuilder {
     fn hook_context(&self, trigger: HookTrigger<'_>, status: &Status) -> HookContext {
         let is_master = trigger.role == HookRole::Master;
         let is_event = trigger.hook == HookName::Event;
-        let reason =
-            status.reason.as_ref().filter(|_| !is_event).map(codes::of_change).map(Code::name);
+        let change = if is_event { None } else { status.reason.as_ref() };
+        let reason = change.map(codes::of_change).map(Code::name);
         let known = status.master.as_ref();
         HookContext {
             event: trigger.event.to_owned(),
@@ -120,7 +120,7 @@ impl InvocationBuilder {
             term: trigger.term.0,
             seq: trigger.seq,
             reason: trigger.reason.or(reason).map(str::to_owned),
-            lease_ms: status.lease_left.filter(|_| is_master).map(milliseconds),
+            lease_ms: if is_master { status.lease_left.map(milliseconds) } else { None },
             timestamp: clock::wall_text(),
             socket: self.socket.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -69,7 +69,7 @@ fn member(member: &Member, report: &StatusReport) -> MemberReport {
             heard: Some(true),
             healthy: Some(Some(report.objections.is_empty())),
             position: Some(Some(report.committed.clone())),
-            follows: Some(master.filter(|_| !is_master)),
+            follows: Some(if is_master { None } else { master }),
             ..listed
         };
     }

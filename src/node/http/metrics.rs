@@ -214,6 +214,9 @@ impl Measured<'_> {
 
     fn write_services(&self, text: &mut PrometheusText) {
         type Value = fn(&ServiceReport, &str) -> usize;
+        if self.report.services.is_empty() {
+            return;
+        }
         let families: [(&str, &str, Value); 4] = [
             ("quorate_service_up", "Whether the service is running on the master.", |it, _| {
                 (it.state == ServiceState::Running).into()
@@ -235,9 +238,7 @@ impl Measured<'_> {
                 },
             ),
         ];
-        for (family, help, value) in
-            families.into_iter().filter(|_| !self.report.services.is_empty())
-        {
+        for (family, help, value) in families {
             text.family(family, Gauge, help);
             for service in &self.report.services {
                 text.sample(

@@ -254,7 +254,8 @@ impl Handler for HttpRouter {
     fn answer(&self, request: &HttpRequest<'_>, source: IpAddr, body: &[u8]) -> HttpResponse {
         if let Some(routes) = self.exposing(request) {
             let is_known = request.host.is_none_or(|host| self.hosts.admit(host));
-            return routes.exposed(request, Some(source).filter(|_| is_known), body);
+            let source = if is_known { Some(source) } else { None };
+            return routes.exposed(request, source, body);
         }
         self.answer_at_once(request, source).unwrap_or_else(|| self.page_or_404(request, source))
     }

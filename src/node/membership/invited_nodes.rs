@@ -24,9 +24,10 @@ impl InvitedNodes {
         let invites = ClusterDocument::of(committed).pending.invites.iter();
         let open = invites.filter(|it| !it.is_over(&clock::wall_seconds(Duration::ZERO)));
         let addresses: Vec<&str> = open.filter_map(|it| it.address.as_deref()).collect();
-        let Some(network) = driver.network().filter(|_| votes && !addresses.is_empty()) else {
+        if !votes || addresses.is_empty() {
             return Duration::MAX;
-        };
+        }
+        let Some(network) = driver.network() else { return Duration::MAX };
         if self.next.is_none_or(Deadline::has_passed) {
             addresses.into_iter().for_each(|address| network.offer_connection(address));
             self.next = Some(Deadline::after(OFFER_EVERY));

@@ -163,25 +163,30 @@ const SOURCES_MAX: usize = 32;
 
 /// Recent failures per address.
 #[derive(Debug, Default)]
-struct Failures(Mutex<BTreeMap<Option<IpAddr>, (u32, Deadline)>>);
+struct Failures(Mutex<FailureCounts>);
+
+type FailureCounts = BTreeMap<Option<IpAddr>, (u32, Deadline)>;
 
 impl Failures {
     fn allow(&self, source: IpAddr) -> bool {
         let mut counts = lock(&self.0);
         counts.retain(|_, (_, until)| !until.has_passed());
         let all: u32 = counts.values().map(|(count, _)| count).sum();
-        let key = Some(network_of(source));
-        let full = counts.len() >= SOURCES_MAX && !counts.contains_key(&key);
-        let of_one = counts.get(&key.filter(|_| !full)).map_or(0, |(count, _)| *count);
+        let of_one = counts.get(&Self::key_of(source, &counts)).map_or(0, |(count, _)| *count);
         of_one < OF_ONE_MAX && all < OF_ALL_MAX
     }
 
     fn count(&self, source: IpAddr) {
         let mut counts = lock(&self.0);
-        let key = Some(network_of(source));
-        let full = counts.len() >= SOURCES_MAX && !counts.contains_key(&key);
+        let key = Self::key_of(source, &counts);
         let fresh = (0, Deadline::after(FORGIVEN));
-        counts.entry(key.filter(|_| !full)).or_insert(fresh).0 += 1;
+        counts.entry(key).or_insert(fresh).0 += 1;
+    }
+
+    /// The key under which `source` is counted. `None` is that of the shared counter.
+    fn key_of(source: IpAddr, counts: &FailureCounts) -> Option<IpAddr> {
+        let own = Some(network_of(source));
+        if counts.len() < SOURCES_MAX || counts.contains_key(&own) { own } else { None }
     }
 }
 

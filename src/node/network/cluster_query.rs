@@ -374,7 +374,7 @@ pub(crate) fn receive(
             storage: if lists_us { shared.hello.storage } else { StorageId([0; 16]) },
             lists_you,
             as_observer: lists_you && !lines().any(Member::votes),
-            master: state.master.clone().filter(|_| !has_given_way),
+            master: if has_given_way { None } else { state.master.clone() },
             verdict,
             formers: if state.has_key(pin) { checks.formers() } else { Vec::new() },
             document: Lineage::of(&state.accepted),
@@ -405,7 +405,9 @@ pub(crate) fn receive(
     }
     // Voters that missed the notice may have elected a master that the recovery cannot reach.
     let is_led = query.successor.is_some() && state.standing.leadership == Leadership::Follower;
-    if let Some(tag) = checks.yielded_to().filter(|_| !had_yielded || is_led) {
+    if let Some(tag) = checks.yielded_to()
+        && (!had_yielded || is_led)
+    {
         announce_yield(shared, &state.accepted, tag);
     }
     sent
@@ -428,7 +430,7 @@ fn evaluate(
         Some(_) if has_member_key && shared.hello.generation > 1 => checks.on_own_end(peer),
         Some(_) | None => {}
     }
-    if let Some(tag) = query.yielded_to.filter(|_| has_member_key) {
+    if has_member_key && let Some(tag) = query.yielded_to {
         checks.on_yield(peer, tag);
     }
     let theirs = query.successor.as_ref()?;
@@ -460,9 +462,10 @@ pub(crate) fn refused_by(
 /// A key other than that of `peer` answered at its address. It may still be `peer`, having
 /// recovered the cluster by force under a new key, unless `peer` is connected as a member.
 pub(crate) fn other_key_of(shared: &Arc<NetworkState>, peer: &NodeId, address: &str) {
-    let Some(state) = shared.delivery.cluster_state().filter(|_| !shared.has_session(peer)) else {
+    let Some(state) = shared.delivery.cluster_state() else { return };
+    if shared.has_session(peer) {
         return;
-    };
+    }
     let Some((listed, question)) = question_of_voter(shared, &state, peer) else { return };
     let Ok(config) = tls::calling_any_key(&shared.keyring.present_keys()) else { return };
     let Some(answer) = question.ask_any_key(listed, config, address, &shared.sources()) else {

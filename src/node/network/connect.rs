@@ -155,7 +155,10 @@ pub(crate) fn source_for(target: &SocketAddr, listening: &[SocketAddr]) -> Optio
     let is_alike =
         |address: &&SocketAddr| !address.ip().is_unspecified() && kind(address) == kind(target);
     let mut alike = listening.iter().filter(is_alike);
-    let only = alike.next().copied().filter(|_| alike.next().is_none())?;
+    let only = *alike.next()?;
+    if alike.next().is_some() {
+        return None;
+    }
     Some(with_any_port(only))
 }
 

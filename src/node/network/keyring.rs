@@ -69,7 +69,7 @@ impl Keyring {
         last: Option<DialConfig>,
     ) -> Result<DialConfig, rustls::Error> {
         let Shown { present, next, .. } = self.shown();
-        let keys = next.filter(|_| !refuses_next).unwrap_or(present);
+        let keys = if refuses_next { present } else { next.unwrap_or(present) };
         match last.filter(|(pin, _)| *pin == keys.pin()) {
             Some(way) => Ok(way),
             None => Ok((keys.pin(), tls::dialing(&keys, &self.trust, peer)?)),

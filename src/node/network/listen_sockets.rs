@@ -175,8 +175,11 @@ impl ListenSockets {
     /// Where it listens; before it does, where it will.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         let open = self.listeners().filter_map(|listener| listener.local_addr().ok());
-        let missing = self.missing.iter().copied().filter(|_| !self.is_open());
-        open.chain(missing).collect()
+        if self.is_open() {
+            open.collect()
+        } else {
+            open.chain(self.missing.iter().copied()).collect()
+        }
     }
 
     /// When to call `check`; never if nothing can change.

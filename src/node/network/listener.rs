@@ -226,7 +226,9 @@ fn enter(shared: &Arc<NetworkState>, session: Session, caller: Arc<InboundSessio
     }
     // What ended the peer's last session, such as a NAT that lost its mappings, has probably
     // ended its callback too, which TCP would report only after a timeout.
-    if let Some(link) = shared.link_to(&caller.peer).filter(|_| !caller.is_callback) {
+    if !caller.is_callback
+        && let Some(link) = shared.link_to(&caller.peer)
+    {
         link.cut_callback();
     }
     if !shared.enter(&caller) {

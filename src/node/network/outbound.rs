@@ -560,10 +560,14 @@ fn opened(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession
                 Err(error) => callback_failure = Some(error.into_condition()),
             }
         }
+        let mut words = why.words;
         // A peer that is just stopping fails both ways, which is no news.
-        let callback_failure = callback_failure.filter(|_| shared.has_session(&link.peer));
-        let and_callback = callback_failure.map(|failure| format!("; callback: {failure}"));
-        return Err(LinkCondition { words: why.words + &and_callback.unwrap_or_default(), ..why });
+        if let Some(failure) = callback_failure
+            && shared.has_session(&link.peer)
+        {
+            words += &format!("; callback: {failure}");
+        }
+        return Err(LinkCondition { words, ..why });
     }
 }
 

@@ -53,8 +53,8 @@ impl PeerDirectory {
         peer_info.protocol = SPOKEN.common(hello.versions());
         // If two sessions begin at once, the hello of one may not contain this yet.
         if let Some(place) = hello.places.get(&us.node) {
-            peer_info.reaches_us =
-                Some(place.clone()).filter(|_| us.address.as_ref() == Some(place));
+            let is_own_address = us.address.as_ref() == Some(place);
+            peer_info.reaches_us = if is_own_address { Some(place.clone()) } else { None };
         }
         let is_news = peer_info.address != hello.address;
         peer_info.address = hello.address.clone();

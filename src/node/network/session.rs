@@ -376,9 +376,11 @@ impl Session {
         let mut tickets = Vec::new();
         loop {
             while let Some(Frame { class, payload }) = self.frames.read(&mut self.tls.reader())? {
-                let is_expected = class == Class::Callback && tickets.len() < TICKETS_MAX;
-                let ticket = payload.try_into().ok().filter(|_| is_expected);
-                tickets.push(Ticket(ticket.ok_or(SessionError::Unexpected(class))?));
+                if class != Class::Callback || tickets.len() >= TICKETS_MAX {
+                    return Err(SessionError::Unexpected(class));
+                }
+                let ticket = payload.try_into().map_err(|_| SessionError::Unexpected(class))?;
+                tickets.push(Ticket(ticket));
             }
             if !self.take_some()? {
                 return Ok(tickets);
@@ -556,7 +558,10 @@ impl Session {
     /// Queues this node's findings, if the other side does not know them yet; true if it did. Only
     /// when everything has been written: then there is room for them.
     pub(crate) fn queue_findings(&mut self, shared: &NetworkState) -> Result<bool, SessionError> {
-        let own = lock(&shared.own_findings).clone().filter(|_| self.takes_findings);
+        if !self.takes_findings {
+            return Ok(false);
+        }
+        let own = lock(&shared.own_findings).clone();
         let is_news = |it: &OutgoingFrame| {
             self.told_findings.as_ref().is_none_or(|told| !Arc::ptr_eq(told, it))
         };

@@ -771,12 +771,14 @@ impl NetworkState {
         called_at: Option<&Label>,
         source: Option<IpAddr>,
     ) -> Hello {
-        let source = source.filter(|_| self.hello.address.is_none());
+        let source = if self.hello.address.is_none() { source } else { None };
         let hello = self.identity_checks.hello_to(peer, &Hello { source, ..self.hello.clone() });
         let links = lock(&self.links);
         let place = |(id, link): (&NodeId, &Arc<PeerLink>)| {
-            let called_at = called_at.filter(|_| id == peer).map(Arc::clone);
-            let place = called_at.or_else(|| link.reached())?;
+            let place = match called_at {
+                Some(called_at) if id == peer => Arc::clone(called_at),
+                Some(_) | None => link.reached()?,
+            };
             let is_told = place != link.listed() && (id == peer || !self.is_observer(id));
             is_told.then(|| (id.clone(), place.to_string()))
         };

@@ -80,24 +80,34 @@ pub(super) fn defect(service: &Service) -> Option<String> {
     let of_step = |step: &Step, is_excused: &dyn Fn(&str) -> bool| match step {
         Step::Unit { name, .. } => defect_of_unit(name, is_excused),
         Step::Command { command, user } => {
-            of_program(command, user).filter(|_| !is_excused(&command[0]))
+            let defect = of_program(command, user)?;
+            if is_excused(&command[0]) { None } else { Some(defect) }
         }
         Step::Script(it) => {
             let mut programs = [&it.start, &it.stop, &it.check].into_iter().flatten();
-            programs.find_map(|argv| of_program(argv, &it.user).filter(|_| !is_excused(&argv[0])))
+            programs.find_map(|argv| {
+                let defect = of_program(argv, &it.user)?;
+                if is_excused(&argv[0]) { None } else { Some(defect) }
+            })
         }
     };
     let of_run = service.run.iter().enumerate().filter_map(|(index, step)| {
         // The program that attaches the volume is not on it.
-        let first = if let Step::Script(it) = step { it.start.as_ref() } else { None };
-        let first = first.filter(|_| attached == Some(index));
+        let first = if attached == Some(index)
+            && let Step::Script(it) = step
+        {
+            it.start.as_ref()
+        } else {
+            None
+        };
         of_step(step, &|it| first.is_none_or(|argv| argv[0] != it) && is_excused(index, it))
     });
     let of_backup = service.backup.iter().filter_map(|step| of_step(step, &may_be_on_volume));
     let checks = service.checks.iter().filter(|it| it.on_fail == OnProbeFailure::Count);
     let of_checks = checks.filter_map(|probe| {
         let ServiceTest::Command { command, user, .. } = &probe.test else { return None };
-        of_program(command, user).filter(|_| !is_excused(service.run.len(), &command[0]))
+        let defect = of_program(command, user)?;
+        if is_excused(service.run.len(), &command[0]) { None } else { Some(defect) }
     });
     of_run.chain(of_backup).chain(of_checks).next()
 }

@@ -95,7 +95,7 @@ pub enum StartedBy {
 /// Runs until a signal ends it. `paths.state_dir` is the runner's own directory.
 pub fn run(paths: &Paths, started_by: StartedBy) -> Result<(), String> {
     child_limits::run_ahead();
-    let parent = getppid().filter(|_| started_by == StartedBy::Daemon);
+    let parent = if started_by == StartedBy::Daemon { getppid() } else { None };
     let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
     let writer =
         logger::start(&settings.id, settings.log.level, settings.log.format == LogFormat::Json);
@@ -309,8 +309,11 @@ impl Runner {
         Applied {
             boot: self.recorded.boot.clone(),
             addresses: if is_over { Vec::new() } else { self.host.addresses.to_record() },
-            room: Some(record_file::room_for(self.host.services()))
-                .filter(|_| self.machine.has_loaded()),
+            room: if self.machine.has_loaded() {
+                Some(record_file::room_for(self.host.services()))
+            } else {
+                None
+            },
             ..Applied::default()
         }
     }
@@ -422,7 +425,7 @@ impl Runner {
         let now = clock::now();
         let wakes = [
             self.machine.next_wake(now),
-            self.link.next_attempt.filter(|_| self.machine.lease().is_none()),
+            if self.machine.lease().is_none() { self.link.next_attempt } else { None },
             self.host.next_wake(),
             self.host.addresses.next_wake(now, self.lifetime()),
         ];
@@ -473,7 +476,9 @@ impl Runner {
                 self.host.addresses.set_reserved(reserved(&new.members, &self.gateways));
                 self.examiner.follow(&new);
                 self.handle(Input::Situation(*new));
-                self.position.iter().filter(|_| is_first).for_each(|it| it.2.request());
+                if is_first && let Some(position) = &self.position {
+                    position.2.request();
+                }
                 // After an upgrade, the init starts the new runner beside the new daemon.
                 if is_first && self.parent.is_none() && is_replaced() {
                     self.handle(Input::Exit);

@@ -82,7 +82,7 @@ fn query_for<'a>(view: &'a NetworkView, address: &ServiceAddress) -> Option<Neig
     let named =
         address.interface.as_ref().map(|name| view.named(name).ok_or(())).transpose().ok()?;
     let has_network = address.length < if ip.is_ipv4() { 32 } else { 128 };
-    let without_source = named.filter(|_| has_network);
+    let without_source = if has_network { named } else { None };
     let query = query_in_own_network(view, ip, named.map(|it| it.index))
         .or(without_source.map(|interface| NeighbourQuery { interface, ip, source: None }))?;
     let is_here = view.addresses.iter().any(|it| it.ip == ip && it.index == query.interface.index);

@@ -269,9 +269,12 @@ impl StepRun {
     }
 
     pub(super) fn next_wake(&self) -> Option<Moment> {
-        let overdue =
-            self.limits.filter(|_| self.channel().is_some()).map(|it| it.kill.after(OVERDUE));
-        let check = self.next_check.filter(|_| self.stage == Stage::Started && self.task.is_none());
+        let overdue = match self.limits {
+            Some(limits) if self.channel().is_some() => Some(limits.kill.after(OVERDUE)),
+            Some(_) | None => None,
+        };
+        let may_check = self.stage == Stage::Started && self.task.is_none();
+        let check = if may_check { self.next_check } else { None };
         let launch =
             if let Supervisor::Launching(_, by) = self.supervisor { Some(by) } else { None };
         [overdue, check, launch, self.next_sweep].into_iter().flatten().reduce(Moment::earliest)

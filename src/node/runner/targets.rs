@@ -8,6 +8,9 @@ use quorate_config::settings::service_probe::{OnProbeFailure, ServiceTest};
 
 /// Names each check of `service` that asks one of the `foreign` addresses, or may.
 pub(super) fn foreign_checks(service: &Service, foreign: &[IpAddr]) -> Vec<String> {
+    if foreign.is_empty() {
+        return Vec::new();
+    }
     let probes = service.checks.iter().filter(|it| it.on_fail == OnProbeFailure::Count);
     let probes = probes.map(|it| (format!("check {}", it.test), hosts_of(&it.test)));
     let of_steps = service.run.iter().filter_map(|step| {
@@ -24,7 +27,7 @@ pub(super) fn foreign_checks(service: &Service, foreign: &[IpAddr]) -> Vec<Strin
             }
         })
     };
-    probes.chain(of_steps).filter(|_| !foreign.is_empty()).filter_map(doubt).collect()
+    probes.chain(of_steps).filter_map(doubt).collect()
 }
 
 /// Describes each `health` probe of `service` that may test the master in place of its own node.

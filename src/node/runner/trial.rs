@@ -107,10 +107,12 @@ impl Trial {
             .position
             .as_ref()
             .map(|_| "node.yaml".into()));
-        let rival = rival.filter(|_| service.position.is_some());
-        found.extend(rival.map(|it| {
-            TrialResult::Error(format!("{it} has a `position` too, and a node has only one"))
-        }));
+        if service.position.is_some()
+            && let Some(rival) = rival
+        {
+            let message = format!("{rival} has a `position` too, and a node has only one");
+            found.push(TrialResult::Error(message));
+        }
         found.extend(service.health_of_own_steps().map(|test| {
             TrialResult::Warning(format!(
                 "`health` probes {test} on every node, but `run` starts it only on the master, so \
@@ -210,7 +212,7 @@ impl Trial {
             let is_early = matches!(reported, Some(TrialResult::Fine(_)))
                 && !(now.has_surely_reached(*end.get_or_insert(now.after(span)))
                     && host.has_verified());
-            let result = reported.clone().filter(|_| !is_early);
+            let result = if is_early { None } else { reported.clone() };
             let is_interrupted = signals.take().iter().any(|it| *it != SIGCHLD);
             let result =
                 result.or(is_interrupted.then(|| TrialResult::Error("interrupted".into())));

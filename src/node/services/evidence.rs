@@ -21,9 +21,11 @@ pub(super) type AnswersCurrent = BTreeMap<(String, String, u64), Deadline>;
 
 impl Services {
     pub(crate) fn examination_findings(&self, status: &StatusReport) -> Vec<Finding> {
+        if !status.may_lead() {
+            return Vec::new();
+        }
         let (node, mut state) = (&status.node, self.lock());
-        let runner = state.runner.as_ref().filter(|_| status.may_lead());
-        let Some(runner) = runner else { return Vec::new() };
+        let Some(runner) = &state.runner else { return Vec::new() };
         let mut examination = (*runner.examination).clone();
         // A reload has found that mistake too, so it is a finding already.
         let is_known =

@@ -57,7 +57,8 @@ struct RecordView<'a> {
 impl RecordView<'_> {
     fn service(&self, name: &str, stopped: &BTreeSet<String>) -> ServiceReport {
         // The services of a master that hands over run until its jobs have ended (R181).
-        let acting = self.status.master.as_ref().filter(|_| self.status.stopping_master.is_none());
+        let is_handing_over = self.status.stopping_master.is_some();
+        let acting = if is_handing_over { None } else { self.status.master.as_ref() };
         let master = acting.map(|it| &it.id).or(self.status.stopping_master.as_ref());
         let on_master = master.and_then(|master| self.on(master.as_str(), name));
         let is_current =
@@ -119,7 +120,7 @@ impl RecordView<'_> {
         ServiceReport {
             name: name.to_owned(),
             state,
-            node: master.filter(|_| service.is_some()).map(NodeId::to_string),
+            node: if service.is_some() { master.map(NodeId::to_string) } else { None },
             since: since.map(|it| clock::wall_text_of(it.since_ms.saturating_mul(1_000_000))),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),
             reason,

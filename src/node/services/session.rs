@@ -104,8 +104,10 @@ impl Services {
                 }
             };
         }
-        let holdings = self.lock().runner.as_ref()?.holdings.clone();
-        holdings.filter(|_| matches!(error, ControlFrameError::Closed))
+        if !matches!(error, ControlFrameError::Closed) {
+            return None;
+        }
+        self.lock().runner.as_ref()?.holdings.clone()
     }
 
     /// Delays a new runner until the handover that the last runner has caused is decided (R139).
@@ -235,8 +237,8 @@ impl Services {
                 .filter_map(|it| it.parse().ok())
                 .collect()
         };
-        if let Some(network) =
-            self.driver.network().filter(|_| addresses(&old) != addresses(report))
+        if let Some(network) = self.driver.network()
+            && addresses(&old) != addresses(report)
         {
             network.set_floating_addresses(addresses(report));
         }
@@ -252,7 +254,7 @@ impl Services {
 
     /// Makes the `position` of the service `name` that of this node, or ends that.
     fn follow_position(self: &Arc<Self>, name: Option<&str>, sampler: &mut Option<Sampler>) {
-        let name = name.filter(|_| !self.has_own_position);
+        let name = if self.has_own_position { None } else { name };
         if sampler.as_ref().map(|it| it.service.as_str()) == name {
             return;
         }

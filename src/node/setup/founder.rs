@@ -44,7 +44,9 @@ pub fn found_to_start(options: &InitOptions, name: &str) -> Result<(), Failure> 
     init::check_port(&plan.settings)?;
     let listen = Address::parse(&plan.settings.listen).ok().filter(|it| !it.is_specific());
     // Few machines can resolve each other's host names; those that join use an address too.
-    if let Some(Address { port, .. }) = listen.filter(|_| plan.settings.advertise.is_none()) {
+    if plan.settings.advertise.is_none()
+        && let Some(Address { port, .. }) = listen
+    {
         plan.address = Ok(own_address::usual(port).ok_or_else(|| {
             let message = format!(
                 "nothing was changed: this machine has no default route, and not exactly one \

@@ -162,14 +162,14 @@ fn pasted() -> Result<String, Failure> {
 fn plan(options: &JoinOptions, token: &Token, adjust: Adjust<'_>) -> Result<InitPlan, Failure> {
     let invited = token.name.as_ref().map(ToString::to_string);
     let has_file = config_files::read_if_there(&options.paths.config.path)?.is_some();
-    let name = options.name.clone().or_else(|| invited.clone().filter(|_| !has_file));
-    let options = InitOptions {
-        paths: options.paths.clone(),
-        name,
-        advertise: options.advertise.clone().or(token.address.clone().filter(|_| !has_file)),
-        cluster: None,
-        from: None,
-    };
+    let mut name = options.name.clone();
+    let mut advertise = options.advertise.clone();
+    if !has_file {
+        name = name.or(invited.clone());
+        advertise = advertise.or(token.address.clone());
+    }
+    let options =
+        InitOptions { paths: options.paths.clone(), name, advertise, cluster: None, from: None };
     let plan = init::adjusted_plan(&options, adjust)?;
     match invited {
         Some(invited) if invited != plan.settings.id.as_str() => {
@@ -254,8 +254,8 @@ impl<'a> JoinClient<'a> {
             let called = sockets.as_ref().map(|sockets| self.await_member(sockets));
             // A member that calls is the best answer that there will be.
             let has_called = matches!(called, Some((_, Outcome::Later(_) | Outcome::No(_))));
-            let seeds = self.token.seeds.iter().filter(|_| !has_called);
-            let dialed = seeds.map(|seed| (seed.address.clone(), self.ask(seed)));
+            let seeds = if has_called { &[] } else { self.token.seeds.as_slice() };
+            let dialed = seeds.iter().map(|seed| (seed.address.clone(), self.ask(seed)));
             for (member, outcome) in called.into_iter().chain(dialed) {
                 match outcome {
                     Outcome::Welcome(document, address) => return Ok((document, address)),
@@ -284,13 +284,14 @@ impl<'a> JoinClient<'a> {
     fn listen(&self) -> Result<ListenSockets, Failure> {
         let listen = &self.plan.settings.listen;
         let sockets = ListenSockets::open(listen);
-        match sockets.failure().filter(|_| !sockets.is_open()) {
-            None => Ok(sockets),
-            Some(why) => Err(Failure::new(
-                Exit::CannotCreate,
-                format!("cannot listen on {listen}, where the members dial this node: {why}"),
-            )),
+        if !sockets.is_open()
+            && let Some(why) = sockets.failure()
+        {
+            let message =
+                format!("cannot listen on {listen}, where the members dial this node: {why}");
+            return Err(Failure::new(Exit::CannotCreate, message));
         }
+        Ok(sockets)
     }
 
     /// Asks the first member that dials this node. Returns its address, or else this node's.
@@ -359,7 +360,9 @@ impl<'a> JoinClient<'a> {
     /// this connection.
     fn address(&self, socket: &TcpStream) -> Result<String, String> {
         let settings = &self.plan.settings;
-        if let Some(address) = self.token.address.clone().filter(|_| settings.advertise.is_none()) {
+        if settings.advertise.is_none()
+            && let Some(address) = self.token.address.clone()
+        {
             return Ok(address);
         }
         if settings.advertise.is_some() || self.listens_at_one() {

@@ -152,7 +152,10 @@ fn usable_length(file: &impl std::os::fd::AsFd) -> std::io::Result<Option<usize>
         && found.st_nlink == 1
         && found.st_uid == rustix::process::geteuid().as_raw()
         && found.st_mode & 0o077 == 0;
-    Ok(usize::try_from(found.st_size).ok().filter(|_| is_ours))
+    if !is_ours {
+        return Ok(None);
+    }
+    Ok(usize::try_from(found.st_size).ok())
 }
 
 /// Reserves space for this record and the next ones in `file`.

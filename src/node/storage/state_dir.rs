@@ -63,7 +63,9 @@ impl StateDir {
             let what = format!("cannot create the state directory {}", path.display());
             Failure::of_system(Exit::CannotCreate, &what, &error)
         };
-        if let Some(parent) = path.parent().filter(|_| !path.exists()) {
+        if !path.exists()
+            && let Some(parent) = path.parent()
+        {
             std::fs::create_dir_all(parent).map_err(cannot)?;
             std::fs::DirBuilder::new().mode(0o700).create(path).map_err(cannot)?;
         }
@@ -240,9 +242,13 @@ fn cannot_open_directory(path: &Path, errno: Errno) -> Failure {
             format!("{} is not a directory: name another with --state-dir", path.display()),
         ),
         errno => {
-            let owner = rustix::fs::stat(path).ok().filter(|_| errno == Errno::ACCESS);
-            let foreign = owner.and_then(|found| check_owner(path, found.st_uid).err());
-            foreign.unwrap_or_else(|| system("cannot open the state directory", path, errno))
+            if errno == Errno::ACCESS
+                && let Ok(found) = rustix::fs::stat(path)
+                && let Err(foreign_owner) = check_owner(path, found.st_uid)
+            {
+                return foreign_owner;
+            }
+            system("cannot open the state directory", path, errno)
         }
     }
 }

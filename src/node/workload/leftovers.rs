@@ -173,8 +173,11 @@ impl Leftovers {
     fn kill(&mut self, living: &Living, is_over: bool) -> io::Result<()> {
         let groups = living.groups.iter().filter(|found| is_over || found.is_left_behind());
         let due = |found: &Found| -> Vec<Process> {
-            let supervised = found.supervised.iter().filter(|_| is_over);
-            found.orphaned.iter().chain(supervised).copied().collect()
+            let mut due = found.orphaned.clone();
+            if is_over {
+                due.extend(&found.supervised);
+            }
+            due
         };
         let mut first = Some(due(&living.found));
         self.search.kill(groups.map(|found| &found.group), |search| {

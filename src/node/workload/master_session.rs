@@ -237,7 +237,9 @@ impl MasterSession {
             }
             // What acts in the current term of this very master does no harm yet.
             let is_over = self.driver.acting().term_at(clock::now()) != Some(due.term);
-            if let Some(message) = reaper.survivors().filter(|_| is_over) {
+            if let Some(message) = reaper.survivors()
+                && is_over
+            {
                 self.survivors.report(self.id, Some(message));
             }
             if self.driver.due(self.id).is_none() {
@@ -253,7 +255,10 @@ impl MasterSession {
     /// The addresses of a service runner that was `lost` stay until their lifetime is over: by the
     /// end of its last lease, or after a fixed time where leases are shorter than that.
     fn await_addresses(&self, lost: Moment) {
-        let Some(due) = self.driver.due(self.id).filter(|_| self.is_service_runner) else { return };
+        if !self.is_service_runner {
+            return;
+        }
+        let Some(due) = self.driver.due(self.id) else { return };
         let lease_end =
             due.kill.after(due.kill_time + self.driver.committed().config.timing.margin());
         let end = lease_end.latest(lost.after(ADDRESS_OUTLIVES));
@@ -313,7 +318,7 @@ impl MasterSession {
                 return;
             }
             let is_over = self.driver.acting().term_at(now) != Some(due.term);
-            if let Some(found) = groups.first().filter(|_| is_over) {
+            if is_over && let Some(found) = groups.first() {
                 let refused =
                     refused.map(|error| format!("; cannot kill them ({error}): kill them by hand"));
                 let message = format!(
@@ -376,7 +381,8 @@ impl MasterSession {
                 // From here on no failback begins (R180).
                 let grace = StopTime::Job(Duration::from_millis(grace_ms));
                 self.driver.set_stop_time(self.id, Some(grace));
-                self.job.claim(&self.driver, &claim, self.acts_in.filter(|_| self.due.is_none()))
+                let acts_in = if self.due.is_none() { self.acts_in } else { None };
+                self.job.claim(&self.driver, &claim, acts_in)
             }
             JobStep::Ended(end) => self.job.end(&self.driver, end),
         };

@@ -361,7 +361,9 @@ impl<'a> Reaper<'a> {
     fn describe(&self) -> String {
         let names = kill::names(self.search.dying().chain(self.tracked_run.root()));
         let term = self.due.term.0;
-        if let Some(one) = self.unread.as_ref().filter(|_| names.is_empty()) {
+        if names.is_empty()
+            && let Some(one) = &self.unread
+        {
             return format!(
                 "{} is blocked in the kernel and may belong to term {term}: repair what it waits \
                  for, or reboot this machine",

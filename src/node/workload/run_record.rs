@@ -208,7 +208,7 @@ pub(crate) fn read(directory: &StateDir) -> Result<Recorded, String> {
     let is_current = statat(directory, FILE, AtFlags::empty())
         .is_ok_and(|found| Mode::from_raw_mode(found.st_mode) != OUTDATED);
     let knows_boot = content.numbered_by.split_whitespace().count() == 2;
-    let place = identify(directory).filter(|_| is_current && knows_boot);
+    let place = if is_current && knows_boot { identify(directory) } else { None };
     content.master.take_if(|master| Some(master.directory) != place);
     Ok(if content.numbered_by == numbered_by() { content } else { Recorded::default() })
 }

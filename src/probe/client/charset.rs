@@ -118,9 +118,13 @@ fn prescan(mut rest: &str) -> Option<&'static Encoding> {
             let is_meta = rest.strip_prefix("meta").is_some_and(|it| it.starts_with(is_gap));
             rest = rest.trim_start_matches(|it| it != '>' && !is_gap(it));
             let attributes = attributes(&mut rest);
+            if !is_meta {
+                continue;
+            }
             let value = |name| attributes.iter().find(|it| it.0 == name).map(|it| it.1);
-            let content = value("content").filter(|_| value("http-equiv") == Some("content-type"));
-            let label = value("charset").or(content.and_then(charset_in)).filter(|_| is_meta);
+            let is_content_type = value("http-equiv") == Some("content-type");
+            let content = if is_content_type { value("content") } else { None };
+            let label = value("charset").or(content.and_then(charset_in));
             if let Some(encoding) = label.and_then(named) {
                 return Some(encoding);
             }

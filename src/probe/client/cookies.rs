@@ -86,7 +86,10 @@ impl Cookie {
     fn parse(url: &Url, header: &str, now: u64) -> Option<Self> {
         let mut parts = header.split(';');
         let pair = parts.next().filter(|it| it.len() <= COOKIE_BYTES_MAX + "=".len())?;
-        let (name, value) = pair.split_once('=').filter(|_| !pair.contains(char::is_control))?;
+        if pair.contains(char::is_control) {
+            return None;
+        }
+        let (name, value) = pair.split_once('=')?;
         let name = Some(name.trim()).filter(|name| !name.is_empty())?;
         let (mut domain, mut path, mut is_secure) = (None, None, false);
         let (mut expires, mut max_age) = (None, None);
@@ -137,7 +140,7 @@ fn is_below(host: &str, domain: &str) -> bool {
 fn date(text: &str) -> Option<u64> {
     let number = |text: &str, least, most| {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-        text[..digits].parse::<u16>().ok().filter(|_| (least..=most).contains(&digits))
+        if (least..=most).contains(&digits) { text[..digits].parse::<u16>().ok() } else { None }
     };
     let clock = |token: &str| {
         let mut parts = token.split(':').map(|part| number(part, 1, 2));

@@ -159,8 +159,8 @@ impl<'a> Exchange<'a> {
 
 fn encode(request: &HttpRequest<'_>, proxy: Option<&Proxy>) -> Result<Vec<u8>, ClientError> {
     let HttpRequest { method, url, headers, body } = *request;
-    let forwarding = proxy.filter(|_| !url.is_https);
-    let target = forwarding.map_or_else(|| url.path.clone(), |_| url.to_string());
+    let forwarding = if url.is_https { None } else { proxy };
+    let target = if forwarding.is_some() { url.to_string() } else { url.path.clone() };
     let mut head = format!("{method} {target} HTTP/1.1\r\n");
     let defaults = [
         ("Host", &*url.authority()),

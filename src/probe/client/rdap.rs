@@ -185,9 +185,10 @@ fn fetch(client: Client<'_>, url: &Url) -> Result<HttpResponse, String> {
         let response = http::send(client, &request, client.deadline);
         let response = response.map_err(|error| error.message)?;
         let is_redirect = matches!(response.status, 301..=303 | 307 | 308);
-        let Some(location) = response.header("location").filter(|_| is_redirect) else {
+        if !is_redirect {
             return Ok(response);
-        };
+        }
+        let Some(location) = response.header("location") else { return Ok(response) };
         let next = url.join(location).ok().filter(|next| next.is_https || !url.is_https);
         url = next.ok_or("it redirects to a URL that is not valid, or has no TLS")?;
     }

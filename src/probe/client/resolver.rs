@@ -184,8 +184,11 @@ impl Resolver {
     }
 
     fn candidates(&self, host: &str) -> Vec<String> {
-        let own = self.searches_own_domain.then(own_domain).flatten();
-        let domains = self.search.iter().chain(&own).filter(|_| !host.ends_with('.'));
+        if host.ends_with('.') {
+            return vec![host.to_owned()];
+        }
+        let own = if self.searches_own_domain { own_domain() } else { None };
+        let domains = self.search.iter().chain(&own);
         let mut names: Vec<_> = domains.map(|domain| format!("{host}.{domain}")).collect();
         let is_first = host.matches('.').count() >= self.ndots;
         names.insert(if is_first { 0 } else { names.len() }, host.to_owned());

@@ -120,19 +120,19 @@ impl<'a> Stream<'a> {
         self.trace.tls = watch.elapsed();
         if let Some(chain) = verifier.presented.get() {
             self.trace.expiries.clone_from(&chain.expiries);
-            self.trace.chain_end = chain.end.clone().filter(|_| outcome.is_ok());
+            self.trace.chain_end = if outcome.is_ok() { chain.end.clone() } else { None };
             self.trace.fingerprint = Some(chain.hash.to_string());
         }
         outcome.map_err(|error| {
             let failure = self.failure("during the TLS handshake", &error);
+            // A server that has sent its certificate has accepted the offer.
+            if verifier.presented.get().is_some() {
+                return ClientError { attempt: None, ..failure };
+            }
             let is_closed =
                 [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
             let attempt = failure.attempt.or(is_closed.then_some(FailedAttempt::TlsDropped));
-            // A server that has sent its certificate has accepted the offer.
-            ClientError {
-                attempt: attempt.filter(|_| verifier.presented.get().is_none()),
-                ..failure
-            }
+            ClientError { attempt, ..failure }
         })?;
         let is_latest = connection.protocol_version() == Some(ProtocolVersion::TLSv1_3);
         self.trace.version = Some(if is_latest { "TLS 1.3" } else { "TLS 1.2" });
@@ -145,7 +145,10 @@ impl<'a> Stream<'a> {
     /// In TLS 1.3 the client's handshake is over before the server has seen its certificate (RFC
     /// 8446, section 4.4.2.4). A refusal precedes any ticket, and the answer to close_notify.
     pub fn finish(&mut self) -> Result<(), ClientError> {
-        let Some(tls) = self.tls.as_mut().filter(|_| self.is_unconfirmed) else { return Ok(()) };
+        if !self.is_unconfirmed {
+            return Ok(());
+        }
+        let Some(tls) = &mut self.tls else { return Ok(()) };
         tls.send_close_notify();
         // After a refusal the write may fail. The alert can be read nevertheless.
         let _ = tls.write_tls(&mut self.socket);

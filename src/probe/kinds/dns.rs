@@ -78,7 +78,10 @@ pub(super) fn probe(
     let has_names = ["CNAME", "MX", "NS", "PTR", "SOA", "SRV"].contains(&kind);
     let has = |part: &String| {
         let lower = part.to_ascii_lowercase();
-        let name = lower.strip_suffix('.').filter(|_| has_names).map(|name| format!("{name} "));
+        let name = match lower.strip_suffix('.') {
+            Some(name) if has_names => Some(format!("{name} ")),
+            Some(_) | None => None,
+        };
         records.iter().map(|it| it.to_ascii_lowercase()).any(|it| {
             it.contains(&lower) || name.as_ref().is_some_and(|name| (it + " ").contains(name))
         })

@@ -53,7 +53,8 @@ pub(super) fn probe(
                 }
             }
         })?;
-        let Some(next) = location(url, &exchange.response).filter(|_| first.redirects > 0) else {
+        let next = if first.redirects > 0 { location(url, &exchange.response) } else { None };
+        let Some(next) = next else {
             // A cookie may be a session, and a short one would match everywhere.
             visit.cookies.values().filter(|it| it.len() >= 8).for_each(|it| evidence.hide(it));
             read_answer(&mut exchange, evidence);
@@ -66,9 +67,12 @@ pub(super) fn probe(
             let response = std::mem::take(&mut exchange.response);
             let is_withheld = visit.has_dropped_credentials && matches!(response.status, 401 | 403);
             let obstacle = unmet_login(client, first, &response).or(visit.cookies.overflow());
-            let obstacle = obstacle.filter(|_| response.status < 500 && !is_withheld);
+            let may_be_cause = response.status < 500 && !is_withheld;
             return check_response(url, response, evidence).map_err(|mut error| {
-                if let Some(obstacle) = obstacle.filter(|_| evidence.is_refuted) {
+                if let Some(obstacle) = obstacle
+                    && may_be_cause
+                    && evidence.is_refuted
+                {
                     return obstacle;
                 }
                 if is_withheld {

@@ -110,9 +110,13 @@ fn echo(
         }
         return Ok(address);
     }
+    if sockets.is_empty()
+        && let Some(failure) = failure
+    {
+        return Err(failure);
+    }
     let silent = format!("no reply from {host} to {requests} echo requests");
-    let silent = ClientError::remote(silent).of(FailedAttempt::Ping);
-    Err(failure.filter(|_| sockets.is_empty()).unwrap_or(silent))
+    Err(ClientError::remote(silent).of(FailedAttempt::Ping))
 }
 
 fn open(address: SocketAddr) -> Result<UdpSocket, ClientError> {

@@ -90,7 +90,12 @@ fn exchange(
             }
         }
     }
-    failure.filter(|_| sockets.is_empty()).map_or(Ok(None), Err)
+    if sockets.is_empty()
+        && let Some(failure) = failure
+    {
+        return Err(failure);
+    }
+    Ok(None)
 }
 
 /// A connected socket receives only from its peer, and reports a closed port (udp(7)).

@@ -480,7 +480,7 @@ pub fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
     let target = read(&field, table, &mut expect)?;
     let is_inverted = Inversion::read(table)?.invert;
     let warning = expect.latency.map(|_| "latency").or(expect.loss_ppm.map(|_| "loss"));
-    if let Some(key) = warning.filter(|_| is_inverted) {
+    if is_inverted && let Some(key) = warning {
         let problem = table.problem_with("invert", format!("`{key}` has no effect with `invert`"));
         return Err(problem.hint("remove one"));
     }

@@ -45,7 +45,10 @@ impl Url {
 
     /// Leaves out a login.
     fn of(url: &url::Url) -> Result<Self, String> {
-        let host = match url.host().filter(|_| ["http", "https"].contains(&url.scheme())) {
+        if !["http", "https"].contains(&url.scheme()) {
+            return Err(NO_SCHEME.into());
+        }
+        let host = match url.host() {
             Some(Host::Ipv6(ip)) => ip.to_string(),
             Some(host @ (Host::Domain(_) | Host::Ipv4(_))) => host.to_string(),
             None => return Err(NO_SCHEME.into()),

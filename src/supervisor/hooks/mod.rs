@@ -432,12 +432,16 @@ impl<'a> HookSupervisor<'a> {
                 grant.schedule.extend(grant.until, grant.kill);
             }
             (HookCommand::Rearm { undo }, Some(grant)) if grant.stage == Stage::Armed => {
-                grant.undo = undo.filter(|_| grant.undo.is_some()).or(grant.undo.take());
+                if grant.undo.is_some() && undo.is_some() {
+                    grant.undo = undo;
+                }
             }
             (HookCommand::Stop { kill, undo }, Some(grant)) => {
                 let kill = kill.into();
                 grant.kill = grant.kill.earliest(kill);
-                grant.undo = undo.filter(|_| grant.undo.is_some()).or(grant.undo.take());
+                if grant.undo.is_some() && undo.is_some() {
+                    grant.undo = undo;
+                }
                 grant.schedule.stop(now, kill);
             }
             (HookCommand::Postpone { kill }, Some(grant)) if !grant.schedule.is_running() => {
@@ -462,8 +466,8 @@ impl<'a> HookSupervisor<'a> {
     /// Runs a program, if it may begin now (F37).
     fn run_if_permitted(&mut self, spec: &HookSpec, now: Moment) {
         let undoes = self.grant.as_ref().is_some_and(|grant| grant.stage == Stage::Undoing);
-        match self.begins_until(now).filter(|_| !undoes) {
-            Some(until) if self.run.is_none() => self.begin_run(spec, until),
+        match self.begins_until(now) {
+            Some(until) if !undoes && self.run.is_none() => self.begin_run(spec, until),
             Some(_) | None => self.report(not_begun(spec.id, HookExit::Stopped, None)),
         }
     }

@@ -91,7 +91,9 @@ impl Output {
     pub(super) fn read(&mut self, mut take: impl FnMut(&[u8])) {
         let mut piece = [0; 16 << 10];
         let mut round = 0;
-        while let Some(pipe) = self.pipe.as_mut().filter(|_| round < ROUND_BYTES_MAX) {
+        while round < ROUND_BYTES_MAX
+            && let Some(pipe) = &mut self.pipe
+        {
             match pipe.read(&mut piece) {
                 Ok(0) => self.pipe = None,
                 Ok(count) => {

@@ -59,7 +59,8 @@ impl Run {
 
     /// It may begin until then, if it has not begun yet.
     pub(super) fn may_begin(&mut self, until: Option<Moment>) {
-        self.start.answer(until.filter(|_| self.end.is_none()));
+        let until = if self.end.is_none() { until } else { None };
+        self.start.answer(until);
     }
 
     /// Reads its new output, and passes it on as far as `tell` accepts it.

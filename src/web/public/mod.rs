@@ -127,9 +127,13 @@ impl PublicSite {
         let latest = Some(self.latest()).filter(|latest| !latest.served_until.has_passed());
         let snapshot = latest.map(|latest| Arc::clone(&latest.snapshot))?;
         let (name, rest) = path.split_once('/').unwrap_or((path, ""));
-        let of_group = snapshot.get(name).filter(|_| !name.is_empty());
-        let of_group = of_group.map(|page| (page, rest.trim_start_matches('/')));
-        let Some((page, path)) = of_group.or_else(|| Some((snapshot.get("")?, path))) else {
+        let (page, path) = if !name.is_empty()
+            && let Some(of_group) = snapshot.get(name)
+        {
+            (of_group, rest.trim_start_matches('/'))
+        } else if let Some(main) = snapshot.get("") {
+            (main, path)
+        } else {
             let reason = "not found; the main public page needs a check with `public: true`";
             return Some(HttpResponse::line(404, reason));
         };

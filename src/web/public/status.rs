@@ -235,7 +235,7 @@ impl PublicCheck {
         let window = view.windows.next(&name, now);
         let (mut from, mut until) =
             window.filter(|it| it.0 < now.after(DAY * ANNOUNCED_DAYS)).unzip();
-        if let Some(silence) = view.record.silence_of(&name, now).filter(|_| is_planned) {
+        if is_planned && let Some(silence) = view.record.silence_of(&name, now) {
             from = from.filter(|from| *from <= now);
             until = from.and(until).max(Some(silence.until));
         }

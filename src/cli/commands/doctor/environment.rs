@@ -145,7 +145,10 @@ pub(super) fn recovered(forced: &str) -> Finding {
 
 /// Only the acting master arms it, and a node that cannot is unfit.
 fn watchdog(status: &StatusReport) -> Option<Finding> {
-    let message = status.watchdog.as_ref().filter(|_| !status.watchdog_armed)?;
+    if status.watchdog_armed {
+        return None;
+    }
+    let message = status.watchdog.as_ref()?;
     let weight = if status.role == CurrentRole::Master { Weight::Problem } else { Weight::Notice };
     let advice = with_paths("timing.md explains how to set it up");
     Some(Finding::new(weight, Code::HeldBack, format!("hardware watchdog: {message}"), advice))

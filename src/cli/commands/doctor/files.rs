@@ -111,7 +111,10 @@ fn kind(purpose: Purpose) -> &'static str {
 /// The daemon's check of the free space, unless a daemon has reported a shortage already.
 fn low_space(facts: &Facts) -> Option<Finding> {
     let reported = facts.report().and_then(|it| it.status.room.as_ref()?.scarcity.as_ref());
-    let why = facts.space.as_ref().ok()?.scarcity().filter(|_| reported.is_none())?;
+    if reported.is_some() {
+        return None;
+    }
+    let why = facts.space.as_ref().ok()?.scarcity()?;
     let message = format!("{why} for the state directory");
     let advice =
         "free up space: with a full disk a node accepts no large edit, and may be unable to vote";

@@ -59,9 +59,9 @@ impl ResolverSetup {
             let why = "it is a multicast DNS name, which this binary does not support";
             (why.to_owned(), "write an IP address, or add the name to /etc/hosts".to_owned())
         } else {
-            let full = self.search.iter().map(|domain| format!("{host}.{domain}"));
-            let full = full.filter(|_| host.contains('.') && !host.ends_with('.'));
-            if let Some(full) = full.into_iter().find(|full| resolves(full)) {
+            let is_relative_with_dot = host.contains('.') && !host.ends_with('.');
+            let mut full_names = self.search.iter().map(|domain| format!("{host}.{domain}"));
+            if is_relative_with_dot && let Some(full) = full_names.find(|full| resolves(full)) {
                 let why = "this binary appends no search domain to a name with a dot";
                 (why.to_owned(), format!("quorate node set {id} address={full}:{port}"))
             } else if self.services.is_empty() {

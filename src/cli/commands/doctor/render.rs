@@ -172,10 +172,12 @@ fn peer(peer: &PeerReport) -> [String; 2] {
     let release = peer.said.release.as_deref().unwrap_or("unknown");
     let protocol = peer.said.protocol.map_or("unknown".to_owned(), |version| version.to_string());
     let call = peer.said.call.as_deref().unwrap_or("it has never connected");
-    let link = match peer.dial_failure.as_ref().filter(|_| peer.link_state == LinkState::Connected)
+    let link = if peer.link_state == LinkState::Connected
+        && let Some(why) = &peer.dial_failure
     {
-        Some(why) => format!("connected by its callback, since dialing fails: {why}"),
-        None => peer.link.clone(),
+        format!("connected by its callback, since dialing fails: {why}")
+    } else {
+        peer.link.clone()
     };
     [
         format!(

@@ -145,8 +145,10 @@ impl<'a> TokenFile<'a> {
         let mut bytes = Vec::new();
         let read = (&mut file).take(TOKEN_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
         read.map_err(|error| self.failure("cannot read", &error))?;
-        let is_whole = bytes.len() <= TOKEN_BYTES_MAX;
-        match settings::text(bytes, "").ok().filter(|_| is_whole).and_then(|text| term_in(&text)) {
+        if bytes.len() > TOKEN_BYTES_MAX {
+            return Err(self.no_token());
+        }
+        match settings::text(bytes, "").ok().and_then(|text| term_in(&text)) {
             Some(term) => Ok(Some((StoredTerm { term, mode }, file))),
             None => Err(self.no_token()),
         }
@@ -206,7 +208,10 @@ impl<'a> TokenFile<'a> {
 /// start of a longer one.
 fn term_in(text: &str) -> Option<Term> {
     let (line, rest) = text.trim_start().split_once('\n')?;
-    token(line.trim_end()).filter(|_| rest.trim().is_empty())
+    if !rest.trim().is_empty() {
+        return None;
+    }
+    token(line.trim_end())
 }
 
 /// Locks in a thread of its own; if that takes too long, the caller ends the process. The kernel

@@ -103,10 +103,10 @@ impl EventSource {
         if let Some(event) = self.at_once(supervisor) {
             return event;
         }
-        match daemon.filter(|_| daemon_speaks) {
-            Some(client) => answer(client),
-            None => RunEvent::Time,
+        if daemon_speaks && let Some(client) = daemon {
+            return answer(client);
         }
+        RunEvent::Time
     }
 
     /// An event that has already happened. Signals come first, then what concerns CMD.

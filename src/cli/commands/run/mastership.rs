@@ -360,9 +360,9 @@ impl<'a> MasterRun<'a> {
             }
         };
         let name = self.run_spec.cmd.first().and_then(|program| Path::new(program).file_name());
-        let name = name.filter(|_| ending == Ending::Restart);
+        let restarted = if ending == Ending::Restart { name } else { None };
         let kept = Request::Kept(KeptRun {
-            restarted: name.map(|it| it.display().to_string()),
+            restarted: restarted.map(|it| it.display().to_string()),
             grace_ms: self.run_spec.grace.map(milliseconds),
             is_service_runner: false,
         });

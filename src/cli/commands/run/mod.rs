@@ -459,7 +459,8 @@ impl<'a> RunClient<'a> {
     ) -> Result<GrantReport, Next> {
         loop {
             stand_by.poll(&self.event_source.tree, &self.options.cmd);
-            let wakes = [end.filter(|_| !self.has_begun), stand_by.at];
+            let timeout = if self.has_begun { None } else { end };
+            let wakes = [timeout, stand_by.at];
             let wake = wakes.into_iter().flatten().reduce(Moment::earliest);
             match self.event_source.next_event(Some(client), None, wake) {
                 RunEvent::Daemon(Response::Granted(grant)) => return Ok(*grant),

@@ -62,8 +62,10 @@ pub(super) fn of_mapping(mapping: &Mapping, tree: &mut YamlNode) {
 pub fn of_entry(mapping: &Mapping, typed: YamlValue) -> YamlValue {
     let mut tree = typed.tree();
     of_mapping(mapping, &mut tree);
-    let usual = YamlValue::of(&tree).filter(|_| tree != typed.tree());
-    usual.map_or(typed, YamlValue::without_needless_quotes)
+    if tree == typed.tree() {
+        return typed;
+    }
+    YamlValue::of(&tree).map_or(typed, YamlValue::without_needless_quotes)
 }
 
 /// Where the value at `path` of the usual spelling is in `typed`, or else the value around it.

@@ -92,11 +92,14 @@ pub(in crate::settings) fn usual_value(name: &str, text: &str) -> Option<String>
 pub(in crate::settings) fn advice(mapping: &Mapping, name: &str) -> Option<String> {
     let applies = |key: &str| mapping.has(key) || key.is_empty() && !mapping.kinds.is_empty();
     let row = ADVICE.iter().find(|(key, names, _)| applies(key) && is_among(name, names));
-    let twice = || {
-        let usual = usual(mapping, None, name).filter(|_| !mapping.kinds.is_empty())?;
-        Some(format!("it stands for `{usual}`, which is set too"))
-    };
-    row.map(|(.., advice)| (*advice).to_owned()).or_else(twice)
+    if let Some((.., advice)) = row {
+        return Some((*advice).to_owned());
+    }
+    if mapping.kinds.is_empty() {
+        return None;
+    }
+    let usual = usual(mapping, None, name)?;
+    Some(format!("it stands for `{usual}`, which is set too"))
 }
 
 /// Whether `name` stands for the key `usual` in some mapping.

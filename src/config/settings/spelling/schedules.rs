@@ -17,8 +17,11 @@ const PERIODS: [(&str, &str); 6] = [
 /// `daily`, and weeks, which earlier releases do not read.
 pub(super) fn period(text: &str) -> Option<String> {
     let named = PERIODS.iter().find(|(word, _)| word.eq_ignore_ascii_case(text.trim()));
-    let weeks = || duration::parse(text).ok().filter(|_| text.contains(['w', 'W'])).map(in_days);
-    named.map(|(_, usual)| (*usual).to_owned()).or_else(weeks)
+    if let Some((_, usual)) = named {
+        return Some((*usual).to_owned());
+    }
+    let has_weeks = text.contains(['w', 'W']);
+    if has_weeks { duration::parse(text).ok().map(in_days) } else { None }
 }
 
 /// A period, or a schedule with `@every`, `@midnight` or the `CRON_TZ` of other crons.
@@ -57,7 +60,10 @@ pub fn clock(text: &str) -> Option<String> {
 
 /// A time without seconds, or with another form of its offset, such as `2027-03-01 22:00 +0100`.
 pub fn instant(text: &str) -> Option<String> {
-    let (date, rest) = text.trim().split_at_checked(10).filter(|_| time::parse(text).is_none())?;
+    if time::parse(text).is_some() {
+        return None;
+    }
+    let (date, rest) = text.trim().split_at_checked(10)?;
     let rest = rest.trim_start_matches(['T', 't', ' ']).to_uppercase().replace("GMT", "UTC");
     let (local, offset) = rest.split_at(rest.find(['Z', 'U', '+', '-'])?);
     let local = clock(local).map_or_else(|| local.trim().to_owned(), |it| it + ":00");

@@ -140,7 +140,7 @@ pub(super) fn unescaped(text: &str) -> Option<String> {
     if !ends_line && !text.starts_with("\\x") || text.contains(['\r', '\n']) {
         return None;
     }
-    let json_end = text.rfind(['}', ']']).filter(|_| text.starts_with(['{', '[']));
+    let json_end = if text.starts_with(['{', '[']) { text.rfind(['}', ']']) } else { None };
     let (json, rest) = text.split_at(json_end.unwrap_or(0));
     let mut parts = rest.split('\\');
     let mut result = format!("{json}{}", parts.next()?);

@@ -121,10 +121,12 @@ fn anchor<'a>(
     key: &str,
 ) -> Option<(&'a str, &'a YamlNode)> {
     let rank = |name: &str| order.iter().position(|known| *known == name);
-    let mine = rank(key).unwrap_or(usize::MAX);
-    let before = |entry: &&(String, YamlNode)| rank(&entry.0).is_some_and(|rank| rank < mine);
-    let best = entries.iter().filter(before).max_by_key(|(name, _)| rank(name));
-    best.filter(|_| mine != usize::MAX).or(entries.last()).map(|(name, tree)| (name.as_str(), tree))
+    let predecessor = rank(key).and_then(|mine| {
+        let earlier = entries.iter().filter(|(name, _)| rank(name).is_some_and(|it| it < mine));
+        earlier.max_by_key(|(name, _)| rank(name))
+    });
+    let (name, tree) = predecessor.or(entries.last())?;
+    Some((name, tree))
 }
 
 /// Removes a key of a mapping, with everything on its lines.

@@ -108,8 +108,11 @@ fn missing(part: &YamlNode, whole: &YamlNode) -> Vec<YamlEdit> {
     let mut edits = Vec::new();
     for key in ["cluster", "id", "generation", "nodes", "notify", "resolvers", "warning"] {
         let path = path_of(&[key]);
-        let value = whole.at(&path).filter(|_| part.at(&path).is_none()).and_then(YamlValue::of);
-        edits.extend(value.map(|value| YamlEdit::at(&[key], Some(value))));
+        if part.at(&path).is_none()
+            && let Some(value) = whole.at(&path).and_then(YamlValue::of)
+        {
+            edits.push(YamlEdit::at(&[key], Some(value)));
+        }
     }
     let needs = named(part, "checks").into_iter().flat_map(|(_, check)| named(check, "needs"));
     let needs: Vec<_> = needs.collect();

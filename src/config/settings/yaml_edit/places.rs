@@ -19,7 +19,8 @@ pub(super) fn entry_of(path: &[Step]) -> &[Step] {
 pub(super) fn describe(tree: &YamlNode, entry: &[Step]) -> String {
     let Some(Step::Key(list)) = entry.first() else { return FILE.to_owned() };
     let label = |key: &&str| Some(named(tree.at(entry)?, key).first()?.0);
-    let Some(label) = LABELS.iter().find_map(label).filter(|_| entry.len() > 1) else {
+    let label = if entry.len() > 1 { LABELS.iter().find_map(label) } else { None };
+    let Some(label) = label else {
         return format!("`{list}`");
     };
     let noun = if list == "silences" { "maintenance window" } else { list.trim_end_matches('s') };

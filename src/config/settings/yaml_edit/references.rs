@@ -240,7 +240,7 @@ fn common_group<'a>(before: &YamlNode, after: &'a YamlNode, old: &str) -> Option
         Some(text(same.1, "group"))
     });
     let first = groups.next()?;
-    first.filter(|_| groups.all(|group| group == first))
+    if groups.all(|group| group == first) { first } else { None }
 }
 
 fn rename(

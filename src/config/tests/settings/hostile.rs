@@ -227,7 +227,7 @@ fn no_mutation_of_a_valid_file_panics_and_each_refusal_has_a_real_place() {
 fn no_mutation_of_a_node_file_panics() {
     let text = "id: alpha\nlisten: 0.0.0.0:9901\nlog: {level: info, format: text}\nhttp: off\n";
     let mut rng = Rng::new(59);
-    let refused =
-        (0..4_000).filter(|_| node::parse(&mutated(text, &mut rng), "node.yaml").is_err());
+    let mutations = (0..4_000).map(|_| mutated(text, &mut rng));
+    let refused = mutations.filter(|it| node::parse(it, "node.yaml").is_err());
     assert!(refused.count() > 1_000);
 }

@@ -128,7 +128,8 @@ impl WebhookRequest {
     fn changed_by(&self, keys: RecoveryKeys) -> Self {
         let mut changed = self.clone();
         changed.method = keys.method.unwrap_or(self.method);
-        changed.body = keys.body.or_else(|| self.body.clone().filter(|_| !changed.is_bare()));
+        let inherited_body = if changed.is_bare() { None } else { self.body.clone() };
+        changed.body = keys.body.or(inherited_body);
         changed.url.url = keys.url.map_or(changed.url.url, |own| own.url);
         changed.headers.splice(..0, keys.headers);
         changed.expect = keys.expect.or(changed.expect);

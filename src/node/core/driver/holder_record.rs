@@ -116,7 +116,7 @@ impl Driver {
     /// The term in which this node waits for a former master, if it has no thread for `fence`.
     pub(crate) fn term_held_without_fence(&self) -> Option<Term> {
         let core = self.lock();
-        core.holders.held_by(ActivationGate::Fence).filter(|_| !core.fence.has_gate)
+        if core.fence.has_gate { None } else { core.holders.held_by(ActivationGate::Fence) }
     }
 
     /// Whether this node leads `term`, and nothing acts here yet.

@@ -295,7 +295,7 @@ impl IdentityChecks {
     ) {
         // Only a member's key can end a cluster permanently.
         let is_member = former.keys.values().any(|known| *known == pin);
-        if let Some(words) = ends_for_rival(other, ours, theirs).filter(|_| is_member) {
+        if is_member && let Some(words) = ends_for_rival(other, ours, theirs) {
             self.end_cluster(words);
         }
     }

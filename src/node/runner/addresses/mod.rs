@@ -355,7 +355,9 @@ impl Addresses {
             let interface = entry.place.as_ref().ok().and_then(|it| self.view.numbered(*it));
             let interface = interface.filter(|it| it.ethernet_address().is_some());
             let is_here = self.interfaces_with(&entry.address).next().is_some();
-            wanted.extend(interface.filter(|_| !is_here).map(|it| (it, entry.address.ip)));
+            if !is_here && let Some(interface) = interface {
+                wanted.push((interface, entry.address.ip));
+            }
         }
         if wanted.is_empty() {
             return Ok(Vec::new());
@@ -495,14 +497,16 @@ impl Addresses {
             Err(why) => Some(why.clone()),
             Ok(index) => {
                 let interface = self.view.numbered(*index)?;
-                let mute = self
-                    .announcer
-                    .as_ref()
-                    .err()
-                    .filter(|_| interface.ethernet_address().is_some());
-                let mute = mute
-                    .map(|it| format!("cannot announce addresses ({it}): it takes CAP_NET_RAW"));
-                interface.fault().or(mute)
+                if let Some(fault) = interface.fault() {
+                    return Some(fault);
+                }
+                if interface.ethernet_address().is_some()
+                    && let Err(error) = &self.announcer
+                {
+                    Some(format!("cannot announce addresses ({error}): it takes CAP_NET_RAW"))
+                } else {
+                    None
+                }
             }
         };
         entry.refusal.clone().or_else(of_interface).or_else(|| entry.error.clone().map(|it| it.0))
@@ -679,8 +683,14 @@ impl Addresses {
         let (is_new, was_held) = (present.is_none(), entry.held.is_some());
         // A renewal cannot give a lifetime to a route that has none.
         let was_permanent = entry.held.as_ref().is_some_and(|held| held.expires.is_none());
-        let outdated = assigned.prefix_route().filter(|_| was_permanent && seconds.is_some());
-        let outcome = outdated.map_or(Ok(false), |route| self.tables.remove(&route));
+        let outcome = if was_permanent
+            && seconds.is_some()
+            && let Some(outdated) = assigned.prefix_route()
+        {
+            self.tables.remove(&outdated)
+        } else {
+            Ok(false)
+        };
         let outcome = outcome.and_then(|_| self.assign(&assigned, label.as_deref(), seconds));
         if is_new && was_held && outcome.is_ok() {
             self.restore_routes(assigned.index);

@@ -171,7 +171,9 @@ impl Addresses {
         let examine = |entry: &RouteEntry| {
             let route = entry.place.clone()?;
             let fault = self.fault_of(&route);
-            if let Some(own) = own.as_ref().filter(|_| fault.is_none()) {
+            if fault.is_none()
+                && let Some(own) = &own
+            {
                 self.check_against(entry, &route, own)?;
             }
             let expires =

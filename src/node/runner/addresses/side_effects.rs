@@ -57,7 +57,8 @@ impl Addresses {
     /// Gives an IPv6 address the route to its network, or renews that.
     pub(super) fn route_prefix(&mut self, address: &AssignedAddress, lifetime_s: Option<u32>) {
         let is_up = self.view.numbered(address.index).is_some_and(Interface::is_up);
-        if let Some(route) = address.prefix_route().filter(|_| is_up)
+        if is_up
+            && let Some(route) = address.prefix_route()
             && let Err(error) = self.tables.renew(&route, lifetime_s)
         {
             let why = format!("cannot add the route to the network of {}: {error}", address.ip);
@@ -113,9 +114,10 @@ impl Addresses {
     /// Whether the other addresses of its network survive the removal of `address`.
     fn protect_secondaries(&mut self, address: &AssignedAddress) -> bool {
         let has_network = address.ip.is_ipv4() && address.length < 32;
-        let Some(interface) = self.view.numbered(address.index).filter(|_| has_network) else {
+        if !has_network {
             return true;
-        };
+        }
+        let Some(interface) = self.view.numbered(address.index) else { return true };
         self.promoting.insert(address.index);
         let warn = |error: &io::Error| {
             let name = &interface.name;

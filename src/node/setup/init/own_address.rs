@@ -35,7 +35,8 @@ pub(in crate::setup) fn usual(port: u16) -> Option<String> {
     let only = || {
         let all = Interfaces::open().ok()?.view().ok()?.addresses;
         let mut usable = all.iter().map(|it| it.ip).filter(is_for_others);
-        usable.next().filter(|_| usable.next().is_none())
+        let first = usable.next();
+        if usable.next().is_none() { first } else { None }
     };
     Some(SocketAddr::new(routed().filter(is_for_others).or_else(only)?, port).to_string())
 }

@@ -83,6 +83,9 @@ pub(super) fn next(
 fn top_key(line: &str) -> Option<&str> {
     let is_at_margin =
         line.starts_with(|c: char| c.is_ascii_alphabetic() || matches!(c, '"' | '\''));
-    let (key, _) = line.split_once(':').filter(|_| is_at_margin)?;
+    if !is_at_margin {
+        return None;
+    }
+    let (key, _) = line.split_once(':')?;
     Some(key.trim().trim_matches(['"', '\'']))
 }

@@ -82,7 +82,9 @@ pub(super) fn undialable(formers: &[Former]) -> BTreeSet<&NodeId> {
 /// The first of `voters` that connects to this node's address and proves its key.
 fn await_call(keys: &Keys, listen: &str, voters: &[Member]) -> io::Result<Option<(Member, Found)>> {
     let sockets = ListenSockets::open(listen);
-    if let Some(failure) = sockets.failure().filter(|_| !sockets.is_open()) {
+    if !sockets.is_open()
+        && let Some(failure) = sockets.failure()
+    {
         return Err(io::Error::other(failure.to_string()));
     }
     let trust = Arc::new(PinnedKeys::default());

@@ -74,7 +74,9 @@ fn contents(done: &[Step], old: &Image, new: &[u8]) -> Vec<Vec<u8>> {
     if !done.contains(&Step::Write) {
         return vec![Vec::new()];
     }
-    if let Some(spare) = old.unfinished.as_ref().filter(|_| !done.contains(&Step::Create)) {
+    if !done.contains(&Step::Create)
+        && let Some(spare) = &old.unfinished
+    {
         let half = new.len().min(spare.len()) / 2;
         let head = [&new[..half], &spare[half..]].concat();
         let tail = [&spare[..half], &new[half..]].concat();
