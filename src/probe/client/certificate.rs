@@ -31,11 +31,13 @@ pub(super) struct Validity {
 impl Validity {
     /// The error continues a sentence about the certificate.
     pub(super) fn check(self, now: u64) -> Result<(), String> {
-        match now {
-            _ if now > self.until => Err(format!("expired at {}", date(self.until))),
-            _ if now < self.from => Err(format!("is valid only from {}", date(self.from))),
-            _ => Ok(()),
+        if now > self.until {
+            return Err(format!("expired at {}", date(self.until)));
         }
+        if now < self.from {
+            return Err(format!("is valid only from {}", date(self.from)));
+        }
+        Ok(())
     }
 }
 
@@ -126,14 +128,19 @@ impl<'a> Certificate<'a> {
         let usage = self.decoded::<KeyUsage>(&OID_X509_EXT_KEY_USAGE);
         let constraints = self.decoded::<BasicConstraints>(&OID_X509_EXT_BASIC_CONSTRAINTS);
         let (Ok(usage), Ok(constraints)) = (usage, constraints) else { return 0 };
-        match (usage.map(|it| it.key_cert_sign()), constraints) {
-            (Some(false), _) | (_, Some(BasicConstraints { ca: false, .. })) => 0,
-            (_, Some(BasicConstraints { path_len_constraint: Some(intermediates), .. })) => {
-                (intermediates as usize).saturating_add(1)
-            }
-            (_, Some(_)) | (Some(true), None) => usize::MAX,
-            (None, None) if self.0.extensions().is_empty() && self.is_self_issued() => usize::MAX,
-            (None, None) => 0,
+        if usage.is_some_and(|it| !it.key_cert_sign()) {
+            return 0;
+        }
+        let Some(constraints) = constraints else {
+            let is_old_root = self.0.extensions().is_empty() && self.is_self_issued();
+            return if usage.is_some() || is_old_root { usize::MAX } else { 0 };
+        };
+        if !constraints.ca {
+            return 0;
+        }
+        match constraints.path_len_constraint {
+            Some(intermediates) => (intermediates as usize).saturating_add(1),
+            None => usize::MAX,
         }
     }
 

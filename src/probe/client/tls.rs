@@ -155,26 +155,54 @@ pub(super) struct PresentedChain {
 }
 
 impl ServerVerifier {
+    /// The end of the chain, if it is accepted. A certificate that is accepted without verification
+    /// may be malformed, and then has no known end.
+    fn verify(
+        &self,
+        own: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+    ) -> Result<Option<ChainEnd>, ClientError> {
+        match &self.trust {
+            Trust::Roots(roots) => {
+                let mut cached = Vec::new();
+                for &algorithm in self.algorithms.all {
+                    cached.push(CachedAlgorithm { algorithm, known: &self.known });
+                }
+                let algorithms = &Vec::from_iter(cached.iter().map(|it| it as _));
+                let verification = Verification { roots, own, others, algorithms, now: self.now };
+                verification.run(name).map(Some)
+            }
+            Trust::Pins(pins) if !pins.contains(&certificate::hash(own)) => {
+                Err(ClientError::remote("the certificate does not match `pin`"))
+            }
+            Trust::Pins(_) | Trust::Any => {
+                Ok(Certificate::parse(own).map(|it| ChainEnd::own(it.validity())))
+            }
+        }
+    }
+
     /// If any certificate is accepted, a signature proves nothing. Ignoring it admits devices with
     /// short or unusual keys.
-    fn signature(
+    fn verify_signature(
         &self,
         own: &[u8],
         is_signed_by: &dyn Fn(&[u8]) -> bool,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let is_signed = || Certificate::parse(own).is_some_and(|own| is_signed_by(own.key()));
-        if matches!(self.trust, Trust::Any) || is_signed() {
+        if matches!(self.trust, Trust::Any) {
             return Ok(HandshakeSignatureValid::assertion());
         }
-        let is_unusual =
-            Certificate::parse(own).is_none_or(|it| certificate::is_unsupported_rsa(it.key()));
-        Err(refusal(match is_unusual {
-            true => ClientError::limit(
+        let key = Certificate::parse(own).map(|own| own.key());
+        if key.is_some_and(is_signed_by) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        if key.is_none_or(certificate::is_unsupported_rsa) {
+            return Err(refusal(ClientError::limit(
                 "quorate cannot verify the server's key, such as RSA of less than 2,048 bits",
                 "`insecure` accepts it",
-            ),
-            false => ClientError::remote("the server's signature is wrong"),
-        }))
+            )));
+        }
+        Err(refusal(ClientError::remote("the server's signature is wrong")))
     }
 }
 
@@ -195,21 +223,7 @@ impl ServerCertVerifier for ServerVerifier {
         let hash = certificate::hash(own);
         let expiries: Vec<_> =
             [own].into_iter().chain(others).map_while(|it| certificate::expiry(it)).collect();
-        let verdict = match &self.trust {
-            Trust::Roots(roots) => {
-                let (all, known) = (self.algorithms.all.iter(), &*self.known);
-                let cached =
-                    Vec::from_iter(all.map(|it| CachedAlgorithm { algorithm: *it, known }));
-                let algorithms = &Vec::from_iter(cached.iter().map(|it| it as _));
-                Verification { roots, own, others, algorithms, now: self.now }.run(name).map(Some)
-            }
-            Trust::Pins(pins) if !pins.contains(&hash) => {
-                Err(ClientError::remote("the certificate does not match `pin`"))
-            }
-            Trust::Pins(_) | Trust::Any => {
-                Ok(certificate::Certificate::parse(own).map(|it| ChainEnd::own(it.validity())))
-            }
-        };
+        let verdict = self.verify(own, others, name);
         let end = verdict.clone().unwrap_or_default();
         self.presented.get_or_init(|| PresentedChain { hash, expiries, end });
         verdict.map(|_| ServerCertVerified::assertion()).map_err(refusal)
@@ -222,7 +236,7 @@ impl ServerCertVerifier for ServerVerifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let row = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
-        self.signature(own, &|key| {
+        self.verify_signature(own, &|key| {
             row.is_some_and(|(_, by)| trust::is_signed(key, by, message, signed.signature()))
         })
     }
@@ -233,7 +247,7 @@ impl ServerCertVerifier for ServerVerifier {
         own: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signature(own, &|key| {
+        self.verify_signature(own, &|key| {
             verify_tls13_signature_with_raw_key(message, &key.into(), signed, &self.algorithms)
                 .is_ok()
         })

@@ -43,28 +43,46 @@ impl ChainEnd {
     }
 
     /// Adds an issuer, which has to be valid `now`.
-    fn extend(&mut self, role: &str, issuer: Issuer<'_>, now: u64) -> Result<(), String> {
-        let member = || match issuer.common_name {
-            Some(name) => format!("the {role} certificate {name:?}"),
-            None => format!("the {role} certificate"),
-        };
-        issuer.validity.check(now).map_err(|fault| format!("{} {fault}", member()))?;
+    fn extend(&mut self, issuer: Issuer<'_>, now: u64) -> Result<(), String> {
+        issuer.check_dates(now)?;
         if issuer.validity.until < self.expiry {
-            *self = Self { member: member(), ..Self::own(issuer.validity) };
+            *self = Self { member: issuer.describe(), ..Self::own(issuer.validity) };
         }
         Ok(())
     }
 }
 
+/// A member of a chain above the server's own certificate.
 #[derive(Clone, Copy)]
 struct Issuer<'a> {
+    /// What messages call it: `intermediate` or `root`.
+    role: &'static str,
     common_name: Option<&'a str>,
     validity: Validity,
 }
 
 impl<'a> Issuer<'a> {
-    fn of(certificate: &'a Certificate<'_>) -> Self {
-        Self { common_name: certificate.common_name(), validity: certificate.validity() }
+    fn intermediate(certificate: &'a Certificate<'_>) -> Self {
+        Self {
+            role: "intermediate",
+            common_name: certificate.common_name(),
+            validity: certificate.validity(),
+        }
+    }
+
+    fn root(root: &'a RootDetails) -> Self {
+        Self { role: "root", common_name: root.common_name.as_deref(), validity: root.validity }
+    }
+
+    fn check_dates(self, now: u64) -> Result<(), String> {
+        self.validity.check(now).map_err(|fault| format!("{} {fault}", self.describe()))
+    }
+
+    fn describe(self) -> String {
+        match self.common_name {
+            Some(name) => format!("the {} certificate {name:?}", self.role),
+            None => format!("the {} certificate", self.role),
+        }
     }
 }
 
@@ -107,12 +125,34 @@ impl Roots {
                 });
             }
         }
-        Some(roots).filter(|roots| !roots.anchors.is_empty())
+        if roots.anchors.is_empty() { None } else { Some(roots) }
+    }
+}
+
+/// Whether the certificates of a server lead to a trusted one, regardless of the server's name.
+enum ChainVerdict {
+    Trusted(ChainEnd),
+    /// The chain has this fault.
+    Refused(String),
+    /// The chain may be valid, but quorate cannot verify it. The text continues a sentence about
+    /// the chain.
+    BeyondLimit(&'static str),
+}
+
+impl ChainVerdict {
+    /// The verdict on one path to a root.
+    fn of_path(end: Result<ChainEnd, String>) -> Self {
+        match end {
+            Ok(end) => Self::Trusted(end),
+            Err(fault) => Self::Refused(fault),
+        }
     }
 
-    fn issuer(&self, index: usize) -> Issuer<'_> {
-        let root = &self.details[index];
-        Issuer { common_name: root.common_name.as_deref(), validity: root.validity }
+    fn trusted_until(&self) -> Option<u64> {
+        match self {
+            Self::Trusted(end) => Some(end.expiry),
+            Self::Refused(_) | Self::BeyondLimit(_) => None,
+        }
     }
 }
 
@@ -129,45 +169,72 @@ pub(super) struct Verification<'a> {
 impl Verification<'_> {
     /// The end of the valid chain that lasts longest, or why there is none for `name`.
     pub(super) fn run(&self, name: &ServerName<'_>) -> Result<ChainEnd, ClientError> {
-        let end = self.verify(name).map_err(ClientError::remote)?;
-        end.map_err(|what| {
-            ClientError::limit(
-                format!("the certificate chain {what}"),
-                "`pin` trusts the certificate",
-            )
-        })
+        let Some(own) = Certificate::parse(self.own) else {
+            return Err(ClientError::remote("the certificate is malformed"));
+        };
+        if let Err(fault) = own.validity().check(self.now) {
+            return Err(ClientError::remote(format!("the certificate {fault}")));
+        }
+        match self.verify_chain(&own) {
+            ChainVerdict::Trusted(end) => {
+                self.verify_name(&own, name)?;
+                Ok(end)
+            }
+            ChainVerdict::Refused(fault) => Err(ClientError::remote(fault)),
+            ChainVerdict::BeyondLimit(limit) => {
+                // A wrong name takes precedence over a limit, unless the limit hides the names.
+                let are_names_unreadable =
+                    own.has_alternative_names() && EndEntityCert::try_from(self.own).is_err();
+                if !are_names_unreadable {
+                    self.verify_name(&own, name)?;
+                }
+                let message = format!("the certificate chain {limit}");
+                Err(ClientError::limit(message, "`pin` trusts the certificate"))
+            }
+        }
     }
 
-    /// The inner error is a limit. A wrong date or name takes precedence over that.
-    fn verify(&self, name: &ServerName<'_>) -> Result<Result<ChainEnd, &'static str>, String> {
-        let own = Certificate::parse(self.own).ok_or("the certificate is malformed")?;
-        own.validity().check(self.now).map_err(|fault| format!("the certificate {fault}"))?;
-        let (parsed, is_root) = (EndEntityCert::try_from(self.own), self.is_root());
-        let end = match parsed.as_ref().map_err(Error::clone).and_then(|it| self.chain(it, &own)) {
-            Ok(end) => Ok(end?),
-            Err(_) if is_root && own.is_for_servers() => Ok(ChainEnd::own(own.validity())),
-            Err(error @ (Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity)) => {
-                Ok(self.directly_signed(&own).ok_or_else(|| self.explain(&error, &own))??)
-            }
-            Err(error) => {
-                Err(self.limit(&error, &own).ok_or_else(|| self.explain(&error, &own))?)
-            }
+    /// If webpki finds no path to a root, the certificate may still be trusted itself, or be signed
+    /// directly by one in `ca`.
+    fn verify_chain(&self, own: &Certificate<'_>) -> ChainVerdict {
+        let error = match self.best_path(own) {
+            Ok(verdict) => return verdict,
+            Err(error) => error,
         };
+        if self.is_root() && own.is_for_servers() {
+            return ChainVerdict::Trusted(ChainEnd::own(own.validity()));
+        }
+        let is_home_made =
+            matches!(error, Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity);
+        if is_home_made && let Some(verdict) = self.directly_signed(own) {
+            return verdict;
+        }
+        match self.limit(&error, own) {
+            Some(limit) => ChainVerdict::BeyondLimit(limit),
+            None => ChainVerdict::Refused(self.explain(&error, own)),
+        }
+    }
+
+    /// The common name counts only if there is no subjectAltName, and only in a certificate that is
+    /// trusted itself or signed directly by one in `ca`.
+    fn verify_name(&self, own: &Certificate<'_>, name: &ServerName<'_>) -> Result<(), ClientError> {
         let text = name.to_str();
         let is_named = if own.has_alternative_names() {
-            parsed.map_or(end.is_err(), |it| it.verify_is_valid_for_subject_name(name).is_ok())
-        } else if is_root || self.directly_signed(&own).is_some() {
+            let parsed = EndEntityCert::try_from(self.own);
+            parsed.is_ok_and(|it| it.verify_is_valid_for_subject_name(name).is_ok())
+        } else if self.is_root() || self.directly_signed(own).is_some() {
             own.has_common_name(&text)
         } else {
-            return Err("the certificate has no subjectAltName, which browsers require too; \
-                        `pin` trusts it, or `ca` with its issuer"
-                .into());
+            return Err(ClientError::remote(
+                "the certificate has no subjectAltName, which browsers require too; `pin` trusts \
+                 it, or `ca` with its issuer",
+            ));
         };
-        if is_named {
-            Ok(end)
-        } else {
-            Err(format!("the certificate is not valid for the name {text}"))
+        if !is_named {
+            let message = format!("the certificate is not valid for the name {text}");
+            return Err(ClientError::remote(message));
         }
+        Ok(())
     }
 
     /// Whether the server's own certificate is among the trusted ones.
@@ -176,31 +243,36 @@ impl Verification<'_> {
         self.roots.details.iter().any(|it| it.hash == hash)
     }
 
-    /// Completes the `end` of `depth` certificates with the root of that `index`.
-    fn rooted(&self, mut end: ChainEnd, depth: usize, index: usize) -> Result<ChainEnd, String> {
-        let fault = match self.roots.details[index].depth_max {
-            most if depth <= most || self.is_root() => {
-                return end.extend("root", self.roots.issuer(index), self.now).map(|()| end);
-            }
-            0 if self.roots.is_private => "certificate's issuer in `ca` is no authority",
-            0 => "certificate's issuer is no authority",
-            _ => "certificate chain is longer than its root allows",
-        };
-        Err(format!("the {fault}; `pin` trusts the certificate"))
+    /// Completes the `end` of `depth` certificates with their `root`. webpki checks neither the
+    /// dates of a root nor the depth that it allows.
+    fn add_root(
+        &self,
+        mut end: ChainEnd,
+        depth: usize,
+        root: &RootDetails,
+    ) -> Result<ChainEnd, String> {
+        if depth > root.depth_max && !self.is_root() {
+            let fault = match root.depth_max {
+                0 if self.roots.is_private => "the certificate's issuer in `ca` is no authority",
+                0 => "the certificate's issuer is no authority",
+                _ => "the certificate chain is longer than its root allows",
+            };
+            return Err(format!("{fault}; `pin` trusts the certificate"));
+        }
+        end.extend(Issuer::root(root), self.now)?;
+        Ok(end)
     }
 
-    /// Tries all paths to a root, unless one lasts as long as the server's own certificate. The
-    /// inner error is a root outside its dates or constraints, which webpki does not know.
-    fn chain(
-        &self,
-        parsed: &EndEntityCert<'_>,
-        own: &Certificate<'_>,
-    ) -> Result<Result<ChainEnd, String>, Error> {
-        let best = RefCell::new(None::<Result<ChainEnd, String>>);
+    /// The verdict on the path to a root that lasts longest, or why webpki finds no path.
+    fn best_path(&self, own: &Certificate<'_>) -> Result<ChainVerdict, Error> {
+        let parsed = EndEntityCert::try_from(self.own)?;
+        let best = RefCell::new(None);
         let consider = |path: &VerifiedPath<'_>| {
-            let end = self.end_of(path, own);
-            let is_longest = end.as_ref().is_ok_and(|it| it.expiry == own.validity().until);
-            keep_longer(&mut best.borrow_mut(), end);
+            let verdict = ChainVerdict::of_path(self.end_of(path, own));
+            // No path lasts longer than the server's own certificate.
+            let is_longest = verdict.trusted_until() == Some(own.validity().until);
+            keep_longer(&mut best.borrow_mut(), verdict);
+            // An error makes webpki try the next path.
             if is_longest { Ok(()) } else { Err(Error::UnknownIssuer) }
         };
         let outcome = parsed.verify_for_usage(
@@ -212,41 +284,51 @@ impl Verification<'_> {
             None,
             Some(&consider),
         );
-        best.take().ok_or_else(|| outcome.err().unwrap_or(Error::UnknownIssuer))
+        match best.take() {
+            Some(verdict) => Ok(verdict),
+            None => Err(outcome.err().unwrap_or(Error::UnknownIssuer)),
+        }
     }
 
     fn end_of(&self, path: &VerifiedPath<'_>, own: &Certificate<'_>) -> Result<ChainEnd, String> {
-        let (mut end, mut depth) = (ChainEnd::own(own.validity()), 1);
+        let mut end = ChainEnd::own(own.validity());
+        let mut depth = 1;
         for der in path.intermediate_certificates().map(|it| it.der()) {
             let intermediate =
                 Certificate::parse(&der).ok_or("an intermediate certificate is malformed")?;
-            end.extend("intermediate", Issuer::of(&intermediate), self.now)?;
+            end.extend(Issuer::intermediate(&intermediate), self.now)?;
             // One that an authority has issued to itself does not count (RFC 5280, section 6.1.4).
-            depth += usize::from(!intermediate.is_self_issued());
+            if !intermediate.is_self_issued() {
+                depth += 1;
+            }
         }
         // By address: a renewed root equals its predecessor, except for the dates.
         let index = self.roots.anchors.iter().position(|it| std::ptr::eq(it, path.anchor()));
-        self.rooted(end, depth, index.ok_or("the root is unknown")?)
+        let index = index.ok_or("the root is unknown")?;
+        self.add_root(end, depth, &self.roots.details[index])
     }
 
-    /// The end of a certificate that one in `ca` has signed directly. By default `openssl x509
+    /// The verdict on a certificate that one in `ca` has signed directly. By default `openssl x509
     /// -req` makes version 1 and `openssl req -x509` an authority, neither with a subjectAltName.
     /// curl accepts these, and webpki does not. Name constraints cannot be applied to them.
-    fn directly_signed(&self, own: &Certificate<'_>) -> Option<Result<ChainEnd, String>> {
-        (self.roots.is_private && own.is_for_servers()).then_some(())?;
-        let (mut fitting, mut best) = (self.algorithms.to_vec(), None);
+    fn directly_signed(&self, own: &Certificate<'_>) -> Option<ChainVerdict> {
+        if !self.roots.is_private || !own.is_for_servers() {
+            return None;
+        }
+        let mut fitting = self.algorithms.to_vec();
         fitting.retain(|it| own.has_signature_algorithm(&it.signature_alg_id()));
-        for (index, anchor) in self.roots.anchors.iter().enumerate() {
-            let root = &self.roots.details[index];
+        let mut best = None;
+        for (anchor, root) in self.roots.anchors.iter().zip(&self.roots.details) {
             let is_issuer = root.subject == own.issuer() && anchor.name_constraints.is_none();
             if is_issuer && is_signed(&root.key, &fitting, own.signed_part(), own.signature()) {
-                keep_longer(&mut best, self.rooted(ChainEnd::own(own.validity()), 1, index));
+                let end = self.add_root(ChainEnd::own(own.validity()), 1, root);
+                keep_longer(&mut best, ChainVerdict::of_path(end));
             }
         }
         best
     }
 
-    /// What keeps webpki from judging the chain, if `error` is no fault of that.
+    /// The limit of webpki that has caused `error`; `None` if the chain is at fault.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the enum of webpki is open")]
     fn limit(&self, error: &Error, own: &Certificate<'_>) -> Option<&'static str> {
         Some(match error {
@@ -271,29 +353,29 @@ impl Verification<'_> {
         })
     }
 
+    /// Whether an issuer of a presented certificate has an RSA key of an unsupported size.
     fn has_unsupported_issuer(&self, own: &Certificate<'_>) -> bool {
-        let others = Vec::from_iter(self.others.iter().filter_map(|der| Certificate::parse(der)));
-        let roots = self.roots.details.iter().map(|it| (&*it.subject, &*it.key));
-        roots.chain(others.iter().map(|it| (it.subject(), it.key()))).any(|(subject, key)| {
-            (own.issuer() == subject || others.iter().any(|it| it.issuer() == subject))
-                && certificate::is_unsupported_rsa(key)
+        let others = self.parse_others();
+        let mut issuers = vec![own.issuer()];
+        issuers.extend(others.iter().map(Certificate::issuer));
+        let trusted = self.roots.details.iter().map(|it| (&*it.subject, &*it.key));
+        let presented = others.iter().map(|it| (it.subject(), it.key()));
+        trusted.chain(presented).any(|(subject, key)| {
+            issuers.contains(&subject) && certificate::is_unsupported_rsa(key)
         })
+    }
+
+    /// The further certificates that the server presents, without malformed ones.
+    fn parse_others(&self) -> Vec<Certificate<'_>> {
+        self.others.iter().filter_map(|der| Certificate::parse(der)).collect()
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the enum of webpki is open")]
     fn explain(&self, error: &Error, own: &Certificate<'_>) -> String {
-        let others = || self.others.iter().filter_map(|der| Certificate::parse(der));
         let fault = match error {
             Error::CertExpired { not_after: date, .. }
             | Error::CertNotValidYet { not_before: date, .. } => {
-                let has_date = |it: Validity| [it.from, it.until].contains(&date.as_secs());
-                let found = others().filter(|it| has_date(it.validity())).find_map(|it| {
-                    ChainEnd::own(it.validity())
-                        .extend("intermediate", Issuer::of(&it), self.now)
-                        .err()
-                });
-                return found
-                    .unwrap_or_else(|| "an intermediate certificate is out of date".into());
+                return self.explain_date(date.as_secs());
             }
             Error::UnknownIssuer | Error::CaUsedAsEndEntity | Error::UnsupportedCertVersion
                 if own.is_self_issued() =>
@@ -316,11 +398,25 @@ impl Verification<'_> {
         };
         format!("the certificate {fault}")
     }
+
+    /// Names the intermediate certificate that is not valid now. webpki reports only its `date`.
+    fn explain_date(&self, date: u64) -> String {
+        for intermediate in self.parse_others() {
+            let Validity { from, until } = intermediate.validity();
+            if date != from && date != until {
+                continue;
+            }
+            if let Err(fault) = Issuer::intermediate(&intermediate).check_dates(self.now) {
+                return fault;
+            }
+        }
+        "an intermediate certificate is out of date".into()
+    }
 }
 
-fn keep_longer(best: &mut Option<Result<ChainEnd, String>>, other: Result<ChainEnd, String>) {
-    let expiry = |end: &Result<ChainEnd, String>| end.as_ref().ok().map(|it| it.expiry);
-    if best.as_ref().is_none_or(|best| expiry(best) < expiry(&other)) {
+/// Keeps the path that is trusted for longer. Of equal paths, and of refused ones, the first stays.
+fn keep_longer(best: &mut Option<ChainVerdict>, other: ChainVerdict) {
+    if best.as_ref().is_none_or(|best| best.trusted_until() < other.trusted_until()) {
         *best = Some(other);
     }
 }
@@ -356,12 +452,13 @@ impl SignatureVerificationAlgorithm for CachedAlgorithm<'_> {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let (mut context, mut hash) = (Context::new(&SHA256), Hash([0; 32]));
+        let mut context = Context::new(&SHA256);
         for part in [&*self.public_key_alg_id(), &*self.signature_alg_id(), key, message, signature]
         {
             context.update(&part.len().to_be_bytes());
             context.update(part);
         }
+        let mut hash = Hash([0; 32]);
         hash.0.copy_from_slice(context.finish().as_ref());
         if self.known.lock().contains(&hash) {
             return Ok(());
