@@ -23,6 +23,7 @@ use quorate_config::settings::{duration, service};
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::services::ServiceNodeReport;
 use quorate_monitor::commands::probe::{probe_all, proposal_of_nodes};
+use quorate_monitor::formats::ReportedOutcome;
 use quorate_monitor::settings::FullSections;
 use quorate_monitor::settings::Monitoring;
 use quorate_monitor::settings::fragment;
@@ -262,7 +263,8 @@ impl ApplyFlags {
                 console.note(&format!("{done} of {total} are probed"));
             }
             proposals.extend(proposal_of_nodes(settings, &report));
-            let bad: Vec<_> = report.probes.iter().filter(|it| it.outcome != "up").collect();
+            let bad: Vec<_> =
+                report.probes.iter().filter(|it| it.outcome != ReportedOutcome::Up).collect();
             not_up += usize::from(!bad.is_empty());
             for (index, first) in bad.iter().enumerate() {
                 let (outcome, check, reason) = (&first.outcome, &report.check, &first.reason);

@@ -1,6 +1,13 @@
 //! The reports of monitoring, as `--json` and HTTP give them. Times are RFC 3339 in
 //! UTC, in whole seconds.
+//!
+//! A state, an outcome or a severity is a [`Word`], so that one of a later release passes through.
 
+use quorate_alerting::config::Severity;
+use quorate_alerting::observation::ProbeOutcome;
+use quorate_alerting::record::{CheckState, NoticeKind};
+use quorate_config::vocabulary;
+use quorate_config::wire::words::{Vocabulary, Word};
 use serde::{Deserialize, Serialize};
 
 /// `quorate checks --json`: all checks, as the queried node sees them.
@@ -34,9 +41,9 @@ pub struct CheckReport {
     pub group: Option<String>,
     /// `up`, `warning`, `partly`, `down`, `unreachable`, `paused` or `unknown`. Without a master
     /// every check that is not paused is `unknown`.
-    pub state: String,
+    pub state: Word<ReportedState>,
     /// Without a master: the state that the last one recorded; else null.
-    pub last_state: Option<String>,
+    pub last_state: Option<Word<ReportedState>>,
     /// Since when it has that state; null without a master, and before the first verdict.
     pub since: Option<String>,
     /// How long it has had that state; null if `since` is.
@@ -72,7 +79,7 @@ pub struct CheckReport {
     pub planned: bool,
     /// The severity of its outages: `critical`, `error`, `warning` or `info`.
     #[serde(default)]
-    pub severity: String,
+    pub severity: Word<ReportedSeverity>,
     /// Its description; null if it has none.
     pub description: Option<String>,
     /// The URL of its runbook; null if it has none.
@@ -125,7 +132,7 @@ pub struct ProbeReport {
     pub node: String,
     /// `up`, `warning`, `down`, `error` if the probe could not run, or `unknown` without a current
     /// result.
-    pub outcome: String,
+    pub outcome: Word<ReportedOutcome>,
     /// Since when the node has found that; null for `unknown`, and for a single probe.
     pub since: Option<String>,
     /// The result in one line.
@@ -198,7 +205,7 @@ pub struct IncidentReport {
     pub warning: bool,
     /// `critical`, `error`, `warning` or `info`.
     #[serde(default)]
-    pub severity: String,
+    pub severity: Word<ReportedSeverity>,
     /// Whether it began during planned work, and has not outlasted that.
     #[serde(default)]
     pub planned: bool,
@@ -217,9 +224,9 @@ pub struct NoticeReport {
     /// The contact.
     pub contact: String,
     /// `down`, `still-down` or `up`.
-    pub state: String,
+    pub state: Word<NoticeState>,
     /// `delivered`, `partly-delivered` (not to every mail address), `due` or `given-up`.
-    pub delivery: String,
+    pub delivery: Word<NoticeDelivery>,
     /// When it was delivered or given up, or since when it is due.
     pub time: String,
     /// When the first alert was delivered, if this is a later notice; null if that is not known.
@@ -298,7 +305,7 @@ pub struct ActionReport {
     /// Always 1.
     pub schema: u32,
     /// `done`, `failed`, or `unknown` if it may or may not have been done.
-    pub outcome: &'static str,
+    pub outcome: Word<ActionOutcome>,
     /// The contact of a message; else null.
     pub contact: Option<String>,
     /// What happened, and what to do about it.
@@ -346,7 +353,7 @@ pub struct PublicStatusReport {
     /// The title of the page.
     pub title: String,
     /// The most serious state of any check.
-    pub state: String,
+    pub state: Word<PublicState>,
     /// That state as a sentence.
     pub headline: String,
     /// The public checks, in the order of the document.
@@ -366,7 +373,7 @@ pub struct PublicCheckReport {
     /// Its group; null if it has none.
     pub group: Option<String>,
     /// `down`, `degraded`, `unknown`, `maintenance`, `up` or `paused`.
-    pub state: String,
+    pub state: Word<PublicState>,
     /// The start of its current maintenance window, or of one within a week; else null.
     pub maintenance_from: Option<String>,
     /// The end of that window, or of the silence under which it is now; else null.
@@ -394,14 +401,139 @@ pub struct PublicIncidentReport {
     /// When it ended; null while it is open.
     pub ended: Option<String>,
     /// `down` for an outage, `degraded` for a warning.
-    pub state: String,
+    pub state: Word<PublicState>,
 }
 
-/// What people read for the `state` of a notice if its incident is only a warning.
-pub(crate) fn state_of_warning(state: &str) -> &str {
-    match state {
-        "down" => "warning",
-        "still-down" => "still-warning",
-        other => other,
+vocabulary! {
+    /// The state of a check.
+    enum ReportedState {
+        Up = "up",
+        Warning = "warning",
+        Partly = "partly",
+        Down = "down",
+        Unreachable = "unreachable",
+        Paused = "paused",
+        Unknown = "unknown",
+    }
+}
+
+impl From<CheckState> for ReportedState {
+    fn from(state: CheckState) -> Self {
+        match state {
+            CheckState::Up => Self::Up,
+            CheckState::Warning => Self::Warning,
+            CheckState::Partly => Self::Partly,
+            CheckState::Down => Self::Down,
+            CheckState::Unreachable => Self::Unreachable,
+            CheckState::Paused => Self::Paused,
+            CheckState::Unknown => Self::Unknown,
+        }
+    }
+}
+
+vocabulary! {
+    /// The outcome of a probe. It is unknown if the node has no current result.
+    enum ReportedOutcome {
+        Up = "up",
+        Warning = "warning",
+        Down = "down",
+        Error = "error",
+        Unknown = "unknown",
+    }
+}
+
+impl From<ProbeOutcome> for ReportedOutcome {
+    fn from(outcome: ProbeOutcome) -> Self {
+        match outcome {
+            ProbeOutcome::Up => Self::Up,
+            ProbeOutcome::Warning => Self::Warning,
+            ProbeOutcome::Down => Self::Down,
+            ProbeOutcome::Error => Self::Error,
+        }
+    }
+}
+
+vocabulary! {
+    /// The severity of an incident, or of the outages of a check.
+    enum ReportedSeverity {
+        Info = "info",
+        Warning = "warning",
+        Error = "error",
+        Critical = "critical",
+    }
+}
+
+impl From<Severity> for ReportedSeverity {
+    fn from(severity: Severity) -> Self {
+        match severity {
+            Severity::Info => Self::Info,
+            Severity::Warning => Self::Warning,
+            Severity::Error => Self::Error,
+            Severity::Critical => Self::Critical,
+        }
+    }
+}
+
+vocabulary! {
+    /// What a notice reports about its incident.
+    enum NoticeState {
+        Down = "down",
+        StillDown = "still-down",
+        Acknowledged = "acknowledged",
+        Up = "up",
+    }
+}
+
+impl From<NoticeKind> for NoticeState {
+    fn from(kind: NoticeKind) -> Self {
+        match kind {
+            NoticeKind::Down => Self::Down,
+            NoticeKind::StillDown => Self::StillDown,
+            NoticeKind::Acknowledged => Self::Acknowledged,
+            NoticeKind::Up => Self::Up,
+        }
+    }
+}
+
+impl NoticeState {
+    /// What people read if the incident is only a warning.
+    pub(crate) fn word_for_warning(self) -> &'static str {
+        match self {
+            Self::Down => "warning",
+            Self::StillDown => "still-warning",
+            Self::Acknowledged | Self::Up => self.word(),
+        }
+    }
+}
+
+vocabulary! {
+    /// Whether a notice has reached its contact.
+    enum NoticeDelivery {
+        Delivered = "delivered",
+        PartlyDelivered = "partly-delivered",
+        Due = "due",
+        GivenUp = "given-up",
+    }
+}
+
+vocabulary! {
+    /// How a command or a test message has ended.
+    enum ActionOutcome {
+        Done = "done",
+        Failed = "failed",
+        Unknown = "unknown",
+    }
+}
+
+vocabulary! {
+    /// The state of a public check, from the least to the most serious.
+    #[derive(PartialOrd, Ord)]
+    enum PublicState {
+        Paused = "paused",
+        Up = "up",
+        Maintenance = "maintenance",
+        Unknown = "unknown",
+        Degraded = "degraded",
+        Down = "down",
     }
 }

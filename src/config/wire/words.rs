@@ -40,6 +40,13 @@ impl<T: Vocabulary> Word<T> {
     }
 }
 
+/// The empty word, for a field that an earlier release does not send.
+impl<T> Default for Word<T> {
+    fn default() -> Self {
+        Self::Unknown(String::new())
+    }
+}
+
 impl<T: Vocabulary> PartialEq<T> for Word<T> {
     fn eq(&self, other: &T) -> bool {
         self.known() == Some(*other)
@@ -101,6 +108,7 @@ impl<T> schemars::JsonSchema for Word<T> {
 }
 
 /// Declares an enum with its words, or the words of an enum that exists.
+#[macro_export]
 macro_rules! vocabulary {
     ($(#[$doc:meta])* enum $name:ident { $($variant:ident = $word:literal),+ $(,)? }) => {
         $(#[$doc])*
@@ -108,10 +116,10 @@ macro_rules! vocabulary {
         pub enum $name {
             $($variant),+
         }
-        vocabulary!($name { $($variant = $word),+ });
+        $crate::vocabulary!($name { $($variant = $word),+ });
     };
     ($name:ident { $($variant:ident = $word:literal),+ $(,)? }) => {
-        impl Vocabulary for $name {
+        impl $crate::wire::words::Vocabulary for $name {
             fn word(self) -> &'static str {
                 match self {
                     $(Self::$variant => $word),+

@@ -21,7 +21,7 @@ use quorate_system::failure::{Exit, Failure};
 
 use super::{ask, meant, report, window};
 use crate::daemon::control::MonitorRequest;
-use crate::formats::{ActionReport, IncidentsReport};
+use crate::formats::{ActionOutcome, ActionReport, IncidentsReport};
 use crate::settings::{self, review};
 
 const REFUSED: (u8, &str) = (1, "refused; see the message");
@@ -362,9 +362,11 @@ fn conclude(
     console: &mut Console<'_>,
 ) -> Outcome {
     let (exit, outcome, message) = match outcome {
-        Ok(message) => (Exit::Done, "done", message),
-        Err(Failure { exit: Exit::No, message }) => (Exit::No, "failed", message),
-        Err(Failure { exit: Exit::TryAgain, message }) => (Exit::TryAgain, "unknown", message),
+        Ok(message) => (Exit::Done, ActionOutcome::Done, message),
+        Err(Failure { exit: Exit::No, message }) => (Exit::No, ActionOutcome::Failed, message),
+        Err(Failure { exit: Exit::TryAgain, message }) => {
+            (Exit::TryAgain, ActionOutcome::Unknown, message)
+        }
         Err(error) => return Err(error),
     };
     if exit != Exit::Done {
@@ -374,6 +376,7 @@ fn conclude(
     }
     if format == Format::Json {
         let contact = contact.map(str::to_owned);
+        let outcome = outcome.into();
         console.print_json(&ActionReport { schema: SCHEMA, outcome, contact, message })?;
     }
     Ok(exit)

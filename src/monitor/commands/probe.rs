@@ -25,7 +25,7 @@ use quorate_system::thread::spawn;
 use super::report;
 use crate::contact::phrases::shell_operand;
 use crate::daemon::control::MonitorRequest;
-use crate::formats::ProbesReport;
+use crate::formats::{ProbesReport, ReportedOutcome};
 use crate::settings::fragment;
 use crate::settings::{self, Monitoring, review};
 
@@ -94,7 +94,7 @@ fn probe(socket: &ResolvedPath, word: &Path, format: Format, console: &mut Conso
     let (checks, mut exit) =
         (names.into_iter().map(|name| (name, bodies.next())).collect(), Exit::Done);
     probe_all(socket, checks, &takes_beats, &mut |results| {
-        if results.probes.iter().any(|probe| probe.outcome != "up") {
+        if results.probes.iter().any(|probe| probe.outcome != ReportedOutcome::Up) {
             exit = Exit::No;
         }
         results.print(format, console)
@@ -142,8 +142,12 @@ pub fn proposal_of_nodes(settings: &Monitoring, results: &ProbesReport) -> Optio
     // Where an inverted check is down, the node does reach the target.
     let is_about_reach = settings.config.checks.get(&**check)?.mode == CheckMode::Majority
         && !settings.check(check)?.probe.as_ref()?.is_inverted;
-    let is_reached = probes.iter().any(|it| matches!(&*it.outcome, "up" | "warning"));
-    let kept = Vec::from_iter(probes.iter().filter(|it| it.outcome != "down").map(|it| &*it.node));
+    let is_reached = probes
+        .iter()
+        .any(|it| it.outcome == ReportedOutcome::Up || it.outcome == ReportedOutcome::Warning);
+    let kept = Vec::from_iter(
+        probes.iter().filter(|it| it.outcome != ReportedOutcome::Down).map(|it| &*it.node),
+    );
     (is_about_reach && is_reached && kept.len() < probes.len())
         .then(|| format!("quorate check set {} on={}", shell_operand(check), kept.join(",")))
 }

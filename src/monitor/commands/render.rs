@@ -9,11 +9,12 @@ use quorate_config::settings::duration;
 use quorate_config::settings::names::count;
 use quorate_config::wire::json;
 use quorate_config::wire::monitoring::{STATES, count_states};
+use quorate_config::wire::words::Word;
 
-use crate::formats::state_of_warning;
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
-    NoticeReport, ProbeReport, ProbesReport, SilenceReport, UptimesReport,
+    NoticeReport, ProbeReport, ProbesReport, ReportedOutcome, ReportedSeverity, ReportedState,
+    SilenceReport, UptimesReport,
 };
 
 const NO_CHECKS: &str = "There are no checks. Add one: quorate check add NAME http=URL\n";
@@ -56,10 +57,12 @@ impl Printable for CheckDetailReport {
             [] => "alerts no contact".to_owned(),
             contacts => format!("alerts {}", contacts.join(", ")),
         }];
-        let severity = self.states.first().map_or("", |it| it.severity.as_str());
-        facts.extend(
-            (!["", "critical"].contains(&severity)).then(|| format!("severity {severity}")),
-        );
+        if let Some(CheckReport { severity, .. }) = self.states.first()
+            && !severity.is_empty()
+            && *severity != ReportedSeverity::Critical
+        {
+            facts.push(format!("severity {severity}"));
+        }
         facts.extend((!self.needs.is_empty()).then(|| format!("needs {}", self.needs.join(", "))));
         facts.extend(self.last_beat.as_ref().map(|time| format!("last recorded beat {time}")));
         facts.extend(self.started.as_ref().map(|time| format!("running since {time}")));
@@ -170,7 +173,7 @@ fn states(checks: &[CheckReport], style: Style) -> String {
     let header = ["check", "state", "for", "24 h", "30 d", "latency", "nodes"];
     let mut table = TextTable::new(&header, style);
     let rank_of =
-        |check: &CheckReport| STATES.iter().position(|it| *it == check.state).unwrap_or(0);
+        |check: &CheckReport| STATES.iter().position(|it| *it == check.state.as_str()).unwrap_or(0);
     for rank in 0..STATES.len() {
         for check in checks.iter().filter(|check| rank_of(check) == rank) {
             let (up, down) = (check.up_at.len(), check.down_at.len());
@@ -191,7 +194,7 @@ fn states(checks: &[CheckReport], style: Style) -> String {
                     _ => format!("{down}/{all} down"),
                 },
             ];
-            table.add(&cells, tone(&check.state), &remark(check));
+            table.add(&cells, tone_of_state(&check.state), &remark(check));
         }
     }
     table.text()
@@ -206,7 +209,7 @@ fn remark(check: &CheckReport) -> String {
         (Some(_), _) | (_, []) => reason.clone(),
         (None, nodes) => format!("at {}: {reason}", nodes.join(", ")),
     }));
-    if parts.is_empty() && check.state == "unknown" && !check.unknown_at.is_empty() {
+    if parts.is_empty() && check.state == ReportedState::Unknown && !check.unknown_at.is_empty() {
         parts.push(format!("no result from {}", check.unknown_at.join(", ")));
     }
     parts.extend(check.flapping.then(|| "flapping".to_owned()));
@@ -219,7 +222,8 @@ fn remark(check: &CheckReport) -> String {
 fn probes(title: &str, probes: &[ProbeReport], style: Style) -> String {
     let mut table = TextTable::new(&[title, "sees", "latency", "result"], style);
     for ProbeReport { node, outcome, latency_us, reason, .. } in probes {
-        table.add(&[node, outcome, &cell(*latency_us, round_trip), reason], tone(outcome), "");
+        let latency = cell(*latency_us, round_trip);
+        table.add(&[node, outcome, &latency, reason], tone_of_outcome(outcome), "");
     }
     table.text()
 }
@@ -247,10 +251,15 @@ fn incidents(incidents: &[IncidentReport], master: Option<&str>, style: Style) -
         parts.extend(incident.flapping.then(|| "flapping".to_owned()));
         parts.extend(incident.acknowledged_by.as_ref().map(|by| format!("acknowledged by {by}")));
         for NoticeReport { contact, state, delivery, alerted, .. } in &incident.notices {
-            let shown = |state| if incident.warning { state_of_warning(state) } else { state };
-            let first = alerted.as_ref().map(|_| format!("\"{}\" delivered, ", shown("down")));
-            let (first, delivery) = (first.unwrap_or_default(), delivery.replace('-', " "));
-            parts.push(format!("{contact}: {first}\"{}\" {delivery}", shown(state)));
+            let (first, last) = if incident.warning {
+                ("warning", state.known().map_or(state.as_str(), |it| it.word_for_warning()))
+            } else {
+                ("down", state.as_str())
+            };
+            let earlier =
+                if alerted.is_some() { format!("\"{first}\" delivered, ") } else { String::new() };
+            let delivery = delivery.replace('-', " ");
+            parts.push(format!("{contact}: {earlier}\"{last}\" {delivery}"));
         }
         let cells =
             [&incident.subject, state, &incident.since, lasted, &incident.seen_by.join(", ")];
@@ -267,12 +276,20 @@ fn subject(check: &str, node: Option<&str>) -> String {
     node.map_or_else(|| check.to_owned(), |node| format!("{check} on {node}"))
 }
 
-fn tone(state: &str) -> Tone {
-    match state {
-        "up" => Tone::Good,
-        "down" => Tone::Bad,
-        "paused" => Tone::Quiet,
-        _ => Tone::Warn,
+fn tone_of_state(state: &Word<ReportedState>) -> Tone {
+    match state.known() {
+        Some(ReportedState::Up) => Tone::Good,
+        Some(ReportedState::Down) => Tone::Bad,
+        Some(ReportedState::Paused) => Tone::Quiet,
+        Some(_) | None => Tone::Warn,
+    }
+}
+
+fn tone_of_outcome(outcome: &Word<ReportedOutcome>) -> Tone {
+    match outcome.known() {
+        Some(ReportedOutcome::Up) => Tone::Good,
+        Some(ReportedOutcome::Down) => Tone::Bad,
+        Some(_) | None => Tone::Warn,
     }
 }
 

@@ -11,7 +11,7 @@ use quorate_node::events::DaemonEvent;
 use quorate_node::events::logger::repeated;
 use quorate_system::clock;
 
-use crate::formats::state_of_warning;
+use crate::formats::NoticeState;
 
 /// Most events of one kind for one commit. An outage of everything must not push the elections out
 /// of the history.
@@ -170,8 +170,12 @@ pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
     let all = message.notices.iter().enumerate();
     let mut delivered = all.filter(|(index, _)| *outcome.of(*index) == NoticeOutcome::Delivered);
     if let Some((_, first)) = delivered.next() {
-        let (subject, state) = (&first.incident.subject, first.kind.word());
-        let state = if first.incident.is_warning { state_of_warning(state) } else { state };
+        let subject = &first.incident.subject;
+        let state = if first.incident.is_warning {
+            NoticeState::from(first.kind).word_for_warning()
+        } else {
+            first.kind.word()
+        };
         let more = Some(delivered.count()).filter(|count| *count > 0);
         let more = more.map(|count| format!(", and {count} more"));
         log::info!("sent to {}: {subject} {state}{}", message.contact, more.unwrap_or_default());

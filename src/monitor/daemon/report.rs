@@ -11,6 +11,7 @@ use quorate_alerting::probing::reports::NodeReport;
 use quorate_alerting::record::{CheckState, Incident, NoticeKind, Recipient, Subject};
 use quorate_config::wire::control::SCHEMA;
 use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport, count_states};
+use quorate_config::wire::words::Word;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_system::clock;
@@ -18,7 +19,8 @@ use quorate_system::clock;
 use crate::daemon::{MonitorView, obstacles};
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
-    NoticeReport, ProbeReport, SilenceReport, UptimeReport, UptimesReport,
+    NoticeDelivery, NoticeReport, NoticeState, ProbeReport, ReportedOutcome, ReportedSeverity,
+    ReportedState, SilenceReport, UptimeReport, UptimesReport,
 };
 use crate::history::UptimeHistory;
 use crate::settings::Check;
@@ -60,7 +62,7 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
         Ok(report) => observed(node, &report.observation),
         Err(why) => ProbeReport {
             node: node.to_string(),
-            outcome: "unknown".to_owned(),
+            outcome: ReportedOutcome::Unknown.into(),
             reason: why.to_owned(),
             ..ProbeReport::default()
         },
@@ -116,12 +118,12 @@ pub fn incidents(view: &MonitorView, history: &UptimeHistory, ended_max: usize) 
 pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
     let notice = |recipient: &Recipient| NoticeReport {
         contact: recipient.contact.to_string(),
-        state: recipient.told.unwrap_or(NoticeKind::Down).word().to_owned(),
-        delivery: String::from(match recipient.told {
-            None => "due",
-            Some(_) if recipient.is_given_up => "given-up",
-            Some(_) if !recipient.missed_by.is_empty() => "partly-delivered",
-            Some(_) => "delivered",
+        state: NoticeState::from(recipient.told.unwrap_or(NoticeKind::Down)).into(),
+        delivery: Word::Known(match recipient.told {
+            None => NoticeDelivery::Due,
+            Some(_) if recipient.is_given_up => NoticeDelivery::GivenUp,
+            Some(_) if !recipient.missed_by.is_empty() => NoticeDelivery::PartlyDelivered,
+            Some(_) => NoticeDelivery::Delivered,
         }),
         time: time(recipient.at),
         alerted: recipient.alerted.map(time),
@@ -139,7 +141,7 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
         withdrawn: incident.is_withdrawn,
         flapping: incident.is_flapping,
         warning: incident.is_warning,
-        severity: incident.severity.word().to_owned(),
+        severity: ReportedSeverity::from(incident.severity).into(),
         planned: incident.is_planned,
         acknowledged_by: text(incident.acknowledged.as_ref().map(|(by, _)| by)),
         acknowledged_at: incident.acknowledged.as_ref().map(|(_, at)| time(*at)),
@@ -225,12 +227,7 @@ pub fn planned_work(view: &MonitorView) -> BTreeSet<Name> {
 pub fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
     ProbeReport {
         node: node.to_owned(),
-        outcome: String::from(match result.outcome {
-            ProbeOutcome::Up => "up",
-            ProbeOutcome::Warning => "warning",
-            ProbeOutcome::Down => "down",
-            ProbeOutcome::Error => "error",
-        }),
+        outcome: ReportedOutcome::from(result.outcome).into(),
         since: None,
         reason: result.reason.clone(),
         latency_us: (result.outcome != ProbeOutcome::Error).then_some(result.latency_us),
@@ -300,8 +297,11 @@ fn row(
         kind: check.kind().to_owned(),
         target: check.target(),
         group: text(check.group.as_ref()),
-        state: state.word().to_owned(),
-        last_state: view.master.is_none().then(|| view.record.state_of(subject).word().to_owned()),
+        state: ReportedState::from(state).into(),
+        last_state: match view.master {
+            Some(_) => None,
+            None => Some(ReportedState::from(view.record.state_of(subject)).into()),
+        },
         since: since.map(time),
         since_ms: since.map(|since| as_ms(now.since(since))),
         uptime_24h_ppm: uptime(1),
@@ -311,7 +311,7 @@ fn row(
         flapping: open.is_some_and(|incident| incident.is_flapping),
         silenced_until: silence.max(window.map(|(_, end)| end)).map(time),
         planned: planned.contains(&check.name),
-        severity: view.settings.config.checks[&check.name].severity.word().to_owned(),
+        severity: ReportedSeverity::from(view.settings.config.checks[&check.name].severity).into(),
         description: check.description.clone(),
         runbook: check.runbook.clone(),
         ..CheckReport::default()

@@ -5,6 +5,7 @@
 
 mod assessment;
 mod attachments;
+mod formats;
 mod incidents;
 mod monitoring;
 mod settings;

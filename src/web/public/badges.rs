@@ -1,9 +1,11 @@
 //! SVG badges of the public checks.
 
 use quorate_config::wire::http::{HttpResponse, percent_decoded};
+use quorate_config::wire::words::Vocabulary;
+use quorate_monitor::formats::PublicState;
 
 use crate::public::files::escaped;
-use crate::public::status::{PublicState, PublicStatus};
+use crate::public::status::PublicStatus;
 
 const GREEN: &str = "#17804f";
 const AMBER: &str = "#a36200";

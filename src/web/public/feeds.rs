@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use quorate_config::wire::http::HttpResponse;
 use quorate_config::wire::json;
+use quorate_config::wire::words::Vocabulary;
 use quorate_monitor::daemon::report::time;
+use quorate_monitor::formats::PublicState;
 use quorate_protocol::time::WallTime;
 use serde::Serialize;
 
 use crate::public::files::escaped;
-use crate::public::status::{PublicState, PublicStatus};
+use crate::public::status::PublicStatus;
 
 struct Entry {
     id: String,

@@ -8,9 +8,10 @@ use quorate_alerting::config::CheckPolicy;
 use quorate_alerting::record::{CheckState, Incident, Note, Subject};
 use quorate_config::wire::control::SCHEMA;
 use quorate_config::wire::json;
+use quorate_config::wire::words::Vocabulary;
 use quorate_monitor::daemon::http::uptime::{downtimes, total};
 use quorate_monitor::daemon::{MonitorView, report};
-use quorate_monitor::formats::NoteReport;
+use quorate_monitor::formats::{NoteReport, PublicState};
 use quorate_monitor::formats::{PublicCheckReport, PublicIncidentReport, PublicStatusReport};
 use quorate_monitor::history::{SampleStep, Uptime, UptimeHistory};
 use quorate_monitor::settings::{Check, PublicPage};
@@ -27,23 +28,6 @@ const INCIDENTS_MAX: usize = 50;
 const WARNINGS_MAX: usize = 10;
 /// How many days ahead maintenance is announced.
 const ANNOUNCED_DAYS: u32 = 7;
-
-/// The state of a public check, from the least to the most serious.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum PublicState {
-    Paused,
-    Up,
-    Maintenance,
-    Unknown,
-    Degraded,
-    Down,
-}
-
-impl PublicState {
-    pub(super) fn word(self) -> &'static str {
-        ["paused", "up", "maintenance", "unknown", "degraded", "down"][self as usize]
-    }
-}
 
 #[derive(Debug)]
 pub(super) struct PublicStatus {
@@ -185,7 +169,7 @@ impl PublicStatus {
             check: it.check.to_string(),
             since: report::time(it.since),
             ended: it.ended.map(report::time),
-            state: it.state.word().to_owned(),
+            state: it.state.into(),
         };
         let note = |it: &Note| NoteReport {
             number: it.number,
@@ -197,7 +181,7 @@ impl PublicStatus {
             schema: SCHEMA,
             time: report::time(self.now),
             title: self.title.clone(),
-            state: self.state().word().to_owned(),
+            state: self.state().into(),
             headline: self.headline(),
             checks: self.checks.iter_mut().filter_map(|it| Some(*it.report.take()?)).collect(),
             incidents: self.incidents.iter().map(incident).collect(),
@@ -247,7 +231,7 @@ impl PublicCheck {
         let report = Some(Box::new(PublicCheckReport {
             name: name.to_string(),
             group: check.group.as_deref().map(str::to_owned),
-            state: state.word().to_owned(),
+            state: state.into(),
             maintenance_from: from.map(report::time),
             maintenance_until: until.map(report::time),
             uptime_ppm: total(recent).up_ppm(),
