@@ -10,6 +10,7 @@ mod exposition;
 mod holder_record;
 mod http;
 mod identities;
+mod markers;
 
 use std::io::{self, Read};
 use std::sync::Arc;

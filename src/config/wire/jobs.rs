@@ -20,9 +20,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::words::Word;
 
-/// The master's refusal to record a slot as missed that a master has started.
-pub const SLOT_STARTED: &str = "a master has started this slot";
-
 /// The longest text of `Request::Mask`. It is longer than what is recorded, so that a secret is
 /// found before a line is shortened.
 pub const UNMASKED_BYTES_MAX: usize = 12 << 10;

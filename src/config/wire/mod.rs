@@ -23,6 +23,7 @@ pub mod frame;
 pub mod hello;
 pub mod history;
 pub mod jobs;
+pub mod markers;
 pub mod run_session;
 pub mod services;
 pub mod service_failure;

@@ -30,6 +30,7 @@ use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service;
+use quorate_config::wire::markers::FILE_UNREAD;
 use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
 use quorate_config::wire::services::{
     LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
@@ -53,8 +54,7 @@ use crate::runner::files;
 const RUNNER_WITHIN: Duration = Duration::from_secs(10);
 /// The most orders that wait for the runner.
 const ORDERS_MAX: usize = 64;
-/// Other nodes recognize an unread file by this text, so it is the same in all releases.
-pub(crate) const NO_RUNNER: &str = "the service runner is not running";
+const NO_RUNNER: &str = "the service runner is not running";
 const OLDER_RUNNER: &str = "the service runner is of an earlier release: restart quorate-services";
 
 #[derive(Debug)]
@@ -346,7 +346,7 @@ impl Services {
             }
             None => {
                 let unknown =
-                    LocalService { obstacle: Some(NO_RUNNER.into()), ..LocalService::default() };
+                    LocalService { obstacle: Some(FILE_UNREAD.into()), ..LocalService::default() };
                 state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
             }
         };

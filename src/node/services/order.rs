@@ -12,10 +12,9 @@
 //! evidence.
 
 use quorate_config::settings::service::SERVICES_MAX;
+use quorate_config::wire::markers::FILE_UNREAD;
 use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord, WantedService};
 use quorate_protocol::membership::{Member, MemberRole, Membership};
-
-use super::NO_RUNNER;
 
 /// How many replaced definitions of a service are remembered, apart from those that a voter has.
 const REPLACED_MAX: usize = 8;
@@ -193,6 +192,6 @@ fn has_file(node: &NodeServices, name: &str) -> bool {
 }
 
 /// Whether only the name of the file is known, because no runner has read it.
-fn is_unread(service: &LocalService) -> bool {
-    service.digest.is_none() && service.obstacle.as_deref() == Some(NO_RUNNER)
+pub(super) fn is_unread(service: &LocalService) -> bool {
+    service.digest.is_none() && service.obstacle.as_deref() == Some(FILE_UNREAD)
 }

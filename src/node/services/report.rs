@@ -16,6 +16,8 @@ use quorate_protocol::status::{RankedMember, Status};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock;
 
+use super::NO_RUNNER;
+use super::order::is_unread;
 use super::session::lease_tail;
 use crate::core::driver::View;
 
@@ -231,6 +233,9 @@ fn obstacle_of(service: &LocalService) -> Option<String> {
         && let Some(why) = &service.last_failure
     {
         return Some(format!("its last run has failed: {why}"));
+    }
+    if is_unread(service) {
+        return Some(NO_RUNNER.to_owned());
     }
     service.obstacle.clone()
 }

@@ -1,8 +1,8 @@
 //! Which definition of a service the record wants, after the reports of the nodes.
 
 use quorate_config::settings::service::SERVICES_MAX;
+use quorate_config::wire::markers::FILE_UNREAD;
 use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord};
-use quorate_node::services::NO_RUNNER;
 use quorate_node::services::order::merged;
 use quorate_protocol::membership::Membership;
 
@@ -161,7 +161,7 @@ fn an_old_file_is_not_wanted_because_its_node_returns_joins_or_is_elected() {
 /// R230
 #[test]
 fn a_change_is_found_across_a_restart_and_a_mistake() {
-    let unread = LocalService { obstacle: Some(NO_RUNNER.into()), ..LocalService::default() };
+    let unread = LocalService { obstacle: Some(FILE_UNREAD.into()), ..LocalService::default() };
     let invalid = LocalService { mistake: Some("line 1".into()), ..LocalService::default() };
     for between in [unread, invalid] {
         let mut world = World::new();

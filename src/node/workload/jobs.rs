@@ -12,7 +12,8 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use log::Level;
 use quorate_config::wire::codes::Code;
-use quorate_config::wire::jobs::{JobChange, JobVerdict, SLOT_STARTED};
+use quorate_config::wire::jobs::{JobChange, JobVerdict};
+use quorate_config::wire::markers::SLOT_STARTED;
 use quorate_protocol::jobs::{
     self, Claim, JOB_RECORD, JOBS_MAX, JobOutcome, JobRecord, JobRun, RunEnd, RunId, SlotState,
 };
