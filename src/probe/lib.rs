@@ -12,3 +12,8 @@
 pub mod client;
 pub mod kinds;
 pub mod settings;
+
+#[cfg(test)]
+extern crate self as quorate_probe;
+#[cfg(test)]
+mod tests;

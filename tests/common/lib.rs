@@ -11,12 +11,14 @@ pub mod documents;
 pub mod fixtures;
 pub mod generated;
 pub mod loopback;
+pub mod polling;
 pub mod reports;
 pub mod sample;
 pub mod schema;
 mod skip_file;
 pub mod skip_list;
 pub mod skipping;
+pub mod time_scale;
 pub mod write_steps;
 
 use std::path::{Path, PathBuf};

@@ -18,8 +18,6 @@ pub(crate) mod load;
 pub(crate) mod master_poller;
 pub(crate) mod node;
 pub(crate) mod pages;
-pub(crate) mod polling;
-pub(crate) mod probes;
 pub(crate) mod recovering;
 pub(crate) mod rejoining;
 pub(crate) mod run_cluster;
@@ -29,6 +27,5 @@ pub(crate) mod shell;
 pub(crate) mod shop;
 pub(crate) mod source;
 pub(crate) mod stub_server;
-pub(crate) mod time_scale;
 
-pub(crate) use test_common::{documents, generated, skipping};
+pub(crate) use test_common::{generated, polling, skipping, time_scale};

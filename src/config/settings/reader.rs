@@ -171,8 +171,17 @@ fn is_of_monitoring(path: &[Step]) -> bool {
 
 /// What `read` returns for a mapping in which no key is set.
 pub fn defaults<T>(known: &'static Mapping, read: fn(&Table<'_>) -> Result<T, ConfigError>) -> T {
-    let source = Source::read("{}", "", Strictness::Strict).expect("it is valid YAML");
-    source.table(known).and_then(|table| read(&table)).expect("the declared defaults are valid")
+    read_mapping("{}", known, read).expect("the declared defaults are valid")
+}
+
+/// What `read` returns for the mapping in `text`, which belongs to no file.
+pub fn read_mapping<T>(
+    text: &str,
+    known: &'static Mapping,
+    read: fn(&Table<'_>) -> Result<T, ConfigError>,
+) -> Result<T, ConfigError> {
+    let source = Source::read(text, "", Strictness::Strict)?;
+    read(&source.table(known)?)
 }
 
 /// A value and its path.

@@ -21,7 +21,7 @@ pub const FILE: File = File {
     ..service::SMALL_FILE
 };
 
-const PROBE: Mapping = SMALL_PROBE.with_kinds(&probes::KINDS).about(
+pub(crate) const PROBE: Mapping = SMALL_PROBE.with_kinds(&probes::KINDS).about(
     "One of the kinds of `checks` in cluster.yaml, with its keys. A `command` passes with exit \
      code 0, or also 1 with `warning: up`. It needs no permission in node.yaml, and runs as root \
      or as `user`.",

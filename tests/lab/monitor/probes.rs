@@ -17,7 +17,7 @@ mod tcp;
 
 use std::net::SocketAddr;
 
-use crate::support::probes::*;
+use crate::lab::support::probes::*;
 use crate::support::stub_server::StubServer;
 
 /// A server that answers every request with what `respond` returns for its head.

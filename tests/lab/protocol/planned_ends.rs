@@ -8,9 +8,9 @@ use quorate_protocol::holders::HolderRecord;
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::{Signal, kill_process};
 
-use crate::support::documents::parse_config;
 use crate::support::hooked_cluster::HookedCluster;
 use crate::support::polling::eventually;
+use test_common::documents::parse_config;
 
 const STOP: [&str; 5] = ["maintenance", "on", "--stop", "--wait", "60s"];
 

@@ -8,12 +8,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::lab::support::linearizability::{Edit, Outcome, Record};
+use crate::lab::support::probes::Probed;
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::fault_injection::Frail;
 use crate::support::installing::Image;
 use crate::support::polling::{child_of, eventually};
-use crate::support::probes::Probed;
 use crate::support::run_cluster::keeper_of;
 use crate::support::services::ServiceCluster;
 use crate::support::shop::Shop;

@@ -9,6 +9,7 @@ pub(crate) mod host;
 #[allow(dead_code, reason = "the tests of the protocol use the rest")]
 pub(crate) mod linearizability;
 pub(crate) mod mail_server;
+pub(crate) mod probes;
 pub(crate) mod namespace_cluster;
 pub(crate) mod network;
 pub(crate) mod own_network;

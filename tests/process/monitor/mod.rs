@@ -4,4 +4,3 @@ pub(crate) mod alerting;
 pub(crate) mod contacts;
 pub(crate) mod job_output;
 pub(crate) mod jobs;
-pub(crate) mod probes;

@@ -4,8 +4,8 @@ use quorate_protocol::time::WallTime;
 
 use super::nginx::Nginx;
 use super::{node, probe_on};
+use crate::lab::support::probes::answering;
 use crate::support::command::must;
-use crate::support::probes::answering;
 
 #[test]
 fn a_certificate_needs_a_trusted_issuer_the_right_name_and_time_left() {

@@ -7,8 +7,8 @@ use quorate_alerting::observation::ProbeOutcome;
 
 use super::{Probed, answering, node, probe, request, server};
 use crate::lab::support::host::is_isolated;
+use crate::lab::support::probes::monitoring;
 use crate::support::command::{QUORATE, must, run};
-use crate::support::probes::monitoring;
 
 const HEALTH: &str = r#"{"status": "UP", "load": 0.75, "cold": -20, "queue": "12", "none": null,
     "id": 9007199254740993, "name": "grün", "errors": [], "a/b": {"*": 1, "c": 2},

@@ -68,7 +68,7 @@ fn a_container_is_up_while_it_runs_and_is_healthy_and_the_proxy_allows_nothing_e
     eventually("nginx listens", || TcpStream::connect("127.0.0.1:8375").ok());
     let container = |name: &str| {
         let lines = block("```yaml\n").replace("8375/web", &format!("8375/{name}"));
-        let settings = crate::support::probes::monitoring(&lines);
+        let settings = crate::lab::support::probes::monitoring(&lines);
         Probed(quorate_monitor::daemon::check::run(&settings.checks[0], &node("")))
     };
     container("plain").up("");

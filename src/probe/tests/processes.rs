@@ -11,8 +11,8 @@ use quorate_probe::client::ClientError;
 use tempfile::tempdir;
 
 use super::probe;
-use crate::support::generated::assert_snapshot_of_cases;
-use crate::support::polling::eventually;
+use test_common::generated::assert_snapshot_of_cases;
+use test_common::polling::eventually;
 
 /// A shell with a name of its own, which ends with its standard input.
 #[expect(clippy::disallowed_methods, reason = "the test decides when it is reaped")]

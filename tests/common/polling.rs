@@ -9,7 +9,7 @@ use rustix::process::Pid;
 use super::time_scale::{PATIENCE, now, pause_after};
 
 /// What `found` finds, as soon as it finds it.
-pub(crate) fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+pub fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let started = now();
     loop {
         if let Some(found) = found() {
@@ -23,13 +23,13 @@ pub(crate) fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) ->
 }
 
 /// Every process that the system shows.
-pub(crate) fn pids() -> impl Iterator<Item = i32> {
+pub fn pids() -> impl Iterator<Item = i32> {
     let all = fs::read_dir("/proc").unwrap().flatten();
     all.filter_map(|process| process.file_name().to_str()?.parse().ok())
 }
 
 /// The first child of `parent` with `word` in its command line, as soon as there is one.
-pub(crate) fn child_of(parent: Pid, word: &str) -> Pid {
+pub fn child_of(parent: Pid, word: &str) -> Pid {
     let parent = parent.as_raw_pid();
     eventually(&format!("process {parent} has a child `{word}`"), || {
         let mut children = children_of(parent).ok()?.into_iter();
@@ -38,7 +38,7 @@ pub(crate) fn child_of(parent: Pid, word: &str) -> Pid {
 }
 
 /// Whether that file of a process in /proc contains `text`.
-pub(crate) fn mentions(pid: i32, file: &str, text: &str) -> bool {
+pub fn mentions(pid: i32, file: &str, text: &str) -> bool {
     let bytes = fs::read(format!("/proc/{pid}/{file}"));
     bytes.is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text))
 }

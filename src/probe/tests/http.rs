@@ -12,8 +12,8 @@ use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
 
 use super::{answering, node, probe, request, server};
-use crate::support::time_scale::PATIENCE;
 use test_common::any::Any;
+use test_common::time_scale::PATIENCE;
 
 #[test]
 fn a_server_that_is_silent_slow_or_endless_does_not_hold_a_probe() {

@@ -1,4 +1,5 @@
-//! Runs a probe without a daemon, and servers for it that answer as a test wants.
+//! Assertions on the result of a probe, and servers that answer as a test wants. The lab tests use
+//! them too.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -6,32 +7,13 @@ use std::thread;
 
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_config::settings::node;
-use quorate_monitor::daemon::check;
 use quorate_probe::kinds::ProbeContext;
 use quorate_supervisor::child_limits::ChildLimits;
-
-use super::documents::committed;
-
-/// What a valid document with these further lines says, once it is committed.
-pub(crate) fn monitoring(lines: &str) -> quorate_monitor::settings::Monitoring {
-    quorate_monitor::settings::parse(&committed(lines)).unwrap().unwrap()
-}
 
 /// A node with these lines in its node.yaml.
 pub(crate) fn node(lines: &str) -> ProbeContext {
     let settings = node::parse(&format!("id: alpha\n{lines}"), "node.yaml").unwrap();
     ProbeContext::new(&settings, ChildLimits::current())
-}
-
-/// Probes the check with these keys.
-pub(crate) fn probe_on(context: &ProbeContext, keys: &str) -> Probed {
-    let timeout = if keys.contains("timeout:") { "" } else { "timeout: 1m, " };
-    let settings = monitoring(&format!("checks: [{{name: it, {timeout}{keys}}}]"));
-    Probed(check::run(&settings.checks[0], context))
-}
-
-pub(crate) fn probe(keys: &str) -> Probed {
-    probe_on(&node(""), keys)
 }
 
 #[derive(Debug)]

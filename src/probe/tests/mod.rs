@@ -1,0 +1,50 @@
+//! Probes against servers that misbehave.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
+mod harness;
+mod http;
+mod processes;
+mod resolver;
+mod tcp;
+mod udp;
+
+use quorate_config::settings::extension::{self, Extension};
+use quorate_config::settings::{cluster, duration, reader};
+use quorate_probe::kinds;
+use quorate_probe::settings::{probes, service_probes, transport};
+use test_common::time_scale::PATIENCE;
+
+use harness::{Probed, answering, node, request, server};
+
+/// What this crate adds to the settings, such as international names, without monitoring.
+static EXTENSION: Extension = Extension {
+    cluster_file: &cluster::SMALL_FILE,
+    monitoring_keys: &[],
+    read_sections: |table, _| Err(table.problem("the tests of probes read no cluster.yaml")),
+    is_fragment: |_| false,
+    unrecognized_renames: |_, _| Vec::new(),
+    new_warning: |_, _, _| None,
+    service_file: &service_probes::FILE,
+    read_service_test: service_probes::read,
+    international_name: transport::international_name,
+};
+
+test_common::before_tests!({
+    extension::install(&EXTENSION);
+});
+
+/// Runs the probe with these keys.
+fn probe(keys: &str) -> Probed {
+    let text = format!("{{{keys}}}");
+    let settings = reader::read_mapping(&text, &service_probes::PROBE, |table| {
+        let timeout = match table.find("timeout") {
+            Some(field) => duration::parse(field.text()?).unwrap(),
+            None => PATIENCE,
+        };
+        Ok((probes::read(table)?, timeout))
+    });
+    let (probe, timeout) = settings.unwrap();
+    Probed(kinds::run(&probe, timeout, &node("")))
+}
