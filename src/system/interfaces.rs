@@ -141,7 +141,10 @@ impl AssignedAddress {
 
     /// The route that quorate adds for the network of an IPv6 address.
     pub fn prefix_route(&self) -> Option<Route> {
-        let (IpAddr::V6(ip), 1..128) = (self.ip, self.length) else { return None };
+        let IpAddr::V6(ip) = self.ip else { return None };
+        if !(1..128).contains(&self.length) {
+            return None;
+        }
         Some(Route {
             destination: Ipv6Addr::from_bits(ip.to_bits() & !(u128::MAX >> self.length)).into(),
             length: self.length,

@@ -42,10 +42,10 @@ impl TextTable {
 
     /// The lines of the table, after an empty one; nothing if it has no rows.
     pub fn text(mut self) -> String {
-        let ([first, middle @ .., last], 2..) = (self.widths.as_mut_slice(), self.rows.len())
-        else {
+        if self.rows.len() < 2 {
             return String::new();
-        };
+        }
+        let [first, middle @ .., last] = self.widths.as_mut_slice() else { return String::new() };
         let others: usize = middle.iter().chain([&*last]).map(|width| width + GAP.len()).sum();
         *first = self.style.columns().saturating_sub(others).max(FIRST_COLUMNS_MIN).min(*first);
         let mut text = "\n".to_owned();

@@ -110,11 +110,9 @@ fn changed_item(
 /// `typed` with the length, interface and label of `stored`, unless it has its own. None for an
 /// address of the other family, which may be meant as a second one.
 fn changed_address(stored: &str, typed: &str) -> Option<String> {
-    let (Ok(old), Ok(new)) = (stored.parse::<ServiceAddress>(), typed.parse::<ServiceAddress>())
-    else {
-        // The parser of the file reports an invalid address.
-        return Some(typed.to_owned());
-    };
+    // The parser of the file reports an invalid address.
+    let Ok(old) = stored.parse::<ServiceAddress>() else { return Some(typed.to_owned()) };
+    let Ok(new) = typed.parse::<ServiceAddress>() else { return Some(typed.to_owned()) };
     let mut text = typed.split_whitespace().next()?.to_owned();
     if stored.contains('/') && !typed.contains('/') {
         text += &format!("/{}", old.length);

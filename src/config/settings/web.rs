@@ -89,9 +89,8 @@ impl WebListener {
 
     /// The URL at which others reach a listener at `address`; `fallback` replaces a wildcard.
     pub fn url(&self, address: &str, fallback: &str) -> String {
-        let (Ok(own), Ok(fallback)) = (Address::parse(address), Address::parse(fallback)) else {
-            return address.to_owned();
-        };
+        let Ok(own) = Address::parse(address) else { return address.to_owned() };
+        let Ok(fallback) = Address::parse(fallback) else { return address.to_owned() };
         let host = if own.is_specific() { own.host } else { fallback.host };
         let scheme = if self.has_tls() { "https" } else { "http" };
         format!("{scheme}://{}/", Address { host, port: own.port }.for_others())

@@ -209,9 +209,9 @@ fn merged(
     let path = resolve(&tree, steps)?;
     let top = path.is_empty().then(|| cluster::file().top);
     let mapping = top.or_else(|| declaration(&path)?.mapping);
-    let (Some(mapping), Some(YamlNode::Table(entries))) = (mapping, tree.at_mut(&path)) else {
-        return Err(YamlEditError::ByHand("the entry is not a mapping"));
-    };
+    let no_mapping = YamlEditError::ByHand("the entry is not a mapping");
+    let Some(mapping) = mapping else { return Err(no_mapping) };
+    let Some(YamlNode::Table(entries)) = tree.at_mut(&path) else { return Err(no_mapping) };
     merge(mapping, entries, pairs)
         .map_err(|why| YamlEditError::Wrong(ConfigError::new(FILE, why)))?;
     Ok(tree)
@@ -281,7 +281,10 @@ impl TextChange {
         if present.cloned().map(ordered) == Some(ordered(value.tree())) {
             return Ok(None);
         }
-        let (Some(YamlNode::Table(old)), YamlValue::Table(new)) = (present, value) else {
+        let Some(YamlNode::Table(old)) = present else {
+            return Self::set(tree, path, value).map(Some);
+        };
+        let YamlValue::Table(new) = value else {
             return Self::set(tree, path, value).map(Some);
         };
         if new.is_empty() {

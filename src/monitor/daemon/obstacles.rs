@@ -121,8 +121,8 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
             add(&mut found, Code::ContactBroken, Risk, message);
         }
         for address in &contact.addresses {
-            let (address, FailureStreak { since, reason, .. }) =
-                (&address.address, &address.failures);
+            let FailureStreak { since, reason, .. } = &address.failures;
+            let address = &address.address;
             let message = format!(
                 "mail to {name} has not reached {address} since {}: {reason}",
                 time(*since)

@@ -35,8 +35,9 @@ pub(super) struct Recorder {
 impl Recorder {
     pub(super) fn start(monitor: &Arc<Monitor>) -> Self {
         let ((stop, stopped), (gap, gaps)) = (bounded(0), bounded(1));
-        let (monitor, relaying, also_stopped) =
-            (Arc::clone(monitor), Arc::clone(monitor), stopped.clone());
+        let relaying = Arc::clone(monitor);
+        let monitor = Arc::clone(monitor);
+        let also_stopped = stopped.clone();
         let counter = Arc::new(Recording { monitor, is_skewed: AtomicBool::new(false) });
         let syncer = Arc::clone(&counter);
         let started = spawn("uptime", move || counter.count(&stopped, &gap))

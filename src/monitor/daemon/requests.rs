@@ -138,9 +138,8 @@ impl Monitor {
             return Vec::new();
         }
         let committed = self.committed();
-        let (Some(settings), document) = (committed.monitoring(), &committed.document) else {
-            return Vec::new();
-        };
+        let Some(settings) = committed.monitoring() else { return Vec::new() };
+        let document = &committed.document;
         let files = settings.files_needed_by(&self.node, &document.config.members);
         obstacles::of_secrets(&files, &self.node, &self.delivery_context)
     }

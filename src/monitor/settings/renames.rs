@@ -9,9 +9,8 @@ use super::parse;
 /// Warnings about an edit from `before` to `after` that removes some entries and adds others, which
 /// are not recognized as renames (M16).
 pub(super) fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
-    let (Ok(Some(before)), Ok(Some(after))) = (parse(before), parse(after)) else {
-        return Vec::new();
-    };
+    let Ok(Some(before)) = parse(before) else { return Vec::new() };
+    let Ok(Some(after)) = parse(after) else { return Vec::new() };
     let mut record = Record::default();
     record.follow_edits(&before.config, WallTime(0));
     let renames = record.follow_edits(&after.config, WallTime(0)).unwrap_or_default();

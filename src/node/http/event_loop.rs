@@ -281,10 +281,8 @@ impl EventLoop {
 
     /// Answers the complete request, or passes it to a thread.
     fn serve(&mut self, number: u64, end: usize) {
-        let (Some(caller), Service::Answer(handler)) = (self.callers.get(&number), &self.service)
-        else {
-            return;
-        };
+        let Some(caller) = self.callers.get(&number) else { return };
+        let Service::Answer(handler) = &self.service else { return };
         let Stage::Asking(bytes) = &caller.stage else { return };
         let answer = match http::request(&bytes[..end]) {
             Ok(request) => {

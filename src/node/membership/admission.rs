@@ -46,7 +46,7 @@ pub(crate) fn decide_admission(
     // The proof is checked even without an invitation, so that the duration does not reveal which
     // ones exist.
     let is_shown = request.proof.shows(&invite.map_or(Hash([0; 32]), |open| open.secret), number);
-    let (Some(index), Some(invite)) = (index, invite) else {
+    let Some((index, invite)) = index.zip(invite) else {
         return unauthenticated(format!(
             "no invitation {name} is open: it was used, revoked or never made"
         ));

@@ -254,7 +254,8 @@ impl NetworkState {
     }
 
     pub(crate) fn sources(&self) -> Sources {
-        let (floating, own) = (lock(&self.floating).clone(), lock(&self.own_address).clone());
+        let floating = lock(&self.floating).clone();
+        let own = lock(&self.own_address).clone();
         let stored = Some(Arc::clone(&self.stored_addresses));
         Sources { listening: self.listening(), floating, own, stored }
     }

@@ -128,7 +128,8 @@ impl TrackedRun {
         let snapshot = machine.recent(now, pause / 4);
         let pause = OBSERVATIONS.after(pause);
         self.next_poll = Some((now.after(pause), pause));
-        let (Some(root), Ok(snapshot)) = (self.root(), snapshot) else { return true };
+        let Some(root) = self.root() else { return true };
+        let Ok(snapshot) = snapshot else { return true };
         let supervisor = self.supervisor.as_ref().map(|supervisor| supervisor.pid);
         let mut living = snapshot.below(&[root.pid], |one| self.spares(one));
         living.retain(|one| Some(one.pid) != supervisor);

@@ -127,7 +127,8 @@ impl<'a> Certificate<'a> {
     pub(super) fn depth_max(&self) -> usize {
         let usage = self.decoded::<KeyUsage>(&OID_X509_EXT_KEY_USAGE);
         let constraints = self.decoded::<BasicConstraints>(&OID_X509_EXT_BASIC_CONSTRAINTS);
-        let (Ok(usage), Ok(constraints)) = (usage, constraints) else { return 0 };
+        let Ok(usage) = usage else { return 0 };
+        let Ok(constraints) = constraints else { return 0 };
         if usage.is_some_and(|it| !it.key_cert_sign()) {
             return 0;
         }

@@ -163,7 +163,10 @@ impl<'a> Evidence<'a> {
         other_host: Option<&str>,
         now: WallTime,
     ) -> Result<(), ClientError> {
-        let (Some(least), Some(_)) = (self.probe.expires_in, trace.version) else { return Ok(()) };
+        let Some(least) = self.probe.expires_in else { return Ok(()) };
+        if trace.version.is_none() {
+            return Ok(());
+        }
         let unreadable = || {
             ClientError::limit("quorate cannot read the certificate's dates", "use a `tcp` check")
         };

@@ -88,7 +88,11 @@ pub fn complete(
         });
     }
     let names: Vec<String> = named(&tree, "checks").iter().map(|it| it.0.to_owned()).collect();
-    let (YamlNode::Table(keys), false) = (&tree, names.is_empty()) else {
+    let keys = if !names.is_empty()
+        && let YamlNode::Table(keys) = &tree
+    {
+        keys
+    } else {
         return Err(ConfigError::new(file, "the file has no checks")
             .hint("write a list such as `- {name: db, tcp: \"10.0.0.5:5432\"}`"));
     };

@@ -59,9 +59,8 @@ fn write_states(view: &MonitorView, text: &mut PrometheusText) {
         text.family(metric, Gauge, help);
         let checks = view.settings.config.checks.iter();
         for subject in checks.flat_map(|(name, policy)| Subject::all_of(name, policy)) {
-            let (Subject::Check(name, node), Some(value)) = (&subject, value(&subject)) else {
-                continue;
-            };
+            let Subject::Check(name, node) = &subject else { continue };
+            let Some(value) = value(&subject) else { continue };
             let mut labels = vec![("check", &**name)];
             labels.extend(node.as_deref().map(|node| ("check_node", node)));
             if metric == "quorate_check_state" {

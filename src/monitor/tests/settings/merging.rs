@@ -268,7 +268,8 @@ const MOVED_MASKS: &str = r#"
 fn a_mask_stands_for_its_secret_only_at_the_hosts_of_its_entry() {
     for (row, key) in rows(MOVED_MASKS) {
         let [stored, old, new] = row.split(" | ").collect::<Vec<_>>()[..] else { panic!("{row}") };
-        let (stored, shown) = (format!("{stored}\n"), masks::masked(&format!("{stored}\n")));
+        let stored = format!("{stored}\n");
+        let shown = masks::masked(&stored);
         assert!(shown.contains(old) && !shown.contains("hunter2"), "{row}: {shown}");
         let checked = destination::refuse_moved_masks(&shown.replace(old, new), &stored, "f");
         let expected = format!("`{key}` has a secret that was not meant for b");

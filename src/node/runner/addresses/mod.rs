@@ -72,7 +72,8 @@ impl Lifetime {
 
     /// Whether something that expires at `old` is renewed now, to expire at `new`.
     fn is_due(self, now: Moment, old: Option<Moment>, new: Option<Moment>) -> bool {
-        let (Some(old), Some(new)) = (old, new) else { return old.is_some() != new.is_some() };
+        let Some(old) = old else { return new.is_some() };
+        let Some(new) = new else { return true };
         let is_last_chance = self.last_chance().is_some_and(|at| now.may_have_reached(at));
         (is_last_chance || now.may_have_reached(old.before(RENEW_EARLY)))
             && new.has_surely_reached(old.after(GAIN_MIN))
@@ -674,10 +675,10 @@ impl Addresses {
         let present = entry.held.as_ref().filter(|held| held.is_present);
         let is_due = present.is_none_or(|held| lifetime.is_due(now, held.expires, expires));
         let is_paused = entry.error.as_ref().is_some_and(|error| !now.may_have_reached(error.1));
-        let (Ok(interface), true) = (&entry.place, is_due && !is_paused && seconds != Some(0))
-        else {
+        if !is_due || is_paused || seconds == Some(0) {
             return;
-        };
+        }
+        let Ok(interface) = &entry.place else { return };
         let ServiceAddress { ip, length, label, .. } = entry.address.clone();
         let assigned = AssignedAddress::new(ip, length, *interface);
         let (is_new, was_held) = (present.is_none(), entry.held.is_some());
@@ -728,10 +729,11 @@ impl Addresses {
         }
         let interface = self.view.numbered(held.assigned.index).filter(|it| it.fault().is_none());
         let is_ours = held.is_present && entry.is_wanted;
-        let (Some(interface), Ok(announcer), true) = (interface, &mut self.announcer, is_ours)
-        else {
+        if !is_ours {
             return;
-        };
+        }
+        let Some(interface) = interface else { return };
+        let Ok(announcer) = &mut self.announcer else { return };
         if let Err(error) = announcer.announce(interface, entry.address.ip) {
             repeated(
                 Level::Warn,
