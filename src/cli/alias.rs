@@ -109,8 +109,8 @@ pub fn resolve(arguments: &[OsString]) -> Option<CommandName> {
     if let Some(name) = rest.first().and_then(|verb| subcommand(group, verb)) {
         return named(&name, 2);
     }
-    let (is_noun, wants_help) =
-        (NOUNS.contains(&group), line.flags.iter().any(|it| it == "--help"));
+    let is_noun = NOUNS.contains(&group);
+    let wants_help = line.flags.iter().any(|it| it == "--help");
     match rest {
         [] | [_] if group != first => named(&format!("{group} list"), 1),
         [] if is_noun && !wants_help => named(&format!("{group} list"), 1),
@@ -155,7 +155,8 @@ pub(crate) struct Outline {
 
 impl Outline {
     pub(crate) fn of(arguments: &[OsString]) -> Self {
-        let (mut line, mut parser) = (Self::default(), lexopt::Parser::from_args(arguments));
+        let mut line = Self::default();
+        let mut parser = lexopt::Parser::from_args(arguments);
         while let Ok(Some(argument)) = parser.next() {
             let flag = match argument {
                 lexopt::Arg::Short(short) => {

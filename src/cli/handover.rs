@@ -75,7 +75,8 @@ pub(crate) fn request_handover(
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
     let failure = |error: ClientError| unknown_outcome(error, "check quorate status");
     client.send(request).map_err(failure)?;
-    let (mut waited, mut shown) = (Stopwatch::start(), None);
+    let mut waited = Stopwatch::start();
+    let mut shown = None;
     while !client.has_answer(PROGRESS_EVERY).map_err(failure)?
         && !waited.left_of(HANDOVER_LIMIT).is_zero()
     {

@@ -46,7 +46,8 @@ pub(crate) fn choose(
     let substituted = errors.first().map(ToString::to_string);
     let (sender, answers) = crossbeam_channel::unbounded();
     for host in hosts {
-        let (sender, node) = (sender.clone(), ResolvedPath::remote(remote(&host)));
+        let sender = sender.clone();
+        let node = ResolvedPath::remote(remote(&host));
         // Sending fails once another node was chosen.
         let ask = move || {
             let has_master = client::status(&node, ANSWER_LIMIT).map(|it| it.master.is_some());

@@ -51,7 +51,8 @@ pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService
         return Err(refuse(Exit::Unreachable, why));
     };
     InitService::installed(init, DAEMON).ok_or_else(|| {
-        let (init, program) = (init.word(), std::env::current_exe().unwrap_or("PROGRAM".into()));
+        let init = init.word();
+        let program = std::env::current_exe().unwrap_or("PROGRAM".into());
         let why = format!(
             "{init} has no service {DAEMON}. Install it, then repeat this command:\n  quorate \
              init-files {init} --root / --binary {}",

@@ -69,9 +69,11 @@ impl Takeover {
         mut note: impl FnMut(&str),
     ) -> Self {
         let master = handover.master.clone().unwrap_or_default();
-        let (services, hook) = (BTreeMap::new(), MasterHook::Unknown);
+        let services = BTreeMap::new();
+        let hook = MasterHook::Unknown;
         let mut takeover = Self { master, services, hook, end: None };
-        let (began, mut is_explained) = (Stopwatch::start(), false);
+        let began = Stopwatch::start();
+        let mut is_explained = false;
         loop {
             match client::status(socket, ANSWER_LIMIT) {
                 Ok(status) => takeover.observe(&status, handover.term.unwrap_or(0)),
@@ -198,7 +200,8 @@ impl Takeover {
 
     /// Names those of which that is not known. Being slow is no failure.
     pub(crate) fn unconfirmed(&self) -> Option<String> {
-        let (open, master) = (self.awaited(), &self.master);
+        let open = self.awaited();
+        let master = &self.master;
         match &self.end {
             Some(EarlyEnd::MovedOn(_)) => None,
             Some(EarlyEnd::NoStatus(why)) => Some(format!("the services are unknown: {why}")),
@@ -254,8 +257,8 @@ impl AwaitedService {
             self.was_restarted = old.is_some_and(|it| it.node == new.node)
                 && matches!(new.state, ServiceState::Starting | ServiceState::Running);
         }
-        let (is_steady, is_there) =
-            (self.seen.left_of(STEADY_FOR).is_zero(), new.node.as_deref() == Some(master));
+        let is_steady = self.seen.left_of(STEADY_FOR).is_zero();
+        let is_there = new.node.as_deref() == Some(master);
         let is_lacking = new.nodes.iter().any(|it| it.node == master && it.digest.is_none());
         self.is_decided = match new.state {
             _ if self.was_restarted => true,

@@ -91,7 +91,8 @@ fn master(content: &ScreenText<'_>, style: Style) -> String {
     let name = style.paint(Tone::Strong, row.name);
     let service =
         content.state.running_service().map(|(service, _)| format!(", and runs {service}"));
-    let (term, since) = (status.term, span(status.since_ms));
+    let term = status.term;
+    let since = span(status.since_ms);
     format!(" {mark} {name} is master in term {term}, for {since}{}", service.unwrap_or_default())
 }
 

@@ -149,7 +149,9 @@ impl ApplyFlags {
         if paths.socket.remote.is_some() {
             return Err(unchanged(Exit::Usage, "services are files of each node: run this there"));
         }
-        let (mut new, mut differences, mut is_fine) = (Vec::new(), Vec::new(), true);
+        let mut new = Vec::new();
+        let mut differences = Vec::new();
+        let mut is_fine = true;
         for (name, text) in &imported.services {
             let path = services::file_of(paths, name);
             if !path.exists() {
@@ -186,8 +188,8 @@ impl ApplyFlags {
             console.note("nothing to do");
             return kept(&differences);
         }
-        let (services, settings) =
-            (count(new.len(), "service"), count(edits.len(), "election setting"));
+        let services = count(new.len(), "service");
+        let settings = count(edits.len(), "election setting");
         if !self.is_agreed(
             &format!("This adds {services} and {settings}"),
             &differences,
@@ -236,7 +238,9 @@ impl ApplyFlags {
         names: &[String],
         console: &mut Console<'_>,
     ) -> Result<(), Failure> {
-        let (mut probed, mut paused, mut beats) = (Vec::new(), Vec::new(), Vec::new());
+        let mut probed = Vec::new();
+        let mut paused = Vec::new();
+        let mut beats = Vec::new();
         for name in names {
             if settings.config.checks.get(&**name).is_some_and(|it| it.is_paused) {
                 paused.push(name.as_str());
@@ -246,7 +250,8 @@ impl ApplyFlags {
                 probed.push(name.clone());
             }
         }
-        let (total, is_many) = (probed.len(), probed.len() > FEW_CHECKS_MAX);
+        let total = probed.len();
+        let is_many = probed.len() > FEW_CHECKS_MAX;
         if total > 0 {
             let limit = format!(", for at most {} each", duration::show(TIMEOUT_OF_MANY));
             let limit = if is_many { &limit } else { "" };
@@ -254,7 +259,9 @@ impl ApplyFlags {
         }
         let timeout_max = if is_many { TIMEOUT_OF_MANY } else { Duration::MAX };
         let bodies = fragment::for_probes(body, settings, &probed, timeout_max);
-        let (mut failing, mut not_up, mut done) = (Vec::new(), 0, 0);
+        let mut failing = Vec::new();
+        let mut not_up = 0;
+        let mut done = 0;
         let mut proposals = Vec::new();
         let checks = probed.into_iter().zip(bodies.into_iter().map(Some)).collect();
         probe_all(socket, checks, &|_| false, &mut |report| {
@@ -267,7 +274,9 @@ impl ApplyFlags {
                 report.probes.iter().filter(|it| it.outcome != ReportedOutcome::Up).collect();
             not_up += usize::from(!bad.is_empty());
             for (index, first) in bad.iter().enumerate() {
-                let (outcome, check, reason) = (&first.outcome, &report.check, &first.reason);
+                let outcome = &first.outcome;
+                let check = &report.check;
+                let reason = &first.reason;
                 if bad[..index].iter().all(|it| it.outcome != *outcome) {
                     let same = bad.iter().filter(|it| it.outcome == *outcome);
                     let nodes: Vec<_> = same.map(|it| it.node.as_str()).collect();
@@ -338,7 +347,8 @@ fn refuse_difference(
         let others = theirs.nodes.iter().filter(|it| it.node != status.node && it.digest.is_some());
         let best = others.max_by_key(|it| (!it.differs, Some(it.node.as_str()) == master));
         let Some(ServiceNodeReport { node, digest, .. }) = best else { continue };
-        let (other, is_same) = (&theirs.name, digest.as_ref() == Some(&own.digest));
+        let other = &theirs.name;
+        let is_same = digest.as_ref() == Some(&own.digest);
         let is_shared = |it: &ServiceAddress| {
             it.link().is_none() && theirs.addresses.contains(&it.ip.to_string())
         };

@@ -112,7 +112,8 @@ impl Conversion {
         drafted: Drafted,
         notify: &[(&str, &str)],
     ) -> Option<String> {
-        let (mut names, mut drafted) = (Vec::new(), within(drafted, self.checks.len(), CHECKS_MAX));
+        let mut names = Vec::new();
+        let mut drafted = within(drafted, self.checks.len(), CHECKS_MAX);
         for (sign, id) in notify {
             let by_name = || self.contacts.iter().find(|it| it.name == *id);
             match (self.contacts.iter().find(|it| it.id == *id).or_else(by_name), &mut drafted) {
@@ -234,7 +235,8 @@ impl Conversion {
     /// A name that is not taken, and the number at its end.
     fn unique(&self, noun: &str, base: &str) -> (String, usize) {
         let last = |name: &str| self.names.get(&format!("{noun} {name}").to_lowercase()).copied();
-        let (mut name, mut number) = (base.to_owned(), last(base).unwrap_or(1));
+        let mut name = base.to_owned();
+        let mut number = last(base).unwrap_or(1);
         while last(&name).is_some() {
             number += 1;
             name = format!("{base} {number}");
@@ -263,8 +265,10 @@ impl Conversion {
             0 => String::new(),
             paused => format!(", {paused} paused for what the comments name"),
         };
-        let (checks, contacts) = (self.checks.len(), self.contacts.len());
-        let (checks, contacts) = (count(checks, "check"), count(contacts, "contact"));
+        let checks = self.checks.len();
+        let contacts = self.contacts.len();
+        let checks = count(checks, "check");
+        let contacts = count(contacts, "contact");
         let left_out = self.left_out;
         format!("Imported from {tool}: {checks} and {contacts}; {left_out} left out{paused}.")
     }

@@ -64,7 +64,8 @@ impl Foreign {
     }
 
     fn yaml(text: &str) -> Result<Self, String> {
-        let (room, mut root) = (&room_for(text), Self::default());
+        let room = &room_for(text);
+        let mut root = Self::default();
         for document in Self::documents(text, room)? {
             if !document.has("apiVersion") {
                 root.children.extend(document.children);
@@ -108,7 +109,8 @@ impl Foreign {
     /// Joins what has the same key, as gatus does for a directory of files: lists are concatenated,
     /// and mappings merged.
     pub(super) fn coalesce(&mut self) {
-        let (mut places, mut joined) = (BTreeMap::new(), Vec::new());
+        let mut places = BTreeMap::new();
+        let mut joined = Vec::new();
         for child in mem::take(&mut self.children) {
             let next = self.children.len();
             let place = *places.entry(child.key.clone()).or_insert(next);
@@ -256,7 +258,8 @@ fn refuse_nesting(text: &str) -> Result<(), String> {
 }
 
 fn explained(error: &serde_yaml::Error, text: &str) -> String {
-    let (words, line) = (error.to_string(), error.location().map_or(1, |it| it.line()));
+    let words = error.to_string();
+    let line = error.location().map_or(1, |it| it.line());
     let has_comment = text.lines().any(|it| it.trim_start().starts_with("//"));
     let comment = has_comment.then_some("remove the comments that begin with //");
     comment.or(syntax_hint(text, line, &words)).map_or(words.clone(), |it| format!("{words}; {it}"))

@@ -36,7 +36,8 @@ fn checks(root: &Foreign) -> &[Foreign] {
 
 pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     for source in checks(root) {
-        let (name, drafted) = (source.text_or("name", source.text("slug")), check(source));
+        let name = source.text_or("name", source.text("slug"));
+        let drafted = check(source);
         match source.has("channels") && source.text("channels").is_empty() {
             true => conversion.check(name, source, drafted, &[]),
             false => conversion.check_with_default_contacts(name, source, drafted, &[]),
@@ -46,8 +47,10 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
 }
 
 fn check(source: &Foreign) -> Drafted {
-    let (mut check, schedule) = (EntryDraft::default(), source.text("schedule").trim());
-    let (zone, mut lines) = (source.text_or("tz", "UTC"), schedule.lines());
+    let mut check = EntryDraft::default();
+    let schedule = source.text("schedule").trim();
+    let zone = source.text_or("tz", "UTC");
+    let mut lines = schedule.lines();
     match lines.next().map(str::trim) {
         None => check.seconds("beat", source.number("timeout")),
         // As `guess_kind` in hc/api/views.py.
@@ -112,7 +115,10 @@ fn pause(source: &Foreign, check: &mut EntryDraft) {
 /// The schedule for `[WEEKDAYS] [[YEAR-]MONTH-DAY] [HOUR:MINUTE[:SECOND]] [ZONE]`, a calendar event
 /// of systemd.time(7).
 fn calendar_as_cron(event: &str, zone: &str) -> Option<String> {
-    let (mut weekdays, mut date, mut time, mut zone) = ("*", "*-*", "0:0", zone);
+    let mut weekdays = "*";
+    let mut date = "*-*";
+    let mut time = "0:0";
+    let mut zone = zone;
     let mut shorthand = None;
     for (index, word) in event.split_whitespace().enumerate() {
         match word.starts_with(char::is_alphabetic) {

@@ -110,7 +110,8 @@ pub(crate) const IMPORT: CommandSpec = CommandSpec {
 };
 
 fn parse(args: &mut Args) -> Parsed {
-    let (files, flags) = (std::mem::take(&mut args.operands), ApplyFlags::parse(args)?);
+    let files = std::mem::take(&mut args.operands);
+    let flags = ApplyFlags::parse(args)?;
     action(move |paths, console| import(&files, flags.map(|flags| (flags, paths)), console))
 }
 
@@ -185,8 +186,11 @@ fn convert(
     console: &mut Console<'_>,
 ) -> Result<&'static str, Failure> {
     let tool_of = |file: &Foreign| TOOLS.iter().find(|(_, is_own, _)| is_own(file));
-    let (mut root, mut variables, mut found) = (Foreign::default(), Variables::default(), None);
-    let (mut lists, mut others) = (Vec::new(), Vec::new());
+    let mut root = Foreign::default();
+    let mut variables = Variables::default();
+    let mut found = None;
+    let mut lists = Vec::new();
+    let mut others = Vec::new();
     for Source { path, text } in sources {
         let bad =
             |why: &str| Failure::new(Exit::BadData, format!("{}: {why}", input::name_of(path)));

@@ -34,7 +34,8 @@ pub(super) fn thinned(
     }
     let YamlValue::List(items) = value else { return None };
     (items.len() <= ITEMS_MAX).then_some(())?;
-    let (mut kept, mut lost) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut lost = Vec::new();
     for item in items {
         kept.push(item.clone());
         if let Some(why) = objection(YamlValue::List(kept.clone())) {

@@ -47,7 +47,8 @@ impl Notes {
     pub(super) fn lines(&self) -> impl Iterator<Item = String> {
         self.all.iter().map(|Note { noun, names, count, text }| {
             let names: Vec<_> = names.iter().map(String::as_str).collect();
-            let (plural, names) = (if *count == 1 { "" } else { "s" }, abridged(&names, *count));
+            let plural = if *count == 1 { "" } else { "s" };
+            let names = abridged(&names, *count);
             if noun.is_empty() { text.clone() } else { format!("{noun}{plural} {names}: {text}") }
         })
     }

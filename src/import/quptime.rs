@@ -46,9 +46,12 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
 /// have no effect (`EffectiveAlertsFor`).
 fn add_check(source: &Foreign, drafted: Drafted, alerts: &[Foreign], conversion: &mut Conversion) {
     let lists = ["alert_ids", "suppress_alert_ids"].map(|key| source.texts(key));
-    let (mut changes, mut all, mut is_heard) = (Vec::new(), Vec::new(), false);
+    let mut changes = Vec::new();
+    let mut all = Vec::new();
+    let mut is_heard = false;
     for alert in alerts {
-        let (id, name) = (id_of(alert), alert.text("name"));
+        let id = id_of(alert);
+        let name = alert.text("name");
         let [is_own, is_suppressed] =
             lists.each_ref().map(|it| it.contains(&id) || it.contains(&name));
         if is_suppressed {
@@ -99,7 +102,8 @@ fn contact(alert: &Foreign) -> Drafted {
 }
 
 fn check(source: &Foreign, root: &Foreign) -> Drafted {
-    let (mut check, mut inner) = (EntryDraft::default(), EntryDraft::default());
+    let mut check = EntryDraft::default();
+    let mut inner = EntryDraft::default();
     let target = source.text("target").trim();
     let or = |key, default| source.number(key).filter(|number| *number > 0).unwrap_or(default);
     let own = resolvers(source);

@@ -124,7 +124,9 @@ impl<'a> UrlTable<'a> {
         if !is_table || (!is_plain && urls::has_settings(text)) {
             return None;
         }
-        let (name_column, type_column, entries) = (None, None, sample.len());
+        let name_column = None;
+        let type_column = None;
+        let entries = sample.len();
         let mut table =
             Self { text, separator, header, url_column, name_column, type_column, entries };
         table.type_column = table.find_types(&sample);
@@ -197,7 +199,8 @@ impl<'a> UrlTable<'a> {
             types.unwrap_or_default(),
             names.unwrap_or_default()
         ));
-        let (mut unread, header_line) = (BTreeSet::new(), self.header.as_ref().map(|it| it.line));
+        let mut unread = BTreeSet::new();
+        let header_line = self.header.as_ref().map(|it| it.line);
         for row in rows(self.text, self.separator.0).filter(|row| Some(row.line) != header_line) {
             let has_url = row.cells.iter().any(|cell| cell.contains("://"));
             if !has_url && (row.is_comment() || Some(row.line) < header_line) {
@@ -236,8 +239,10 @@ impl<'a> UrlTable<'a> {
 
     /// Adds the checks of `row`, and returns the filled columns that they do not use.
     fn convert_row(&self, row: &Row, conversion: &mut Conversion) -> Vec<usize> {
-        let (mut options, mut unread) = (EntryDraft::default(), Vec::new());
-        let (mut targets, mut name) = (Vec::new(), String::new());
+        let mut options = EntryDraft::default();
+        let mut unread = Vec::new();
+        let mut targets = Vec::new();
+        let mut name = String::new();
         let kind = CheckType::of(self.type_column.map_or("", |it| row.cell(it)));
         let is_port = |column: &usize| is_among(self.heading(*column), "port") && kind.has_port();
         let port = row.filled().find(is_port);
@@ -254,7 +259,8 @@ impl<'a> UrlTable<'a> {
             options.lose_evidence("its keyword");
         }
         for column in row.filled().filter(|it| Some(*it) != port) {
-            let (cell, heading) = (row.cell(column), self.heading(column));
+            let cell = row.cell(column);
+            let heading = self.heading(column);
             if column == self.url_column {
                 targets.push(typed.as_str());
             } else if Some(column) == self.type_column {

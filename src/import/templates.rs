@@ -114,7 +114,8 @@ impl<'a> TemplateDraft<'a> {
         }
         let (_, sign) = COMPARISONS.iter().find(|(name, _)| *name == function)?;
         let (name, value) = split(arguments);
-        let (name, word) = (bare(name)?, value.trim_matches('"').to_ascii_lowercase());
+        let name = bare(name)?;
+        let word = value.trim_matches('"').to_ascii_lowercase();
         let is = |holds: bool| if holds == (function == "eq") { "==" } else { "!=" };
         Some(match (name, &*word) {
             // Only a first success has the verb UP, and there is no message about that.

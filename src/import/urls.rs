@@ -148,7 +148,9 @@ fn split(line: &str) -> (Vec<&str>, String) {
     if is_too_long(line) {
         return (Vec::new(), String::new());
     }
-    let (mut urls, mut name, mut rest) = (Vec::new(), String::new(), line);
+    let mut urls = Vec::new();
+    let mut name = String::new();
+    let mut rest = line;
     while let Some(at) = rest.find("://") {
         let before = rest[..at].trim_end_matches(|c: char| c.is_ascii_alphanumeric());
         let closing = match before.chars().next_back() {

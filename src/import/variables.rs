@@ -29,7 +29,9 @@ pub(super) struct Variables(BTreeMap<String, String>);
 impl Variables {
     pub(super) fn expand(&mut self, text: &str) -> String {
         let is_in_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        let (mut expanded, mut rest, last_brace) = (String::new(), text, text.rfind('}'));
+        let mut expanded = String::new();
+        let mut rest = text;
+        let last_brace = text.rfind('}');
         while let Some((before, after)) = rest.split_once('$') {
             expanded += before;
             let is_closed = last_brace > Some(text.len() - after.len());

@@ -99,7 +99,8 @@ impl PeerRequests {
             Some(handler) => handler(peer, frame),
             None if REPORTS.contains(&name) => None,
             None => {
-                let (node, name) = (self.driver.name(), quoted(&name));
+                let node = self.driver.name();
+                let name = quoted(&name);
                 Some(refusal(format!(
                     "{node} does not support the request `{name}`: it needs the full build of \
                      quorate, or a later release"
@@ -135,10 +136,13 @@ impl PeerRequests {
         request: impl Serialize + Send + Sync + 'static,
         limit: Duration,
     ) -> BTreeMap<Name, Result<A, String>> {
-        let ((answers, answered), request) = (bounded(nodes.len()), Arc::new(request));
+        let (answers, answered) = bounded(nodes.len());
+        let request = Arc::new(request);
         for node in nodes {
-            let (peers, request) = (Arc::clone(self), Arc::clone(&request));
-            let (name, answers) = (node.clone(), answers.clone());
+            let peers = Arc::clone(self);
+            let request = Arc::clone(&request);
+            let name = node.clone();
+            let answers = answers.clone();
             let started = spawn("ask", move || {
                 let answer = peers.ask(&name, &*request, &[], limit).map(|(answer, _)| answer);
                 // This fails only if the answer is too late.
@@ -162,7 +166,8 @@ impl PeerRequests {
     /// The node that takes requests for the master: the one that has confirmed this node's document
     /// within two heartbeats, or else the holder of the lease.
     pub fn master(&self) -> Result<Name, String> {
-        let (now, snapshot) = (clock::now(), self.driver.snapshot());
+        let now = clock::now();
+        let snapshot = self.driver.snapshot();
         if self.driver.lease().term_at(now).is_some() {
             return Ok(self.driver.name().as_str().into());
         }

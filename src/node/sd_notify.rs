@@ -75,7 +75,9 @@ impl Supervisor {
         if let Err(error) = line.send(READY) {
             log::warn!("cannot notify the service manager that the daemon is ready: {error}");
         }
-        let (line, driver, watchdog) = (line.copy()?, Arc::clone(driver), self.watchdog);
+        let line = line.copy()?;
+        let driver = Arc::clone(driver);
+        let watchdog = self.watchdog;
         spawn("notify", move || serve(&line, &driver, watchdog)).map(drop)
     }
 
@@ -149,7 +151,8 @@ fn address(name: &OsStr) -> io::Result<SocketAddr> {
 fn serve(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
     let (_, mut news) = driver.follow_events();
     let pause = watchdog.map_or(POLL_EVERY, |limit| limit / BEATS);
-    let (mut told, mut turns) = (String::new(), 0);
+    let mut told = String::new();
+    let mut turns = 0;
     loop {
         // A core that is late but has completed a step since the last check is slow, not dead.
         let ended = driver.loop_progress().marks().ended;

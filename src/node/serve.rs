@@ -115,7 +115,8 @@ struct Parts {
 }
 
 fn run(options: &ServeOptions) -> Result<(), Failure> {
-    let (paths, started) = (&options.paths, clock::now());
+    let paths = &options.paths;
+    let started = clock::now();
     child_limits::run_ahead();
     // This comes first, since most of these signals kill a process that does not catch them.
     let signals = catch_signals()?;
@@ -299,18 +300,20 @@ fn start_fitness_reports(settings: &NodeSettings, driver: &Arc<Driver>) -> Arc<N
 
 /// Marks the start of a daemon in the log.
 fn start_message() -> String {
-    let (version, pid) = (env!("CARGO_PKG_VERSION"), std::process::id());
+    let version = env!("CARGO_PKG_VERSION");
+    let pid = std::process::id();
     format!("daemon of quorate {version} started, process {pid}")
 }
 
 fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) -> io::Result<()> {
     if let Some(used) = store.disk_metadata().used_term() {
-        let (driver, disk_metadata) =
-            (Arc::clone(&parts.driver), Arc::clone(store.disk_metadata()));
+        let driver = Arc::clone(&parts.driver);
+        let disk_metadata = Arc::clone(store.disk_metadata());
         spawn("used-terms", move || used_terms::propose_term(&driver, &disk_metadata, used))?;
     }
     start_process_record(store.directory(), parts.fitness.survivors(), &parts.driver)?;
-    let (driver, writing) = (Arc::clone(&parts.driver), Arc::clone(store.writing()));
+    let driver = Arc::clone(&parts.driver);
+    let writing = Arc::clone(store.writing());
     spawn("write-timeout", move || {
         let never = crossbeam_channel::never();
         write_timeout::watch(&writing, &never, |taken| leave_stalled_disk(&driver, taken));
@@ -328,11 +331,13 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
         spawn("orphans", zombies::collect)?;
     }
     parts.network.set_operator_handler(Arc::new(OperatorService::new(Arc::clone(&parts.control))));
-    let (control, socket) = (Arc::clone(&parts.control), Arc::clone(&parts.socket));
+    let control = Arc::clone(&parts.control);
+    let socket = Arc::clone(&parts.socket);
     spawn("control", move || control.run(&socket))?;
     let control = Arc::clone(&parts.control);
     spawn("assessor", move || control.run_assessor())?;
-    let (driver, survivors) = (Arc::clone(&parts.driver), Arc::clone(parts.fitness.survivors()));
+    let driver = Arc::clone(&parts.driver);
+    let survivors = Arc::clone(parts.fitness.survivors());
     spawn("edits", move || automatic_edits::run(&driver, survivors.programs(), survivors.jobs()))?;
     let driver = Arc::clone(&parts.driver);
     spawn("holders", move || holder_upkeep::run(&driver))?;
@@ -350,7 +355,8 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
 fn start_hardware_watchdog(settings: &NodeSettings, parts: &mut Parts) -> Result<(), Failure> {
     let Some(path) = settings.watchdog.clone() else { return Ok(()) };
     let hardware_watchdog = Arc::new(HardwareWatchdog::new(path));
-    let (driver, objections) = (Arc::clone(&parts.driver), parts.fitness.objections());
+    let driver = Arc::clone(&parts.driver);
+    let objections = parts.fitness.objections();
     WatchdogThread::new(Arc::clone(&hardware_watchdog), driver, Arc::clone(objections))
         .and_then(|watchdog| spawn("hw-watchdog", move || watchdog.run()))
         .map_err(|error| {
@@ -455,7 +461,8 @@ fn wait(
             Signal::Reload => {
                 parts.supervisor.reloading();
                 let config = &paths.config.path;
-                let (counters, hooks) = (parts.driver.counters(), settings.hooks.clone());
+                let counters = parts.driver.counters();
+                let hooks = settings.hooks.clone();
                 let (taken, needs_restart) =
                     reload(config, settings, parts.hooks.as_deref(), counters);
                 settings = taken;
@@ -545,8 +552,10 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
     parts.driver.deliver(if number == SIGINT { Input::Restart } else { Input::Leave });
     parts.supervisor.leaving(at_most);
     load_state::note_stop(&parts.disk_metadata, LEAVE_EXTRA);
-    let (mut idle, mut extended) = (Stopwatch::start(), Stopwatch::start());
-    let (mut left, mut shown): (Option<Stopwatch>, Option<String>) = (None, None);
+    let mut idle = Stopwatch::start();
+    let mut extended = Stopwatch::start();
+    let mut left: Option<Stopwatch> = None;
+    let mut shown: Option<String> = None;
     loop {
         let waits_for = match left {
             None => stopping(parts),
@@ -653,7 +662,8 @@ fn stop(parts: &Parts, flush: Duration) {
 
 /// A small voter cannot read whether the others watch it, so it tells them whenever they monitor.
 fn announce_stop(parts: &Parts) {
-    let (extensions, config) = (parts.control.extensions(), parts.driver.committed().config);
+    let extensions = parts.control.extensions();
+    let config = parts.driver.committed().config;
     extensions.iter().for_each(|it| it.announce_stop());
     if extensions.is_empty() && config.is_monitoring && votes(&parts.driver) {
         let heard = parts.driver.status().peers.into_iter().filter(|it| it.is_heard);
@@ -711,6 +721,7 @@ fn start_process_record(
             listener.record().set_term(term);
         }
     });
-    let (directory, survivors) = (directory.share()?, Arc::clone(survivors));
+    let directory = directory.share()?;
+    let survivors = Arc::clone(survivors);
     spawn("processes", move || survivors.record().run(&directory)).map(drop)
 }

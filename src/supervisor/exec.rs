@@ -299,7 +299,8 @@ impl<'a> ExecPlan<'a> {
         let number = |word: &OsString| word.to_str()?.parse::<u64>().ok();
         let id = |word: &OsString| word.to_str()?.parse::<i32>().ok();
         let until = Moment { boot_ns: number(boot_ns)?, raw_ns: number(raw_ns)? };
-        let (parent, place) = (id(parent)?, Place::read(group)?);
+        let parent = id(parent)?;
+        let place = Place::read(group)?;
         let limits = ChildLimits::read(limits);
         Some(Self { parent, until, place, score, limits, cmd, arguments })
     }

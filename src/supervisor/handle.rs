@@ -294,7 +294,8 @@ fn group_of(supervisor: Pid) -> Option<Cgroup> {
 /// Whether the clocks of a grant can be compared with ours. They can in the same time namespace; in
 /// another one they may be the same, and then the grant is recent.
 pub fn is_by_our_clocks(grant: &GrantReport) -> bool {
-    let (now, at) = (crate::now(), Moment::from(grant.at));
+    let now = crate::now();
+    let at = Moment::from(grant.at);
     let ours = procfs::time_namespace();
     let is_same = grant.time_namespace.is_empty() || grant.time_namespace == ours;
     now.has_surely_reached(at) && (is_same || !now.may_have_reached(at.after(FRESH)))

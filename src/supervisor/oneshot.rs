@@ -222,7 +222,8 @@ struct Outputs {
 
 impl Outputs {
     fn of(child: &mut Child) -> Self {
-        let (out, err) = (child.stdout.take(), child.stderr.take());
+        let out = child.stdout.take();
+        let err = child.stderr.take();
         Self { out: unblocked(out), err: unblocked(err), stdout: Vec::new(), stderr: Vec::new() }
     }
 

@@ -34,7 +34,8 @@ impl Account {
         if self.uid.max(self.gid) == u32::MAX || groups.contains(&u32::MAX) {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        let (uid, gid) = (Uid::from_raw(self.uid), Gid::from_raw(self.gid));
+        let uid = Uid::from_raw(self.uid);
+        let gid = Gid::from_raw(self.gid);
         if geteuid() != uid {
             thread::set_thread_groups(
                 &groups.iter().copied().map(Gid::from_raw).collect::<Vec<_>>(),

@@ -211,7 +211,8 @@ impl Cgroup {
     }
 
     fn kill_each(&self) -> io::Result<()> {
-        let (mut pinned, mut listed) = (Vec::new(), Ok(()));
+        let mut pinned = Vec::new();
+        let mut listed = Ok(());
         let killed = kill::stop_then_kill(|| {
             if listed.is_ok() {
                 listed = self.pin_new_members(&mut pinned);
@@ -364,7 +365,8 @@ fn is_made_here(entry: &DirEntry) -> bool {
 fn claim(path: &Path) -> Option<File> {
     let claim = File::open(path).ok()?;
     flock(&claim, FlockOperation::NonBlockingLockExclusive).ok()?;
-    let (there, locked) = (fs::metadata(path).ok()?, claim.metadata().ok()?);
+    let there = fs::metadata(path).ok()?;
+    let locked = claim.metadata().ok()?;
     ((there.dev(), there.ino()) == (locked.dev(), locked.ino())).then_some(claim)
 }
 
@@ -404,7 +406,8 @@ fn mounts_in(mounts: &[u8]) -> impl Iterator<Item = (PathBuf, PathBuf)> {
     lines(mounts).filter_map(|line| {
         // `ID PARENT DEVICE ROOT PLACE OPTIONS … - TYPE …` (proc_pid_mountinfo(5)).
         let mut fields = line.split(|byte| *byte == b' ').skip(3);
-        let (root, place) = (path(fields.next()?), path(fields.next()?));
+        let root = path(fields.next()?);
+        let place = path(fields.next()?);
         let kind = fields.skip_while(|field| *field != b"-").nth(1)?;
         (kind == b"cgroup2").then_some((root, place))
     })

@@ -141,7 +141,8 @@ pub fn retry<T>(
 ) -> T {
     let began = Stopwatch::start();
     loop {
-        let (outcome, left) = (attempt(), began.left_of(limit));
+        let outcome = attempt();
+        let left = began.left_of(limit);
         if left.is_zero() || !is_temporary(&outcome) {
             return outcome;
         }

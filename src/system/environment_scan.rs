@@ -115,7 +115,8 @@ impl EnvironmentScan {
     fn begin(&self, processes: &[Process]) -> std::io::Result<Receiver<Mark>> {
         let (results, found) = bounded(RESULTS_WAITING_MAX);
         let pids: Vec<i32> = processes.iter().map(|one| one.pid).collect();
-        let (variables, reader) = (Arc::clone(&self.variables), self.reader);
+        let variables = Arc::clone(&self.variables);
+        let reader = self.reader;
         spawn("environments", move || {
             // Stops when the results are no longer wanted.
             pids.into_iter().all(|pid| results.send(reader(pid, &variables)).is_ok())

@@ -214,7 +214,8 @@ fn question_frame(hardware: [u8; 6], source: Option<IpAddr>, ip: IpAddr) -> Vec<
 fn arp_frame(hardware: [u8; 6], sender: Ipv4Addr, target: Ipv4Addr) -> Vec<u8> {
     // The EtherType, then: Ethernet, IPv4, their lengths, a request.
     let header = [0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1];
-    let (sender, target) = (sender.octets(), target.octets());
+    let sender = sender.octets();
+    let target = target.octets();
     [&[0xff; 6][..], &hardware, &header, &hardware, &sender, &[0; 6], &target].concat()
 }
 
@@ -225,7 +226,8 @@ fn advertisement_frame(hardware: [u8; 6], ip: Ipv6Addr, flags: u8) -> Vec<u8> {
 }
 
 fn multicast_frame(hardware: [u8; 6], from: Ipv6Addr, to: Ipv6Addr, mut icmp: Vec<u8>) -> Vec<u8> {
-    let (source, destination) = (from.octets(), to.octets());
+    let source = from.octets();
+    let destination = to.octets();
     let length = u8::try_from(icmp.len()).expect("it has at most 32 bytes");
     let summed = [&source[..], &destination, &[0, length, 0, ICMPV6], &icmp].concat();
     icmp[2..4].copy_from_slice(&checksum(&summed).to_be_bytes());

@@ -138,7 +138,8 @@ impl Netlink {
 
     fn receive(&mut self) -> io::Result<Vec<NetlinkMessage<Message>>> {
         let (length, _) = recv(&self.socket, &mut self.buffer[..], RecvFlags::empty())?;
-        let (mut rest, mut messages) = (&self.buffer[..length], Vec::new());
+        let mut rest = &self.buffer[..length];
+        let mut messages = Vec::new();
         while !rest.is_empty() {
             let message = NetlinkMessage::deserialize(rest).map_err(io::Error::other)?;
             let length = usize::try_from(message.header.length).unwrap_or(usize::MAX);

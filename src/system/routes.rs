@@ -296,7 +296,8 @@ pub fn gateways() -> io::Result<Vec<Gateway>> {
 /// For each of `targets`, the Ethernet address of the gateway through which this machine sends to it.
 /// None if there is no route, the route has no gateway, or the gateway has not answered.
 pub fn next_hops(targets: &[IpAddr]) -> io::Result<Vec<Option<[u8; 6]>>> {
-    let (mut socket, mut gateways) = (Netlink::route(0)?, Vec::new());
+    let mut socket = Netlink::route(0)?;
+    let mut gateways = Vec::new();
     for &ip in targets {
         let header = [&[family(ip), if ip.is_ipv4() { 32 } else { 128 }][..], &[0; HEADER - 2]];
         let request = message(RTM_GETROUTE, &header.concat(), vec![(RTA_DST, octets(ip))]);

@@ -45,7 +45,8 @@ pub fn copy(pid: i32) -> io::Result<()> {
         Ok(*numbers(name, radix)?.first().ok_or(io::ErrorKind::InvalidData)?)
     };
     let id = |number| u32::try_from(number).map_err(io::Error::other);
-    let (uid, gid) = (Uid::from_raw(id(first("Uid", 10)?)?), Gid::from_raw(id(first("Gid", 10)?)?));
+    let uid = Uid::from_raw(id(first("Uid", 10)?)?);
+    let gid = Gid::from_raw(id(first("Gid", 10)?)?);
     let groups = numbers("Groups", 10)?.into_iter().map(|it| id(it).map(Gid::from_raw));
     let groups = groups.collect::<io::Result<Vec<_>>>()?;
     let bounding = CapabilitySet::from_bits_retain(first("CapBnd", 16)?);

@@ -28,7 +28,8 @@ const RESET_WITHIN: Duration = Duration::from_millis(50);
 
 /// Needs a kernel with `CONFIG_INET_DIAG_DESTROY`.
 pub fn reset_connections(addresses: &[AssignedAddress]) -> io::Result<()> {
-    let (mut netlink, deadline) = (Netlink::sockets()?, Deadline::after(RESET_WITHIN));
+    let mut netlink = Netlink::sockets()?;
+    let deadline = Deadline::after(RESET_WITHIN);
     let [ipv4, ipv6] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()].map(family);
     // An IPv6 socket can have an IPv4 address.
     let has_ipv4 = addresses.iter().any(|it| it.ip.is_ipv4());

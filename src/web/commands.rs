@@ -59,10 +59,12 @@ pub(crate) const ENABLE: CommandSpec = CommandSpec {
 
 fn enable(args: &mut Args) -> Parsed {
     let named = args.text("operator")?.map(|word| operator::named(args, &word)).transpose()?;
-    let (url, port) = (args.text("url")?, args.number("port")?);
+    let url = args.text("url")?;
+    let port = args.number("port")?;
     action(move |paths, console| {
         let first = named.clone().or(NodeId::new("admin")).expect("that is a name");
-        let (token, mut has_link) = (new_token(&first)?, false);
+        let token = new_token(&first)?;
+        let mut has_link = false;
         let report = edited(&paths.socket, |current| {
             let set = |key, value| YamlEdit::at(&["web", key], Some(value));
             let port = port.or(settings(current)?.is_none().then_some(PORT_DEFAULT));
@@ -163,7 +165,8 @@ pub(crate) const PASSWORD: CommandSpec = CommandSpec {
 };
 
 fn password(args: &mut Args) -> Parsed {
-    let (name, permission) = (operator::operator(args)?, operator::permission(args)?);
+    let name = operator::operator(args)?;
+    let permission = operator::permission(args)?;
     action(move |paths, console| {
         let token = new_token(&name)?;
         let report = edited(&paths.socket, |current| {

@@ -173,7 +173,8 @@ impl WebRouter {
 
     /// The report on an edit that changes nothing in `revision`, which may be out of date.
     fn unchanged(&self, revision: u64) -> EditReport {
-        let (asked, mut check) = (Stopwatch::start(), CurrencyCheck::new(revision, DECIDED_WITHIN));
+        let asked = Stopwatch::start();
+        let mut check = CurrencyCheck::new(revision, DECIDED_WITHIN);
         loop {
             let waited = asked.elapsed();
             if let Some(report) = check.outcome(&self.pages.control.status(), waited) {
@@ -219,7 +220,8 @@ fn require(WebUser { operator, .. }: &WebUser, least: Permission) -> Result<(), 
     if operator.permission >= least {
         return Ok(());
     }
-    let (name, needed) = (&operator.name, least.word());
+    let name = &operator.name;
+    let needed = least.word();
     let reason =
         format!("permission denied for operator {name}: this needs the permission {needed}");
     Err(ApiError::new(403, &reason))

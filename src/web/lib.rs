@@ -197,7 +197,8 @@ impl WebRouter {
 
     /// Carries out a control request, and joins its answers into one JSON text.
     fn forward(&self, call: &ApiCall<'_>, user: &WebUser, request: &Request) -> ApiResult {
-        let (mut parts, mut reports) = (String::new(), Vec::new());
+        let mut parts = String::new();
+        let mut reports = Vec::new();
         for response in self.operators.ask(&user.operator, call.client, request)? {
             if let Response::Error(error) = response {
                 return Err(error.into());

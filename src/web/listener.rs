@@ -114,7 +114,8 @@ impl WebThread {
     /// Serves clients until the plan changes.
     fn serve(&self, plan: &ListenerPlan) -> io::Result<()> {
         let certificate = plan.listener.has_tls().then(|| WebCertificate::new(self.source(plan)));
-        let (driver, control) = (Arc::clone(&self.web.driver), Arc::clone(&self.control));
+        let driver = Arc::clone(&self.web.driver);
+        let control = Arc::clone(&self.control);
         let pages =
             HttpRouter::new(driver, control, self.web.state_dir.clone(), &self.web.settings);
         let router = WebRouter::new(&self.web, pages, plan.clone(), Arc::clone(&self.sign_in));

@@ -219,12 +219,14 @@ impl WebRouter {
 
     /// `POST /api/logout`. Other nodes learn of it from the master.
     pub(super) fn logout(&self, user: &WebUser, document: &Document) -> ApiResult {
-        let (session, web) = (user.own_session()?.name(), &self.web);
+        let session = user.own_session()?.name();
+        let web = &self.web;
         log::info!("web: operator {} signs out", session.0);
         lock(&self.sign_in.unrecorded).push(session.clone());
         let mut answer = HttpResponse::json(200, "{}");
         if let Err(why) = self.sign_in.record(web, &session) {
-            let (sign_in, web) = (Arc::clone(&self.sign_in), Arc::clone(web));
+            let sign_in = Arc::clone(&self.sign_in);
+            let web = Arc::clone(web);
             let retry = move || {
                 while sign_in.record(&web, &session).is_err() {
                     pause(RETRY_PAUSE);
@@ -245,7 +247,8 @@ impl WebRouter {
         stored: Option<&PasswordHash>,
         password: &str,
     ) -> Result<bool, ApiError> {
-        let (document, mut verdict) = (self.pages.driver.committed(), Ok(false));
+        let document = self.pages.driver.committed();
+        let mut verdict = Ok(false);
         let mut verify = || {
             verdict = password::verify(stored, password, &ClusterDocument::of(&document).operators);
             matches!(verdict, Ok(true))
@@ -272,11 +275,13 @@ impl WebRouter {
         if let Some(why) = strength::weakness(&call.body.password, &names) {
             return Err(ApiError::new(422, &why).at("password"));
         }
-        let (scheme, salt): (_, [u8; SALT_BYTES]) = (self.web.common_scheme(), identity::random()?);
+        let scheme = self.web.common_scheme();
+        let salt: [u8; SALT_BYTES] = identity::random()?;
         let password = Some(self.sign_in.hashed(scheme, &call.body.password, &salt)?);
         let mut changed = None;
         self.commit(&mut |document| {
-            let (password, old) = (password.clone(), owner(document)?);
+            let password = password.clone();
+            let old = owner(document)?;
             let new = changed.insert(Operator { password, link: None, link_until: None, ..old });
             let body = yaml_edit::write(&document.body, &new.login_edits())?;
             Ok(self.pages.control.edit_as(&new.name, document.revision, &body))
@@ -289,7 +294,8 @@ impl WebRouter {
     /// Begins a session, always with a new id.
     fn begin(&self, call: &ApiCall<'_>, operator: Operator, document: &Document) -> ApiResult {
         log::info!("web: operator {} signs in from {}", operator.name, call.client);
-        let (id, now_ms) = (random_id()?, self.now_ms());
+        let id = random_id()?;
+        let now_ms = self.now_ms();
         let kind = if call.body.remember { CookieKind::Remembered } else { CookieKind::Brief };
         let name = operator.name.to_string();
         let session = WebSession { operator: name, id, began_ms: now_ms, renewed_ms: now_ms, kind };

@@ -20,7 +20,8 @@ use crate::extension::WebInterface;
 const CONNECTED_WITHIN: Duration = Duration::from_millis(500);
 
 pub(super) fn obstacle(web: &WebInterface, status: &StatusReport) -> Option<ObstacleReport> {
-    let (document, node) = (web.driver.committed(), web.driver.name());
+    let document = web.driver.committed();
+    let node = web.driver.name();
     let member = document.config.members.find(node)?;
     let settings = FullSections::of_revision(&document).web.as_ref()?;
     let url = settings.url.as_ref()?;

@@ -37,7 +37,8 @@ fn scheduled(every_s: u64) -> World {
     with_job(|job| {
         (job.mode, job.every) =
             (CheckMode::Beat(Duration::from_secs(GRACE_S)), Duration::from_secs(every_s));
-        let (expression, zone) = (format!("@every {every_s}"), "UTC".into());
+        let expression = format!("@every {every_s}");
+        let zone = "UTC".into();
         let calendar = Some(Arc::new(Every(every_s)) as Arc<dyn Calendar>);
         job.beat.schedule = Some(Box::new(BeatSchedule {
             expression,
@@ -226,7 +227,8 @@ fn a_late_job_recovers_with_a_beat_and_not_with_a_longer_period() {
 
 #[test]
 fn frequent_starts_cause_few_commits_and_a_pause_forgets_a_run() {
-    let (mut world, mut commits) = (periodic(60), 0);
+    let mut world = periodic(60);
+    let mut commits = 0;
     for step in [World::start, World::beat].iter().cycle().take(400) {
         let before = world.committed.clone();
         step(&mut world);

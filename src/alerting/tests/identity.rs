@@ -22,7 +22,8 @@ fn a_renamed_check_keeps_its_incident_acknowledgement_silence_and_note() {
     shows(&[MonitorRule::Renames, MonitorRule::RenameKeepsKeys], || {
         let mut world = settled(3, config(3, 1, 1));
         world.down_for(0, 20);
-        let (name, by) = (check_name(0), "anna".to_owned());
+        let name = check_name(0);
+        let by = "anna".to_owned();
         let check = Some(name.clone());
         world.command(MonitorCommand::Acknowledge { name, by: by.clone() });
         world.command(MonitorCommand::Silence { check: check.clone(), for_ms: 100_000, by });
@@ -33,7 +34,8 @@ fn a_renamed_check_keeps_its_incident_acknowledgement_silence_and_note() {
         world.run_for(20);
         world.rename_check(0, Rename::Stated);
         world.run_for(20);
-        let (record, name) = (&world.committed, Some(world.check(0)));
+        let record = &world.committed;
+        let name = Some(world.check(0));
         assert!(matches!(&record.incidents[..], [Incident { acknowledged: Some(_), .. }]));
         assert_eq!([&record.silences[0].check, &record.notes[0].check], [&name; 2]);
         world.up_for(0, 100);
@@ -78,7 +80,8 @@ fn a_renamed_job_keeps_its_last_beat() {
 /// Follows revisions whose checks are written `NAME FINGERPRINT [WAS]`. Returns, for the last ones,
 /// the check of the first revision whose history each has, or `new`.
 fn histories(revisions: &[&str]) -> Vec<String> {
-    let (mut record, mut config) = (Record::default(), MonitorConfig::default());
+    let mut record = Record::default();
+    let mut config = MonitorConfig::default();
     for (time, revision) in (0..).zip(revisions) {
         config.definitions.checks = definitions(revision);
         record.follow_edits(&config, WallTime(time));
@@ -92,7 +95,8 @@ fn histories(revisions: &[&str]) -> Vec<String> {
 fn definitions(revision: &str) -> BTreeMap<Name, Definition> {
     let entries = revision.split(", ").map(|entry| {
         let words: Vec<_> = entry.split(' ').collect();
-        let (fingerprint, was) = (words[1].parse().unwrap(), words.get(2).map(|it| (*it).into()));
+        let fingerprint = words[1].parse().unwrap();
+        let was = words.get(2).map(|it| (*it).into());
         (words[0].into(), Definition { fingerprint, was })
     });
     entries.collect()
@@ -102,7 +106,8 @@ fn definitions(revision: &str) -> BTreeMap<Name, Definition> {
 #[test]
 fn a_check_that_takes_the_name_of_a_removed_one_has_none_of_its_incidents() {
     for later in [["b 2", "a 3, b 2"], ["b 2", "a 2"]] {
-        let (mut record, mut config) = (Record::default(), MonitorConfig::default());
+        let mut record = Record::default();
+        let mut config = MonitorConfig::default();
         config.definitions.checks = definitions("a 1, b 2");
         record.follow_edits(&config, WallTime(0));
         let subject = Subject::Check("a".into(), None);
@@ -169,8 +174,8 @@ fn a_check_that_becomes_a_beat_gets_a_whole_period() {
 fn a_large_outage_and_a_check_that_keeps_failing_displace_only_their_own_incidents() {
     shows(&[MonitorRule::FairRetention], || {
         let ended = |check, minute: u64| {
-            let (subject, since) =
-                (Subject::Check(check_name(check), None), WallTime(minute * 60_000));
+            let subject = Subject::Check(check_name(check), None);
+            let since = WallTime(minute * 60_000);
             Incident { ended: Some(since), ..Incident::new(minute, subject, "".into(), since) }
         };
         let earlier = (0..3).map(|day| ended(0, day * 1440));

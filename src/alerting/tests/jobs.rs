@@ -120,8 +120,8 @@ fn only_the_last_failure_of_a_job_keeps_its_output_and_that_is_bounded() {
 /// R128
 #[test]
 fn again_repeats_only_interrupted_runs_and_not_for_ever() {
-    let (mut record, again) =
-        (JobRecord::default(), |at| Claim { repeats: true, ..claim("a", at) });
+    let mut record = JobRecord::default();
+    let again = |at| Claim { repeats: true, ..claim("a", at) };
     (0..ATTEMPTS_MAX).for_each(|_| run(&mut record, &again(0), None));
     assert_eq!(record.state_of(&again(0), minute(0)), SlotState::Closed);
     run(&mut record, &again(1), Some(1));
@@ -130,7 +130,8 @@ fn again_repeats_only_interrupted_runs_and_not_for_ever() {
 
 /// One step of a new master, and the record that it proposes.
 fn step(record: &Record, jobs: &JobRecord) -> Record {
-    let (config, now) = (config(3, 0), Now { wall: minute(9), local: LocalTime(1) });
+    let config = config(3, 0);
+    let now = Now { wall: minute(9), local: LocalTime(1) };
     let mut coordinator = Coordinator::new(1, "n0".into(), Arc::new(record.clone()), now);
     coordinator.follow_jobs(&config, jobs, now);
     coordinator.step(&config, &ReportTable::default(), &BTreeSet::new(), now);

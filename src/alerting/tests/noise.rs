@@ -338,7 +338,8 @@ fn three_checks_that_fail_within_a_minute_cause_one_round_of_probes() {
 
 #[test]
 fn a_node_whose_last_probe_could_not_run_probes_again_when_another_sees_a_failure() {
-    let (mut config, now) = (config(3, 1, 1), Now::default());
+    let mut config = config(3, 1, 1);
+    let now = Now::default();
     let check = check(&mut config, 0);
     let mut schedule = ProbeSchedule::new("shop", check, &check.nodes[0], now.local).unwrap();
     schedule.begin(now);

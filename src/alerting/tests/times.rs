@@ -131,7 +131,8 @@ fn reports_that_were_delayed_do_not_set_the_time_back() {
     assert_eq!(clock.read(at(0)), at(0));
     assert!(!clock.is_settled(at(0).local));
     for (sent, arrived) in [(1, 1), (2, 60), (3, 60)] {
-        let (wall, age_ms) = (true_time(sent), sent * 1000);
+        let wall = true_time(sent);
+        let age_ms = sent * 1000;
         for peer in ["b", "c"] {
             let sample = ClockSample { machine: wall, cluster: wall, age_ms };
             clock.receive(&peer.into(), sample, at(arrived).local);

@@ -26,7 +26,8 @@ impl World {
     /// Each message to the first contact, such as `down critical: warning to down`.
     fn changes(&self) -> Vec<String> {
         let line = |it: &Notice| {
-            let (before, after) = (it.previous_state().word(), it.state().word());
+            let before = it.previous_state().word();
+            let after = it.state().word();
             format!("{} {}: {before} to {after}", it.kind.word(), it.incident.severity.word())
         };
         let messages = self.arrivals.iter().filter(|it| index_of(&it.message.contact) == 0);
@@ -34,13 +35,15 @@ impl World {
     }
 
     fn silence(&mut self, check: usize, seconds: u64) {
-        let (check, by) = (Some(check_name(check)), "anna".to_owned());
+        let check = Some(check_name(check));
+        let by = "anna".to_owned();
         self.command(MonitorCommand::Silence { check, for_ms: seconds * 1000, by });
         self.run_for(3);
     }
 
     fn planned(&self) -> Vec<String> {
-        let (windows, now) = (self.windows.clone(), true_time(self.second));
+        let windows = self.windows.clone();
+        let now = true_time(self.second);
         let planned = self.committed.planned_work(&self.config, windows, now);
         planned.iter().map(ToString::to_string).collect()
     }

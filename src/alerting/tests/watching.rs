@@ -40,7 +40,8 @@ impl WatchedWorld {
     }
 
     fn silence(&mut self, node: Option<usize>, seconds: u64) {
-        let (check, for_ms) = (node.map(node_name), seconds * 1000);
+        let check = node.map(node_name);
+        let for_ms = seconds * 1000;
         self.command(MonitorCommand::Silence { check, for_ms, by: "root".into() });
         self.run_for(3);
     }
@@ -68,9 +69,11 @@ fn a_voter_that_is_silent_for_30_seconds_is_an_incident_even_without_checks() {
 
 /// A finding about the node `n2`.
 fn finding(subject: Subject) -> Vec<FindingSample> {
-    let (node, reason) = (Some(node_name(2)), "its hook is broken".into());
+    let node = Some(node_name(2));
+    let reason = "its hook is broken".into();
     let delay_min = std::time::Duration::ZERO;
-    let (title, advice) = ("n2 has a broken hook".into(), "repair it".into());
+    let title = "n2 has a broken hook".into();
+    let advice = "repair it".into();
     vec![FindingSample {
         subject,
         cause: IncidentCause::new("", "", node),
@@ -118,7 +121,8 @@ fn a_finding_with_a_delay_of_its_own_is_no_incident_before_that() {
 /// M25
 #[test]
 fn a_voter_that_cannot_vote_most_of_the_time_is_lost_once() {
-    let (mut world, mut news) = (settled(config(3, 0)), Vec::new());
+    let mut world = settled(config(3, 0));
+    let mut news = Vec::new();
     for _ in 0..10 {
         world.watchers[2].findings = finding(Subject::Node(node_name(2)));
         news.extend(world.news(20));
@@ -134,10 +138,8 @@ fn a_voter_that_cannot_vote_most_of_the_time_is_lost_once() {
 fn a_service_that_does_not_finish_starting_or_stopping_is_an_outage() {
     for condition in [ServiceCondition::Starting, ServiceCondition::Stopping] {
         let mut world = settled(config(3, 0));
-        let (master, web) = (
-            world.master_node().unwrap(),
-            ServiceSample { name: "web".into(), is_missing: false, condition },
-        );
+        let master = world.master_node().unwrap();
+        let web = ServiceSample { name: "web".into(), is_missing: false, condition };
         let mut news = Vec::new();
         for _ in 0..5 {
             let now = world.now(master).local;
@@ -227,7 +229,8 @@ fn during_maintenance_a_master_that_vanishes_with_its_services_is_told_and_a_cle
 /// R278
 #[test]
 fn a_service_that_keeps_crashing_recovers_only_when_it_has_run_for_a_while() {
-    let (mut world, mut news) = (settled(config(3, 0)), Vec::new());
+    let mut world = settled(config(3, 0));
+    let mut news = Vec::new();
     for _ in 0..5 {
         observe_web(&mut world, &ServiceCondition::Down("it has exited".into()));
         news.extend(world.news(20));
@@ -706,7 +709,8 @@ fn a_target_that_no_node_sees_up_is_unknown_and_not_partly_up() {
 
 #[test]
 fn the_new_subjects_are_stored_as_names_that_no_check_or_contact_can_have() {
-    let (node, name) = (node_name(0), check_name(0));
+    let node = node_name(0);
+    let name = check_name(0);
     for subject in [
         Subject::Node(node.clone()),
         Subject::Quorum(node.clone()),

@@ -120,11 +120,13 @@ fn watchdog_notes(node: &NodeSettings) -> Vec<String> {
 
 /// Whether this node's hardware watchdog is fast enough for the leases of its cluster.
 fn watchdog_fit(config: &Path, document: &Path) -> Option<String> {
-    let (config_text, document_text) = (read(config).ok()?, read(document).ok()?);
+    let config_text = read(config).ok()?;
+    let document_text = read(document).ok()?;
     let path = node::parse(&config_text, "node.yaml").ok()?.watchdog?;
     let timing = cluster::parse(&document_text, "cluster.yaml").ok()?.timing;
     let timeout = watchdog_device::read_attributes(&path).ok()?.timeout?;
-    let (seconds, reach) = (timeout.as_secs(), timing.reset_reach().as_millis());
+    let seconds = timeout.as_secs();
+    let reach = timing.reset_reach().as_millis();
     Some(match quorate_system::watchdog_device::fits(timeout, timing.reset_reach()) {
         true => {
             format!("watchdog: twice its {seconds} s fits into a lease, which allows {reach}ms")
@@ -202,7 +204,8 @@ pub(super) const TIMING: CommandSpec = CommandSpec {
 };
 
 fn parse_timing(args: &mut Args) -> Parsed {
-    let (source, format) = (TimingSource::parse(args), args.format());
+    let source = TimingSource::parse(args);
+    let format = args.format();
     action(move |_, console| timing(&source, format, console))
 }
 

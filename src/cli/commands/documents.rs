@@ -46,7 +46,8 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 };
 
 fn show(args: &mut Args) -> Parsed {
-    let (revision, format) = (args.revision()?, args.format());
+    let revision = args.revision()?;
+    let format = args.format();
     action(move |paths, console| {
         let mut report = match revision {
             Some(revision) => client::revision(&paths.socket, revision)?,
@@ -188,7 +189,8 @@ fn table(rows: &[RevisionReport], style: Style) -> String {
         });
         let change = if row.revision == 1 { "the first revision" } else { change };
         let who = row.author.as_deref().unwrap_or("-");
-        let (revision, when) = (row.revision.to_string(), when(row));
+        let revision = row.revision.to_string();
+        let when = when(row);
         let change = style.cut(change, CHANGE_WIDTH);
         line(style, width, [&revision, &when, who, &counts, change.trim_end()])
     });

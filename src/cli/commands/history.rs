@@ -52,7 +52,8 @@ pub(super) const HISTORY: CommandSpec = CommandSpec {
 };
 
 fn parse(args: &mut Args) -> Parsed {
-    let (count, format) = (args.newest()?, args.format());
+    let count = args.newest()?;
+    let format = args.format();
     match ["all", "documents", "patch"].map(|flag| args.has(flag)) {
         [false, false, false] => {
             action(move |paths, console| masterships(paths, count, format, console))

@@ -270,7 +270,8 @@ fn run(
     console: &mut Console<'_>,
 ) -> Outcome {
     console.note("running it now; its output follows");
-    let (environment, stdin) = (context.environment(), context.stdin());
+    let environment = context.environment();
+    let stdin = context.stdin();
     let output = Output::Shown;
     let task = OneShot {
         account: None,

@@ -230,7 +230,8 @@ fn list(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) -> Out
 
 /// `quorate invite --revoke INVITE`.
 fn revoke(socket: &ResolvedPath, id: InviteId, console: &mut Console<'_>) -> Outcome {
-    let (id, now) = (id.to_string(), wall_seconds(Duration::ZERO));
+    let id = id.to_string();
+    let now = wall_seconds(Duration::ZERO);
     let mut is_open = true;
     let report = edited(socket, |current| {
         is_open = current.pending.invites.iter().any(|invite| invite.id == id);

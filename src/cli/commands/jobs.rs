@@ -49,7 +49,8 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 };
 
 fn list(args: &mut Args) -> Parsed {
-    let (mut selection, format) = (Selection::parse(args)?, args.format());
+    let mut selection = Selection::parse(args)?;
+    let format = args.format();
     action(move |paths, console| {
         let mut report: JobsReport = client::ask(&paths.socket, &Request::Jobs {}, ANSWER_LIMIT)?;
         selection.retain(&mut report.jobs, |job| &job.name)?;
@@ -96,8 +97,8 @@ fn text(report: &JobsReport, runs_max: usize, style: Style) -> String {
     let mut table = TextTable::new(&["job", "result", "slot", "node", "started", "took"], style);
     for job in &report.jobs {
         for run in job.runs.iter().take(runs_max) {
-            let (slot, has_started) =
-                (run.slot.replace('T', " ").replace('Z', ""), has_started(run));
+            let slot = run.slot.replace('T', " ").replace('Z', "");
+            let has_started = has_started(run);
             // The date is that of the slot, or close to it.
             let time = run.at.split_once('T').map_or("", |(_, time)| time.trim_end_matches('Z'));
             let started = if has_started { time } else { "" };

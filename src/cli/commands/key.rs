@@ -65,7 +65,8 @@ pub(super) const ROTATE: CommandSpec = CommandSpec {
 
 /// Starts or continues a rotation, and waits for its end.
 fn rotate(args: &mut Args) -> Parsed {
-    let (timeout, format) = (args.duration("wait", Duration::from_secs(30))?, args.format());
+    let timeout = args.duration("wait", Duration::from_secs(30))?;
+    let format = args.format();
     action(move |paths, console| {
         let waited = Stopwatch::start();
         let mut report: KeyReport =

@@ -49,7 +49,9 @@ pub(super) const TRANSFER: CommandSpec = CommandSpec {
 };
 
 fn transfer(args: &mut Args) -> Parsed {
-    let (wanted, is_forced, format) = (args.optional_node()?, args.has("force"), args.format());
+    let wanted = args.optional_node()?;
+    let is_forced = args.has("force");
+    let format = args.format();
     if is_forced && wanted.is_none() {
         return Err(args.error("--force needs a node: quorate transfer NODE --force"));
     }
@@ -107,7 +109,8 @@ pub(super) const STEP_DOWN: CommandSpec = CommandSpec {
 };
 
 fn step_down(args: &mut Args) -> Parsed {
-    let (hold_off, format) = (args.duration("for", Duration::from_secs(60))?, args.format());
+    let hold_off = args.duration("for", Duration::from_secs(60))?;
+    let format = args.format();
     let limit = args.duration("wait", SERVICES_WITHIN)?;
     action(move |paths, console| {
         let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
@@ -131,7 +134,8 @@ fn print_takeover(
         console.print(&format!("{}\n", report.message))?;
     }
     let takeover = Takeover::wait(socket, &report, limit, |words| console.note(words));
-    let (end, unconfirmed) = (takeover.outcome(), takeover.unconfirmed());
+    let end = takeover.outcome();
+    let unconfirmed = takeover.unconfirmed();
     if format == Format::Json {
         let failure = end.as_ref().err().map(|it| it.message.replace('\n', "; "));
         report.message.extend(failure.iter().chain(&unconfirmed).map(|it| format!("; {it}")));

@@ -92,7 +92,8 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 };
 
 fn list(args: &mut Args) -> Parsed {
-    let (mut selection, format) = (Selection::parse(args)?, args.format());
+    let mut selection = Selection::parse(args)?;
+    let format = args.format();
     action(move |paths, console| {
         let document = committed(&paths.socket)?;
         let config = cluster::parse_agreed(&document.body, "cluster.yaml").map_err(invalid)?;

@@ -80,7 +80,8 @@ pub(super) const ADD: CommandSpec = CommandSpec {
 
 fn add(args: &mut Args) -> Parsed {
     let name = operator(args)?;
-    let (wanted, is_forced) = (permission(args)?, args.has("force"));
+    let wanted = permission(args)?;
+    let is_forced = args.has("force");
     action(move |paths, console| {
         if !is_forced {
             check_releases(&paths.socket)?;
@@ -152,16 +153,18 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 };
 
 fn list(args: &mut Args) -> Parsed {
-    let (mut selection, format) = (Selection::parse(args)?, args.format());
+    let mut selection = Selection::parse(args)?;
+    let format = args.format();
     action(move |paths, console| {
         let current = CurrentDocument::of(&paths.socket)?;
         let mut all = operators(&current)?;
         selection.retain(&mut all, |operator| operator.name.as_str())?;
         let width = all.iter().map(|operator| operator.name.as_str().len()).max().unwrap_or(0);
         for operator in &all {
-            let (name, key) = (operator.name.to_string(), format!("SHA256:{}", operator.pin));
-            let (permission, password) =
-                (operator.permission.word().to_owned(), operator.password.is_some());
+            let name = operator.name.to_string();
+            let key = format!("SHA256:{}", operator.pin);
+            let permission = operator.permission.word().to_owned();
+            let password = operator.password.is_some();
             match format {
                 Format::Text => {
                     let key = if operator.has_key() { key.as_str() } else { "no key" };

@@ -133,7 +133,8 @@ impl Pull<'_> {
         // Removals come first: a new service may have the address or the unit of a removed one.
         let (removed, wanted): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_removed);
         let removal = self.remove(&removed, console);
-        let (mut files, mut exit) = (Vec::new(), None);
+        let mut files = Vec::new();
+        let mut exit = None;
         let mut report = |name: &str, failure: Failure, console: &mut Console<'_>| {
             console.note(&format!("quorate: service {name}: {}", printable(&failure.message)));
             exit.get_or_insert(failure.exit);
@@ -249,7 +250,8 @@ impl Pull<'_> {
     fn remove(&self, removed: &[String], console: &mut Console<'_>) -> Result<(), Failure> {
         let mut files = Vec::new();
         for name in removed {
-            let (old, path) = (self.local_text(name)?, file_of(self.paths, name));
+            let old = self.local_text(name)?;
+            let path = file_of(self.paths, name);
             if path.exists() {
                 let sides = [&path.display().to_string(), "removed from the cluster"];
                 console.print(&self.difference(&old, "", sides))?;

@@ -59,7 +59,8 @@ pub(super) const TEST: CommandSpec = CommandSpec {
 
 fn test(args: &mut Args) -> Parsed {
     let word = args.name("SERVICE|FILE")?;
-    let (has_steps, is_forced) = (args.has("steps"), args.has("force"));
+    let has_steps = args.has("steps");
+    let is_forced = args.has("force");
     action(move |paths, console| {
         let is_installed = service::is_name(&word);
         let path = if is_installed { file_of(paths, &word) } else { PathBuf::from(&word) };
@@ -243,7 +244,8 @@ fn try_steps(
 
 /// Leaves the steps that could not be stopped to the service runner (R253).
 fn repeat_stop(socket: &ResolvedPath, service: &Service) -> TrialResult {
-    let (name, digest) = (service.name.clone(), service.digest.clone());
+    let name = service.name.clone();
+    let digest = service.digest.clone();
     let request = Request::Service { request: ServiceRequest::StopFailed { name, digest } };
     TrialResult::Warning(match client::ask::<()>(socket, &request, ANSWER_LIMIT) {
         Ok(()) => {
@@ -271,7 +273,8 @@ fn clear_failure(
     }
     // The status has no such finding on the master, or while the service is stopped.
     let had_failed = last_failure(&before, name).is_some();
-    let (digest, worked_ms) = (service.digest.clone(), milliseconds(span));
+    let digest = service.digest.clone();
+    let worked_ms = milliseconds(span);
     let request = ServiceRequest::Proven { name: name.clone(), digest, worked_ms };
     if let Err(error) = client::ask::<()>(socket, &Request::Service { request }, CLEARED_WITHIN) {
         let result = match had_failed {
@@ -281,7 +284,8 @@ fn clear_failure(
         return Ok(if print_results([result].iter(), console)? { Exit::Done } else { Exit::No });
     }
     let again = if had_failed { " again" } else { "" };
-    let (node, began) = (&before.node, Stopwatch::start());
+    let node = &before.node;
+    let began = Stopwatch::start();
     loop {
         let status = client::status(socket, ANSWER_LIMIT)?;
         let result = match own_entry(&status, name).and_then(|it| it.obstacle.as_ref()) {

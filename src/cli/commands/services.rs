@@ -192,7 +192,8 @@ pub struct ServicesReport {
 }
 
 fn list(args: &mut Args) -> Parsed {
-    let (mut selection, format) = (Selection::parse(args)?, args.format());
+    let mut selection = Selection::parse(args)?;
+    let format = args.format();
     action(move |paths, console| {
         let mut status = client::status(&paths.socket, ANSWER_LIMIT)?;
         selection.retain(&mut status.services, |service| &service.name)?;
@@ -267,7 +268,8 @@ fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
             }
         }
     };
-    let (causes, mut remarks) = (assessment::Causes::of(all), Vec::new());
+    let causes = assessment::Causes::of(all);
+    let mut remarks = Vec::new();
     for finding in all.iter().filter(|it| it.needs_action()).filter(is_relevant) {
         let root = causes.root_of(finding);
         let remark = format!("{}: {}", root.message, root.advice);
@@ -297,7 +299,8 @@ pub fn file_of(paths: &Paths, name: &str) -> PathBuf {
 }
 
 fn write(args: &mut Args) -> Parsed {
-    let (name, is_new) = (service_name(args)?, args.command == Some("service add"));
+    let name = service_name(args)?;
+    let is_new = args.command == Some("service add");
     let usage = format!(
         "write quorate {} {name} address=192.0.2.10, for example",
         args.command.unwrap_or_default()
@@ -306,7 +309,8 @@ fn write(args: &mut Args) -> Parsed {
     while let Some(word) = args.operand()? {
         words.push(word);
     }
-    let (is_dry_run, is_forced) = (args.has("dry-run"), args.has("force"));
+    let is_dry_run = args.has("dry-run");
+    let is_forced = args.has("force");
     if words.is_empty() && (is_new || !is_forced) {
         return Err(args.error(format!("KEY=VALUE is missing: {usage}")));
     }
@@ -381,7 +385,8 @@ pub(super) fn could_run(
     old: &str,
     console: &mut Console<'_>,
 ) -> Result<bool, Failure> {
-    let (name, path) = (&service.name, file_of(paths, &service.name));
+    let name = &service.name;
+    let path = file_of(paths, &service.name);
     let before = service::parse(name, old, "").ok();
     let trial = trial(paths)?;
     let mut results = examine(paths, &trial, service, before.as_ref());
@@ -581,7 +586,8 @@ pub(super) fn conflicts(
             return vec![TrialResult::Warning(why)];
         }
     };
-    let (began, mut master) = (Stopwatch::start(), None);
+    let began = Stopwatch::start();
+    let mut master = None;
     while !held.is_empty() {
         let Ok(status) = client::status(socket, ANSWER_LIMIT) else { break };
         let running = status.services.iter().filter(|it| it.node.is_some());
@@ -689,7 +695,8 @@ pub(super) fn put_into_effect(
 /// What the node `id` has to pull before it runs the services as the cluster wants them.
 pub(super) fn missing_pull(status: &StatusReport, id: &str) -> Option<String> {
     let gap = |service: &ServiceReport| {
-        let (name, node) = (&service.name, service.on(id)?);
+        let name = &service.name;
+        let node = service.on(id)?;
         if node.problem == Some(ServiceProblem::Missing) && !service.pending {
             return Some(format!("lacks the service {name}"));
         }
@@ -754,7 +761,8 @@ pub(super) fn delete(paths: &Paths, name: &str) -> Result<bool, Failure> {
 }
 
 fn switch_service(args: &mut Args) -> Parsed {
-    let (name, stops) = (service_name(args)?, args.command == Some("service stop"));
+    let name = service_name(args)?;
+    let stops = args.command == Some("service stop");
     let is_dry_run = args.has("dry-run");
     let edit = if stops {
         YamlEdit::PutEntry(STOPPED_KEY, YamlValue::Word(name.clone()))

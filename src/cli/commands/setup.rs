@@ -51,8 +51,11 @@ pub(super) const INIT: CommandSpec = CommandSpec {
 };
 
 fn initialize(args: &mut Args) -> Parsed {
-    let (name, advertise) = (args.text("name")?, args.address("advertise")?);
-    let (cluster, from, renew) = (args.text("cluster")?, args.path("from")?, args.has("renew"));
+    let name = args.text("name")?;
+    let advertise = args.address("advertise")?;
+    let cluster = args.text("cluster")?;
+    let from = args.path("from")?;
+    let renew = args.has("renew");
     if renew && (cluster.is_some() || from.is_some()) {
         let alone = "--renew gives this disk a new storage id: use it without --cluster and --from";
         return Err(args.error(alone));
@@ -130,7 +133,8 @@ fn join(args: &mut Args) -> Parsed {
         let at = at.unwrap_or_default();
         return Err(args.error(format!("--at {}: {error}", at.escape_debug())));
     }
-    let (name, advertise) = (args.text("name")?, args.address("advertise")?);
+    let name = args.text("name")?;
+    let advertise = args.address("advertise")?;
     let timeout = args.duration("wait", Duration::from_secs(30))?;
     let starts = args.has("start");
     action(move |paths, console| {

@@ -27,7 +27,8 @@ pub(super) const STATUS: CommandSpec = CommandSpec {
 };
 
 fn status(args: &mut Args) -> Parsed {
-    let (is_watch, format) = (args.has("watch"), args.format());
+    let is_watch = args.has("watch");
+    let format = args.format();
     action(move |paths, console| {
         if is_watch {
             let query = |socket: &ResolvedPath| -> watch::Answer {

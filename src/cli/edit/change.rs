@@ -193,7 +193,8 @@ pub fn edit(
     let _lock = EditLock::take(socket, flags.timeout);
     let asked = Stopwatch::start();
     let mut before = committed(socket)?;
-    let (mut located, mut unconfirmed) = (None, None::<EditReport>);
+    let mut located = None;
+    let mut unconfirmed = None::<EditReport>;
     loop {
         let (text, effects) = match yaml_edit::write_with_effects(&before.body, &edits) {
             Ok(edited) => (edited.text, edited.effects),

@@ -89,8 +89,11 @@ fn user() -> String {
 /// Waits until nothing runs as master on any node and nothing of it is left, as `maintenance on
 /// --stop` wants it. The time does not run while the master is stopping (R83).
 pub(super) fn await_stop(socket: &ResolvedPath, console: &mut Console<'_>) -> Outcome {
-    let (mut waited, mut unchanged) = (Stopwatch::start(), Stopwatch::start());
-    let (mut has_begun, mut last, mut is_shown) = (false, String::new(), false);
+    let mut waited = Stopwatch::start();
+    let mut unchanged = Stopwatch::start();
+    let mut has_begun = false;
+    let mut last = String::new();
+    let mut is_shown = false;
     loop {
         let status = client::status(socket, ANSWER_LIMIT)?;
         match status.suspended {

@@ -124,7 +124,8 @@ pub fn unchanged(
     before: &DocumentReport,
     timeout: Duration,
 ) -> Result<EditReport, Failure> {
-    let (asked, mut check) = (Stopwatch::start(), CurrencyCheck::new(before.revision, timeout));
+    let asked = Stopwatch::start();
+    let mut check = CurrencyCheck::new(before.revision, timeout);
     loop {
         let waited = asked.elapsed();
         if let Some(report) = check.outcome(&client::status(socket, ANSWER_LIMIT)?, waited) {

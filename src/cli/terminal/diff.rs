@@ -61,7 +61,8 @@ fn show(text: &mut String, lines: &[(char, &str)], begin: usize, end: usize) {
         // An empty range is positioned at the line before it.
         (before + usize::from(length > 0), length)
     };
-    let (old, new) = (place('+'), place('-'));
+    let old = place('+');
+    let new = place('-');
     let written = writeln!(text, "@@ -{},{} +{},{} @@", old.0, old.1, new.0, new.1);
     written.expect("writing to a String succeeds");
     for (mark, line) in &lines[begin..end] {
@@ -75,7 +76,8 @@ fn show(text: &mut String, lines: &[(char, &str)], begin: usize, end: usize) {
 fn compared<'a>(old: &'a str, new: &'a str) -> Vec<(char, &'a str)> {
     let [old, new] = [old, new].map(|text| text.lines().collect::<Vec<_>>());
     let mut lines = Vec::new();
-    let (mut at, mut there) = (0, 0);
+    let mut at = 0;
+    let mut there = 0;
     for (kept, its_place) in common_lines(&old, &new) {
         lines.extend(old[at..kept].iter().map(|line| ('-', *line)));
         lines.extend(new[there..its_place].iter().map(|line| ('+', *line)));
@@ -96,7 +98,8 @@ pub(crate) fn common_lines(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let [old_rest, new_rest] = [old_rest, new_rest].map(|rest| &rest[..rest.len() - tail]);
     let mut pairs: Vec<_> = (0..alike).map(|line| (line, line)).collect();
     if old_rest.len().saturating_mul(new_rest.len()) <= PAIRS_MAX {
-        let (mut at, mut there) = (alike, alike);
+        let mut at = alike;
+        let mut there = alike;
         for found in diff::slice(old_rest, new_rest) {
             match found {
                 diff::Result::Left(_) => at += 1,

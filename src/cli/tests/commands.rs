@@ -342,7 +342,8 @@ fn a_document_is_current_only_after_new_word_from_the_master_or_a_majority() {
     assert_eq!(outcomes(&[(&near, 60), (&near, 90)]), "waits unchanged");
     assert_eq!(outcomes(&[(&StatusReport { master: None, ..follower() }, 90)]), "unchanged");
     assert_eq!(outcomes(&[(&alone(), 0), (&alone(), 60)]), "waits rejected-not-master");
-    let (mut behind, mut later) = (follower(), follower());
+    let mut behind = follower();
+    let mut later = follower();
     behind.peers[0].position.as_mut().unwrap().version += 1;
     later.committed.version += 1;
     assert_eq!(outcomes(&[(&behind, 90), (&later, 95)]), "waits unchanged");
@@ -439,7 +440,8 @@ fn following_events_goes_on_with_the_next_daemon_which_counts_from_one() {
     };
     let answer = move || {
         let [first, second] = ["first", "second"];
-        let (kept, next) = (event(5, first), event(6, first));
+        let kept = event(5, first);
+        let next = event(6, first);
         let mut stream = listener.accept().unwrap().0;
         converse(&mut stream, &[kept.clone(), Response::EndOfEvents]);
         converse(&mut stream, &[kept, next]);

@@ -44,7 +44,10 @@ fn the_difference_of_two_huge_texts_is_all_of_both() {
 #[test]
 fn the_line_of_a_node_is_shown_only_if_it_changes() {
     let node = |name: &str| format!("  - {{id: {name}, key: \"SHA256:00\"}}\n");
-    let (a, b, c) = (node("a"), node("b"), node("c"));
-    let (old, new) = (format!("nodes:\n{a}{b}"), format!("nodes:\n{c}{b}checks: []\n"));
+    let a = node("a");
+    let b = node("b");
+    let c = node("c");
+    let old = format!("nodes:\n{a}{b}");
+    let new = format!("nodes:\n{c}{b}checks: []\n");
     assert_snapshot("diff/node_lines", &difference(&old, &new, NAMES));
 }

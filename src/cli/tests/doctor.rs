@@ -404,8 +404,8 @@ fn consequences_are_printed_only_with_all() {
         (report.status.storage_failed, report.status.vote_ready) = (true, Some(false));
     });
     let diagnosis = Diagnosis::of(&facts);
-    let (short, long) =
-        (problems(&facts, &diagnosis, Style::PLAIN), page(&facts, &diagnosis, Style::PLAIN));
+    let short = problems(&facts, &diagnosis, Style::PLAIN);
+    let long = page(&facts, &diagnosis, Style::PLAIN);
     assert!(short.contains("(disk-bad)") && !short.contains("(cannot-vote)"), "{short}");
     assert!(long.contains("(cannot-vote)"), "{long}");
     assert_snapshot_of_cases("doctor/consequences", [("doctor", short), ("doctor --all", long)]);

@@ -286,7 +286,8 @@ fn read<'a>(
         is_understood: is_supported && source.is_understood(),
         whole: OpaqueDocument(None),
     };
-    let (pending, forced) = (PendingMembers { invites, newcomers }, top.forced.flatten());
+    let pending = PendingMembers { invites, newcomers };
+    let forced = top.forced.flatten();
     let document = ClusterDocument {
         config,
         pending,
@@ -361,7 +362,9 @@ pub fn document_and_zones(
     let (text, ClusterDocument { zones, .. }) = spelled(text, file)?;
     // The stored text is read as every other node reads it, not as it was typed.
     let config = parse_agreed(&text, file)?;
-    let (hash, body, config) = (hash(&text), text.into(), Arc::new(config));
+    let hash = hash(&text);
+    let body = text.into();
+    let config = Arc::new(config);
     Ok((Document { position, revision, hash, body, config, byline: None, attachment: None }, zones))
 }
 
@@ -433,7 +436,8 @@ fn membership(
         problem.hint("below `nodes:`, write one line `  - {id: ..., address: ...}` for each node")
     })?;
     let lines = items.iter().map(|item| item.table(&MEMBER)).collect::<Result<Vec<_>, _>>()?;
-    let (mut members, mut newcomers) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut newcomers = Vec::new();
     for line in &lines {
         let keys = MemberKeys::read(line)?;
         newcomers.extend(keys.newcomer(line)?);

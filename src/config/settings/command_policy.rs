@@ -43,7 +43,8 @@ impl Default for CommandPolicy {
 impl CommandPolicy {
     /// Its line in node.yaml, unless it is the default.
     pub(super) fn render(&self) -> Option<String> {
-        let (commands, user) = (render(&self.commands), quoted(&self.user));
+        let commands = render(&self.commands);
+        let user = quoted(&self.user);
         (*self != Self::default())
             .then(|| format!("checks: {{commands: {commands}, user: {user}}}"))
     }

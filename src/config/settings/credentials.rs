@@ -50,7 +50,8 @@ impl Credentials {
     }
 
     pub fn of(ClusterDocument { config, operators, pending, .. }: &ClusterDocument) -> Self {
-        let (members, invites) = (config.members.clone(), pending.invites.clone());
+        let members = config.members.clone();
+        let invites = pending.invites.clone();
         Self { members, operators: operators.clone(), invites }
     }
 

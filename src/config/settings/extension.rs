@@ -228,7 +228,8 @@ pub(super) fn refuse_unread_changes(
     if is_full() || before.is_empty() {
         return Ok(());
     }
-    let (old, new) = (yaml::read(before, file)?, yaml::read(&masks::restored(text, before), file)?);
+    let old = yaml::read(before, file)?;
+    let new = yaml::read(&masks::restored(text, before), file)?;
     for key in UNREAD_KEYS {
         let path = [Step::Key(key.name.into())];
         if old.at(&path) != new.at(&path) {

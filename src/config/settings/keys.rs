@@ -102,7 +102,8 @@ pub const VALUES: &str = "All files are plain YAML, without anchors, tags or a s
 impl File {
     /// All its mappings, each once, the top level first.
     pub fn mappings(&self) -> Vec<&'static Mapping> {
-        let (mut all, mut pending) = (Vec::<&Mapping>::new(), vec![self.top]);
+        let mut all = Vec::<&Mapping>::new();
+        let mut pending = vec![self.top];
         while let Some(mapping) = pending.pop() {
             if all.iter().all(|known| known.place != mapping.place) {
                 all.push(mapping);
@@ -400,7 +401,9 @@ pub(super) const fn is_same(left: &[u8], right: &[u8]) -> bool {
 
 /// The keys with these `names`, for a mapping that has only some of a struct's keys.
 pub const fn select<const N: usize>(keys: &[Key], names: [&str; N]) -> [Key; N] {
-    let (mut selected, mut done, mut at) = ([keys[0]; N], 0, 0);
+    let mut selected = [keys[0]; N];
+    let mut done = 0;
+    let mut at = 0;
     // The names are in the order of `keys`. An unknown one fails the build.
     while done < N {
         if is_same(keys[at].name.as_bytes(), names[done].as_bytes()) {
@@ -416,7 +419,8 @@ pub const fn select<const N: usize>(keys: &[Key], names: [&str; N]) -> [Key; N] 
 #[macro_export]
 macro_rules! column_of {
     ($table:expr, $field:tt) => {{
-        let (mut column, mut at) = ([$table[0].$field; $table.len()], 1);
+        let mut column = [$table[0].$field; $table.len()];
+        let mut at = 1;
         while at < $table.len() {
             column[at] = $table[at].$field;
             at += 1;

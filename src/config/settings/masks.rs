@@ -156,7 +156,8 @@ fn restored_by(scalars: ScalarSearch, text: &str, known: &str) -> String {
     let safe = rewritten(text, &own, &|scalar| Some(quoted(&write(scalar)?)));
     // An unchanged value keeps its quotes, so that an unchanged text is the same document.
     let faithful = rewritten(text, &own, &|scalar| {
-        let (value, place) = (write(scalar)?, scalar.secrets.first().map(|(_, mask)| mask));
+        let value = write(scalar)?;
+        let place = scalar.secrets.first().map(|(_, mask)| mask);
         // The small build masks names too, which changes the places below them.
         let masks = [place.map(String::as_str), find_mask(&scalar.value)];
         let is_same = |it: &&Scalar| {
@@ -222,7 +223,8 @@ fn secret_of<'a>(scalars: &'a [Scalar], mask: &str) -> Option<&'a str> {
 
 /// `text` with the YAML that `new` returns, if any, in place of each of its `scalars`.
 fn rewritten(text: &str, scalars: &[Scalar], new: &dyn Fn(&Scalar) -> Option<String>) -> String {
-    let (mut result, mut done) = (String::with_capacity(text.len()), 0);
+    let mut result = String::with_capacity(text.len());
+    let mut done = 0;
     for scalar in scalars {
         if let Some(yaml) = new(scalar) {
             result += &text[done..scalar.span.start];
@@ -260,7 +262,8 @@ fn scalars(text: &str) -> Option<Vec<Scalar>> {
 
 /// The same for a service file.
 fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
-    let (top, mut found) = (super::service::file().top, Vec::new());
+    let top = super::service::file().top;
+    let mut found = Vec::new();
     if text.is_empty() {
         return Some(found);
     }
@@ -366,7 +369,8 @@ pub(super) fn secrecy_at(top: &Mapping, path: &[Step]) -> Secrecy {
         return Secrecy::Plain;
     }
     let names: Vec<_> = path.iter().filter_map(key_of).collect();
-    let (mut key, mut below) = (top.get(names[0]), &names[1..]);
+    let mut key = top.get(names[0]);
+    let mut below = &names[1..];
     while let (Some(mapping), [name, rest @ ..]) = (key.and_then(|key| key.mapping), below)
         && mapping.has_secrets()
     {
@@ -464,7 +468,9 @@ fn in_argument(before: &[&str], word: &str) -> Vec<Range<usize>> {
     if !word.contains(' ') {
         return secrets_from(None, word);
     }
-    let (mut secrets, mut earlier, mut at) = (Vec::new(), Vec::new(), 0);
+    let mut secrets = Vec::new();
+    let mut earlier = Vec::new();
+    let mut at = 0;
     for part in word.split(' ') {
         let bare = part.trim_matches(['"', '\'']);
         let start = at + part.len() - part.trim_start_matches(['"', '\'']).len();
@@ -602,7 +608,8 @@ fn in_url(url: &str) -> Vec<Range<usize>> {
     let Some((_, query)) = url[end..].split_once('?') else { return secrets };
     let mut next = url.len() - query.len();
     for pair in query.split('&') {
-        let ((name, value), end) = (pair.split_once('=').unwrap_or(("", pair)), next + pair.len());
+        let (name, value) = pair.split_once('=').unwrap_or(("", pair));
+        let end = next + pair.len();
         if is_sensitive(name) || value.len() >= TOKEN_BYTES_MIN {
             secrets.push(end - value.len()..end);
         }

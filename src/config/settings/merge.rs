@@ -22,7 +22,8 @@ pub(super) fn merge(
     entries: &mut Entries,
     pairs: &[(String, String)],
 ) -> Result<(), String> {
-    let (before, mut given) = (entries.clone(), Vec::new());
+    let before = entries.clone();
+    let mut given = Vec::new();
     let present = spelling::kind(mapping, entries);
     let kind = pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
     if kind != present
@@ -92,7 +93,8 @@ fn assign(
         let secret = YamlNode::Table(vec![("file".to_owned(), file.clone())]);
         return assign(mapping, entries, &[name], Some(secret));
     }
-    let (inner, stored) = (key.and_then(|it| it.mapping), get(entries, name));
+    let inner = key.and_then(|it| it.mapping);
+    let stored = get(entries, name);
     let has_keywords =
         key.is_some_and(|it| matches!(it.value, ValueType::Switch | ValueType::Choice));
     let mut keys = match (stored, inner) {

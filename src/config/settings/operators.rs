@@ -139,7 +139,8 @@ pub fn parse_operators(text: &str) -> Result<Vec<Operator>, ConfigError> {
 /// neither bring back an old password nor remove a new one.
 pub fn with_logins_of(text: &str, present: &str) -> Result<String, YamlEditError> {
     let [new, old] = [text, present].map(|it| parse_operators(it).map_err(YamlEditError::Wrong));
-    let (old, mut edits) = (old?, Vec::new());
+    let old = old?;
+    let mut edits = Vec::new();
     for operator in new? {
         let wanted = old.iter().find(|it| it.name == operator.name).cloned();
         let wanted = wanted.unwrap_or_else(|| Operator::without_key(operator.name.clone()));

@@ -40,7 +40,8 @@ impl ResolvedPath {
     }
 
     pub fn remote(remote: Remote) -> Self {
-        let (path, origin) = (PathBuf::from(&remote.host), "--host".to_owned());
+        let path = PathBuf::from(&remote.host);
+        let origin = "--host".to_owned();
         Self { path, origin, remote: Some(Box::new(remote)) }
     }
 }

@@ -151,7 +151,8 @@ fn process_name(field: &Field<'_>) -> Result<String, ConfigError> {
 
 /// The rule for the name keeps editors of cluster.yaml from exploring other files of a node.
 fn pidfile(field: &Field<'_>) -> Result<PathBuf, ConfigError> {
-    let (path, text) = (field.absolute_path()?, field.text()?.to_ascii_lowercase());
+    let path = field.absolute_path()?;
+    let text = field.text()?.to_ascii_lowercase();
     let is_named = text.rsplit('/').next().is_some_and(|name| name.contains("pid"));
     if is_named && !text.contains(char::is_control) {
         return Ok(path);

@@ -89,9 +89,11 @@ impl<'a> Source<'a> {
         strictness: Strictness,
     ) -> Result<Self, ConfigError> {
         let tree = yaml::read(text, file)?;
-        let (has_unknown, respellings) = (Cell::new(false), RefCell::default());
+        let has_unknown = Cell::new(false);
+        let respellings = RefCell::default();
         let top = Cell::new(const { &Mapping::new("", &[]) });
-        let (requirement, zones) = (RefCell::default(), RefCell::default());
+        let requirement = RefCell::default();
+        let zones = RefCell::default();
         Ok(Self {
             text,
             file,
@@ -219,7 +221,8 @@ impl<'a> Field<'a> {
 
     /// An error that quotes this value, which is not `what`.
     pub fn invalid(&self, what: &str, hint: &str) -> ConfigError {
-        let (name, text) = (self.name(), self.literal().unwrap_or_default());
+        let name = self.name();
+        let text = self.literal().unwrap_or_default();
         self.problem(format!("{name} is `{}`, which is not {what}", text.escape_debug())).hint(hint)
     }
 
@@ -823,7 +826,8 @@ impl<'a> Table<'a> {
         let field = self.field(key).filter(|field| *field.tree != YamlNode::Nothing);
         let items = field.map_or(Ok(Vec::new()), |field| field.items())?;
         let Some(extra) = items.get(most) else { return Ok(items) };
-        let (name, count) = (key.name, items.len());
+        let name = key.name;
+        let count = items.len();
         Err(extra.problem(format!("`{name}` has {count} items, but at most {most} are allowed")))
     }
 

@@ -10,7 +10,8 @@ const FRAGMENT_BYTES: usize = 8;
 /// URL, JSON or HTML. It builds an index of `text`: pass an excerpt.
 pub fn redact(text: &str, secrets: &[String]) -> String {
     let is_secret = secret_bytes(text, secrets);
-    let (mut shown, mut was_secret) = (String::new(), false);
+    let mut shown = String::new();
+    let mut was_secret = false;
     for (at, character) in text.char_indices() {
         match (is_secret[at], was_secret) {
             (false, _) => shown.push(character),
@@ -44,7 +45,8 @@ fn secret_bytes(text: &str, secrets: &[String]) -> Vec<bool> {
 }
 
 fn forms(secret: &str) -> Vec<String> {
-    let (mut url, mut json) = (String::new(), String::new());
+    let mut url = String::new();
+    let mut json = String::new();
     for byte in secret.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
             url.push(byte.into());

@@ -69,7 +69,8 @@ impl std::str::FromStr for ServiceRoute {
                 return Err(format!("`{word}` is given twice"));
             }
         }
-        let (gateway, source) = (host("via", via)?, host("src", src)?);
+        let gateway = host("via", via)?;
+        let source = host("src", src)?;
         let everything = match gateway.or(source) {
             Some(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
             Some(IpAddr::V4(_)) | None => Ipv4Addr::UNSPECIFIED.into(),

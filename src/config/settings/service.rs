@@ -254,7 +254,8 @@ pub(super) fn probe_keys() -> &'static Mapping {
 
 /// The top-level keys of a service file whose probes have the keys of `probe`.
 pub const fn keys_with(probe: &'static Mapping) -> [Key; ServiceKeys::KEYS.len()] {
-    let (mut keys, mut at) = ([ServiceKeys::KEYS[0]; ServiceKeys::KEYS.len()], 0);
+    let mut keys = [ServiceKeys::KEYS[0]; ServiceKeys::KEYS.len()];
+    let mut at = 0;
     while at < keys.len() {
         keys[at] = ServiceKeys::KEYS[at];
         if is_same(keys[at].name.as_bytes(), b"health")

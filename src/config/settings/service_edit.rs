@@ -42,10 +42,12 @@ pub fn changed(text: &str, pairs: &[(String, String)]) -> Result<String, String>
 /// `text` with the addresses of `wanted`, if those are others. The comments between the old
 /// addresses are removed with them.
 fn with_addresses_of(text: &str, wanted: &YamlNode) -> Option<String> {
-    let (tree, key) = (yaml::read(text, "").ok()?, [Step::Key("address".into())]);
+    let tree = yaml::read(text, "").ok()?;
+    let key = [Step::Key("address".into())];
     let new = YamlValue::of(wanted.at(&key).filter(|new| tree.at(&key) != Some(new))?)?;
     let spans = Spans::scan(text, &tree)?;
-    let (before, after) = (&text[..spans.key(&key)?.start], &text[spans.value(&key)?.end..]);
+    let before = &text[..spans.key(&key)?.start];
+    let after = &text[spans.value(&key)?.end..];
     Some(format!("{before}address: {}{after}", new.without_needless_quotes().to_yaml()))
 }
 
@@ -57,7 +59,8 @@ fn change_list(
     pairs: &[(String, String)],
     typed: &YamlNode,
 ) -> Result<(), String> {
-    let (old, new) = (get(stored, key.name).map_or(&[][..], items), items(typed));
+    let old = get(stored, key.name).map_or(&[][..], items);
+    let new = items(typed);
     let is_whole = pairs
         .iter()
         .any(|(name, text)| name == key.name && (text.is_empty() || text.starts_with(['[', '{'])));

@@ -50,7 +50,8 @@ impl<'a> Spans<'a> {
     }
 
     fn find(&self, path: &[Step]) -> Option<&Span> {
-        let (mut tree, mut span) = (self.tree, &self.root);
+        let mut tree = self.tree;
+        let mut span = &self.root;
         for step in path {
             let (index, child) = match (tree, step) {
                 (YamlNode::Table(entries), Step::Key(key) | Step::Name(key)) => {
@@ -98,7 +99,9 @@ impl<'a> Spans<'a> {
             let other = Location::of(self.text, offset);
             (other.line, other.column) <= (place.line, place.column)
         };
-        let (mut tree, mut span, mut keys) = (self.tree, &self.root, Vec::new());
+        let mut tree = self.tree;
+        let mut span = &self.root;
+        let mut keys = Vec::new();
         let start = |span: &Span| span.key.as_ref().unwrap_or(&span.value).start;
         while let Some(index) =
             span.children.partition_point(|it| is_before(start(it))).checked_sub(1)
@@ -152,7 +155,8 @@ struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     fn node(&mut self, tree: &YamlNode) -> Option<Span> {
-        let (mut start, mut children) = (self.next(), Vec::new());
+        let mut start = self.next();
+        let mut children = Vec::new();
         match tree {
             YamlNode::Table(entries) => {
                 let is_flow = self.consume("{");

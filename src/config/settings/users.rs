@@ -22,7 +22,9 @@ pub fn name_of(users: &str, user: u32) -> Option<&str> {
 pub fn ids_of(users: &str, user: &str) -> Option<(u32, u32)> {
     let entry = users.lines().find_map(|line| {
         let mut fields = line.split(':');
-        let (name, uid, gid) = (fields.next()?, fields.nth(1)?, fields.next()?);
+        let name = fields.next()?;
+        let uid = fields.nth(1)?;
+        let gid = fields.next()?;
         (name == user || uid == user).then_some((uid, gid))
     });
     let (uid, gid) = entry.unwrap_or((user, user));
@@ -38,7 +40,8 @@ pub fn home_of<'a>(users: &'a str, user: &str) -> Option<&'a str> {
 pub fn groups_of(groups: &str, user: &str) -> Vec<u32> {
     let id = |line: &str| {
         let mut fields = line.split(':').skip(2);
-        let (id, members) = (fields.next()?, fields.next()?);
+        let id = fields.next()?;
+        let members = fields.next()?;
         members.split(',').any(|member| member == user).then(|| id.parse().ok())?
     };
     groups.lines().filter_map(id).collect()

@@ -146,8 +146,10 @@ pub fn excess_bracket(text: &str, product_max: usize) -> Option<usize> {
 
 /// Whether the list or mapping at the beginning of `text` is certainly short and shallow.
 fn closes_soon(text: &[u8]) -> bool {
-    let (mut depth, mut at) = (0, 0);
-    let (mut quote, mut last_quoted) = (None, None);
+    let mut depth = 0;
+    let mut at = 0;
+    let mut quote = None;
+    let mut last_quoted = None;
     while at < SHORT_BYTES_MAX
         && depth <= DEPTH_MAX
         && let Some(&byte) = text.get(at)

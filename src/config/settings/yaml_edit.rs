@@ -421,7 +421,8 @@ fn ends_in_item(path: &[Step]) -> bool {
 
 /// The declaration of the last key in `path`.
 fn declaration(path: &[Step]) -> Option<&'static Key> {
-    let (mut mapping, mut found) = (Some(cluster::file().top), None);
+    let mut mapping = Some(cluster::file().top);
+    let mut found = None;
     for step in path {
         if let Step::Key(name) = step {
             let key = mapping?.get(name)?;

@@ -48,7 +48,8 @@ pub(super) fn split(text: &str) -> (&str, Option<Arc<Attachment>>) {
     let last_line = text.strip_suffix('\n').and_then(|text| text.rsplit_once('\n'));
     match last_line.and_then(|(body, line)| Some((body, line.strip_prefix(ATTACHMENT_MARK)?))) {
         Some((body, content)) => {
-            let (content, body_hash) = (content.into(), hash_of(body.as_bytes()));
+            let content = content.into();
+            let body_hash = hash_of(body.as_bytes());
             (body, Some(Arc::new(Attachment { content, body_hash })))
         }
         None => (text, None),

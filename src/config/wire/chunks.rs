@@ -9,7 +9,8 @@ pub fn chunks(mut bytes: &[u8], bits: u32) -> impl Iterator<Item = &[u8]> {
     let gear: [u64; 256] = std::array::from_fn(|_| rng.bits());
     let length_min = 1 << (bits - 2);
     std::iter::from_fn(move || {
-        let (mut hash, mut length) = (0_u64, 0);
+        let mut hash = 0_u64;
+        let mut length = 0;
         for byte in bytes {
             hash = (hash << 1).wrapping_add(gear[usize::from(*byte)]);
             length += 1;

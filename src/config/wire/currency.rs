@@ -27,7 +27,8 @@ impl CurrencyCheck {
     /// The outcome of the edit, or none if the wait goes on. It had lasted for `waited` when
     /// `status` was requested.
     pub fn outcome(&mut self, status: &StatusReport, waited: Duration) -> Option<EditReport> {
-        let (unchanged, node) = (EditReport::unchanged(self.revision), &status.node);
+        let unchanged = EditReport::unchanged(self.revision);
+        let node = &status.node;
         let waited_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
         self.newest = self.newest.or_else(|| newest(status, waited_ms));
         // However short the timeout is, the next heartbeat is awaited.
@@ -50,7 +51,8 @@ impl CurrencyCheck {
         } else {
             return None;
         };
-        let (outcome, reason) = (EditVerdict::Rejected.into(), Some(code.into()));
+        let outcome = EditVerdict::Rejected.into();
+        let reason = Some(code.into());
         let message = format!("nothing was changed: {why}");
         Some(EditReport { outcome, reason, message, revision: None, ..unchanged })
     }
@@ -60,7 +62,8 @@ impl CurrencyCheck {
 fn newest(status: &StatusReport, within_ms: u64) -> Option<(u64, u64)> {
     let is_fresh = |peer: &PeerReport| peer.last_heard_ms.is_some_and(|ago| ago < within_ms);
     let is_master = |id: &str| status.master.as_ref().is_some_and(|master| master.id == id);
-    let (mut newest, mut voters) = (order(&status.accepted), status.quorum.have);
+    let mut newest = order(&status.accepted);
+    let mut voters = status.quorum.have;
     let mut has_master = is_master(&status.node) && status.lease_left_ms.is_some_and(|it| it > 0);
     for peer in status.peers.iter().filter(|peer| peer.heard && peer.votes()) {
         match &peer.position {

@@ -26,7 +26,9 @@ impl DeltaBase {
     pub fn encode(&mut self, message: &Message) -> Option<Vec<u8>> {
         let mut numbers = Vec::with_capacity(16);
         visit_numbers(&mut message.clone(), &mut |number| numbers.push(*number))?;
-        let (mut numbers, mut bytes, mut last_change) = (numbers.iter(), Vec::with_capacity(64), 0);
+        let mut numbers = numbers.iter();
+        let mut bytes = Vec::with_capacity(64);
+        let mut last_change = 0;
         if let Some(base) = &mut self.0 {
             visit_numbers(base, &mut |number| {
                 let change = numbers.next().map_or(0, |new| new.wrapping_sub(*number));
@@ -44,7 +46,8 @@ impl DeltaBase {
 
     /// The message in `bytes`; none if they do not fit the last one, which ends the session.
     pub fn decode(&mut self, mut bytes: &[u8]) -> Option<Message> {
-        let (base, mut change) = (self.0.as_mut()?, Some(0_u64));
+        let base = self.0.as_mut()?;
+        let mut change = Some(0_u64);
         visit_numbers(base, &mut |number| {
             change = change.and_then(|last| Some(last.wrapping_add(read_varint(&mut bytes)?)));
             *number = number.wrapping_add(change.unwrap_or(0));

@@ -75,7 +75,8 @@ pub fn encode(document: &DocumentReport) -> Vec<u8> {
 /// format.
 pub fn decode(bytes: &[u8]) -> Option<DocumentReport> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
-    let (first, content) = (&bytes[..end], &bytes[end + 1..]);
+    let first = &bytes[..end];
+    let content = &bytes[end + 1..];
     let is_whole = first == format!("{FIRST_WORDS} {}", hash_of(content)).as_bytes();
     let document: DocumentReport =
         is_whole.then(|| serde_json::from_slice(content).ok()).flatten()?;

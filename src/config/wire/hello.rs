@@ -301,7 +301,8 @@ impl Hello {
         let malformed = |e: serde_json::Error| HelloError::Malformed(quoted(&e));
         let Spoken { version, newest } = serde_json::from_slice(bytes).map_err(malformed)?;
         let number = |version: u64| u32::try_from(version).unwrap_or(u32::MAX);
-        let (oldest, newest) = (number(version), number(newest.unwrap_or(version)));
+        let oldest = number(version);
+        let newest = number(newest.unwrap_or(version));
         let theirs = Versions { oldest, newest };
         if SPOKEN.common(theirs).is_none() {
             return Err(HelloError::NoCommonVersion(theirs));

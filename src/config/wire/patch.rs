@@ -122,12 +122,14 @@ fn copies(base: &[u8], text: &[u8]) -> Vec<(usize, Range<usize>)> {
     let head = base.iter().zip(text).take_while(|(old, new)| old == new).count();
     let backwards = base[head..].iter().rev().zip(text[head..].iter().rev());
     let tail = backwards.take_while(|(old, new)| old == new).count();
-    let (mut offsets, mut at) = (BTreeMap::new(), head);
+    let mut offsets = BTreeMap::new();
+    let mut at = head;
     for chunk in chunks(&base[head..base.len() - tail], CHUNK_BITS) {
         offsets.entry(chunk).or_insert(at);
         at += chunk.len();
     }
-    let (mut copies, mut at) = (vec![(0, 0..head)], head);
+    let mut copies = vec![(0, 0..head)];
+    let mut at = head;
     for chunk in chunks(&text[head..text.len() - tail], CHUNK_BITS) {
         let (start, last) = copies.last_mut().expect("it begins with one");
         if *start + last.len() == at && base[last.end..].starts_with(chunk) {

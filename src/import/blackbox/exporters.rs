@@ -11,7 +11,8 @@ const PARAMETERS: &str = "module target hostname debug";
 /// `labels` are those of a target after relabelling.
 pub(super) fn is_blackbox(labels: &Labels, modules: &Foreign) -> bool {
     let label = |name: &str| labels.get(name).map_or("", String::as_str);
-    let (address, module) = (label("__address__"), label("__param_module"));
+    let address = label("__address__");
+    let module = label("__param_module");
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     if port == Some(PORT) || [address, label("job")].join(" ").to_lowercase().contains("blackbox") {
         return true;

@@ -66,7 +66,8 @@ pub(super) fn read_targets(
 }
 
 fn target_files(directory: &Path, pattern: &str) -> Result<Vec<PathBuf>, String> {
-    let (mut files, mut tail) = (sources::matching(directory, pattern)?, pattern);
+    let mut files = sources::matching(directory, pattern)?;
+    let mut tail = pattern;
     // A path within a container: its end is sought beside prometheus.yml.
     while files.is_empty() && pattern.starts_with('/') {
         // A bare `*.yml` would match prometheus.yml itself.
@@ -85,7 +86,8 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     let jobs: Vec<_> = root.items("scrape_configs").iter().filter(|job| is_probing(job)).collect();
     let usual = Foreign::json(USUAL_MODULES).unwrap_or_default();
     let modules = root.find("modules").unwrap_or(&usual);
-    let (places, notes) = (Foreign::places(&modules.children, ""), &mut conversion.notes);
+    let places = Foreign::places(&modules.children, "");
+    let notes = &mut conversion.notes;
     if jobs.is_empty() {
         notes.add_general(
             "the file: the targets are in the jobs of prometheus.yml with `metrics_path: /probe`, \
@@ -119,7 +121,8 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
                 continue;
             }
             let label = |name: &str| labels.get(name).map_or("", String::as_str);
-            let (target, module) = (label("__param_target"), label("__param_module"));
+            let target = label("__param_target");
+            let module = label("__param_module");
             let module = if module.is_empty() { "http_2xx" } else { module };
             let drafted = match places.get(module).map(|place| &modules.children[*place]) {
                 _ if target.is_empty() => Err("no rule sets its `__param_target`".to_owned()),
@@ -170,7 +173,8 @@ fn timeout(check: &mut EntryDraft, of_module: &str, of_scrape: &str) {
 fn targets(job: &Foreign, global: &Foreign) -> Vec<Labels> {
     let mut common = Labels::new();
     common.insert("job".to_owned(), job.text("job_name").to_owned());
-    let (mut interval, mut timeout) = ("1m", "10s");
+    let mut interval = "1m";
+    let mut timeout = "10s";
     for level in [global, job] {
         interval = level.text_or("scrape_interval", interval);
         // An inherited timeout is at most the interval.

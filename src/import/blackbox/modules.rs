@@ -13,8 +13,10 @@ const SSL_REQUEST: &str = "AAAACATSFi8=";
 
 /// The check that probes `target`. `host` is the parameter `hostname`.
 pub(super) fn check(module: &Foreign, target: &str, host: &str) -> Drafted {
-    let (prober, none) = (module.text("prober"), Foreign::default());
-    let (options, mut check) = (module.find(prober).unwrap_or(&none), EntryDraft::default());
+    let prober = module.text("prober");
+    let none = Foreign::default();
+    let options = module.find(prober).unwrap_or(&none);
+    let mut check = EntryDraft::default();
     match prober {
         "http" => http(&mut check, options, target, host),
         "tcp" => tcp(check.text("tcp", target), options),
@@ -59,7 +61,8 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
     let is_https = url.starts_with("https:");
     let method = if options.has("body") { "method=method=GET" } else { "method=method" };
     check.url("http", &url).copy(options, method).copy(options, "body=body proxy=proxy_url");
-    let (mut headers, mut host) = (EntryDraft::default(), host);
+    let mut headers = EntryDraft::default();
+    let mut host = host;
     for header in options.items("headers") {
         match header.key.eq_ignore_ascii_case("host") {
             true => host = &header.value,
@@ -75,7 +78,8 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
         check.copy(options, "bearer=bearer_token bearer=authorization.credentials");
         check.copy_files(options, "bearer=bearer_token_file bearer=authorization.credentials_file");
     }
-    let (mut expect, statuses) = (EntryDraft::default(), options.texts("valid_status_codes"));
+    let mut expect = EntryDraft::default();
+    let statuses = options.texts("valid_status_codes");
     expect.list("status", &statuses);
     for (ours, theirs) in [("matches", "not_matches"), ("not_matches", "matches")] {
         // Early releases have these keys without `body_`.
@@ -83,7 +87,8 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
         expect.list(ours, &both.concat());
     }
     for rule in options.items("fail_if_header_not_matches") {
-        let (name, regex) = (rule.text("header"), rule.text("regexp"));
+        let name = rule.text("header");
+        let regex = rule.text("regexp");
         let text = regex.trim_start_matches(".*").trim_end_matches(".*");
         if text.is_empty()
             || text.contains(|c| "\\.+*?()|[]{}^$".contains(c))
@@ -129,7 +134,8 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
 
 /// Of a dialogue, what is sent before the first `expect`, and that `expect`.
 fn tcp(check: &mut EntryDraft, options: &Foreign) {
-    let (mut send, mut expect) = (String::new(), EntryDraft::default());
+    let mut send = String::new();
+    let mut expect = EntryDraft::default();
     let mut steps = options.items("query_response");
     if let [request, reply, upgrade, rest @ ..] = steps
         && upgrade.has("starttls")
@@ -140,7 +146,8 @@ fn tcp(check: &mut EntryDraft, options: &Foreign) {
         steps = rest;
     }
     for step in steps {
-        let (line, regex) = (step.text("send"), step.text("expect"));
+        let line = step.text("send");
+        let regex = step.text("expect");
         step.ignore("labels");
         for key in step.unread() {
             check.lose_evidence(&format!("the step with `{key}` of its dialogue"));

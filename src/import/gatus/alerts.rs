@@ -129,7 +129,8 @@ pub(super) fn add_contacts<'a>(
         );
     }
     alerts.sort_by_key(|it| (it.overrides.iter().flatten().count(), it.after_s));
-    let (mut ids, mut counts) = (BTreeSet::new(), BTreeMap::new());
+    let mut ids = BTreeSet::new();
+    let mut counts = BTreeMap::new();
     for alert in alerts.iter().filter(|it| ids.insert(it.contact_id())) {
         let settings = overridden(provider, alert);
         let drafted = contact(&settings).map(|mut contact| {
@@ -165,8 +166,8 @@ fn overridden(provider: &Foreign, alert: &Alert<'_>) -> Foreign {
 fn contact(provider: &Foreign) -> Drafted {
     let mut contact = match provider.key.as_str() {
         "email" => {
-            let (server, from) =
-                (["host", "port"].map(|it| provider.text(it)), provider.text("from"));
+            let server = ["host", "port"].map(|it| provider.text(it));
+            let from = provider.text("from");
             let mut email = providers::email(server, from, provider.text("to"));
             if !provider.text("password").is_empty() {
                 email.text("user", from).copy(provider, "user=username password=password");

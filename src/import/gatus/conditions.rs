@@ -310,7 +310,8 @@ impl Conditions {
             "==" => (&mut self.body, &mut self.matches),
             _ => (&mut self.absent, &mut self.not_matches),
         };
-        let (glob, is_dns) = (argument("pat", it.right), scheme.is_empty());
+        let glob = argument("pat", it.right);
+        let is_dns = scheme.is_empty();
         let part = glob.and_then(|glob| glob.strip_prefix('*')?.strip_suffix('*'));
         let flags = if is_dns { "(?m)" } else { "(?s)" };
         // Our records have no final dot.
@@ -386,7 +387,9 @@ fn argument<'a>(function: &str, text: &'a str) -> Option<&'a str> {
 
 /// A pattern of Go's `filepath.Match`, which covers a whole text.
 fn glob_as_regex(glob: &str) -> String {
-    let (mut regex, mut characters, mut is_in_class) = (String::from("^"), glob.chars(), false);
+    let mut regex = String::from("^");
+    let mut characters = glob.chars();
+    let mut is_in_class = false;
     while let Some(character) = characters.next() {
         match character {
             '\\' => regex += &escape(&characters.next().map(String::from).unwrap_or_default()),

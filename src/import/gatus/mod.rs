@@ -227,8 +227,8 @@ fn domain(endpoint: &Foreign) -> Option<EntryDraft> {
         [.., _, second, top] if top.len() == 2 && is_among(second, SECOND_LEVELS) => 3,
         _ => 2,
     };
-    let (name, mut check) =
-        (labels[labels.len().saturating_sub(count)..].join("."), EntryDraft::default());
+    let name = labels[labels.len().saturating_sub(count)..].join(".");
+    let mut check = EntryDraft::default();
     check.text("domain", &name).seconds("expires_in", Some(expires_in.as_secs()));
     check.group(endpoint.text("group")).switch("paused", endpoint.is_off("enabled"));
     if labels.len() > count {
@@ -272,6 +272,7 @@ fn window(source: &Foreign) -> Drafted {
     let times =
         draft::minutes(source.text("start")).zip(length.ok().filter(|it| *it <= DAY_MINUTES));
     let times = times.ok_or("it needs a `start`, and a `duration` of at most a day")?;
-    let (days, zone) = (source.texts("every").join(","), source.text_or("timezone", "UTC"));
+    let days = source.texts("every").join(",");
+    let zone = source.text_or("timezone", "UTC");
     Ok(draft::window(if days.is_empty() { "daily" } else { "weekly" }, &days, times.into(), zone))
 }

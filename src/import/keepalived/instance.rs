@@ -90,7 +90,9 @@ impl ServiceDraft {
                     line.place
                 ));
             }
-            let (mut device, mut label, mut lost) = (interface, None, Vec::new());
+            let mut device = interface;
+            let mut label = None;
+            let mut lost = Vec::new();
             let mut options = line.words[1..].iter().map(String::as_str);
             while let Some(option) = options.next() {
                 match option {
@@ -136,7 +138,8 @@ impl ServiceDraft {
                 }
                 Ok((route, lost)) => {
                     if !lost.is_empty() {
-                        let (lost, target) = (lost.join(" "), route.target());
+                        let lost = lost.join(" ");
+                        let target = route.target();
                         self.note(
                             line,
                             &format!("not converted: `{lost}` of the route to {target}"),
@@ -159,7 +162,8 @@ impl ServiceDraft {
         let end = ends.into_iter().flatten().next();
         for other in ends.into_iter().flatten() {
             if let Some(end) = end.filter(|end| end.words[1..] != other.words[1..]) {
-                let (lost, kept) = (other.keyword(), end.keyword());
+                let lost = other.keyword();
+                let kept = end.keyword();
                 self.note(other, &format!("not converted: {lost}; {kept} runs at every stop"));
             }
         }
@@ -261,7 +265,8 @@ impl ServiceDraft {
                     let why = "because it is defined after its use; here its failure counts";
                     self.note(line, &format!("keepalived ignored {name}, {why}"));
                 }
-                let (default, probes) = (definition.used().last("weight"), self.health.len());
+                let default = definition.used().last("weight");
+                let probes = self.health.len();
                 if self.is_plain(line, default, weight_effect) {
                     self.add_probe(definition, file);
                 }
@@ -286,7 +291,8 @@ impl ServiceDraft {
         default: Option<&Directive>,
         weight_effect: &str,
     ) -> bool {
-        let (name, weight) = (line.keyword(), weight(line, default));
+        let name = line.keyword();
+        let weight = weight(line, default);
         if line.words.iter().chain(weight).any(|word| word == "reverse") {
             self.note(line, &format!("not converted: {name}, because it is tracked in reverse"));
             return false;

@@ -81,12 +81,15 @@ pub(super) fn convert(
         notes.extend(unused(&file));
         return Err(notes.join("\n"));
     }
-    let (mut text, mut names, mut owned) = (String::new(), BTreeSet::new(), BTreeSet::new());
+    let mut text = String::new();
+    let mut names = BTreeSet::new();
+    let mut owned = BTreeSet::new();
     let mut files = Vec::new();
     for blocks in services(&file, &instances) {
         let mut draft = ServiceDraft::of(&blocks, &file)?;
         notes.append(&mut draft.notes);
-        let (name, lines) = (name(blocks[0].word(1), &mut names), draft.text());
+        let name = name(blocks[0].word(1), &mut names);
+        let lines = draft.text();
         let parsed = service::parse(&name, &lines, "").map_err(|problem| {
             let line = lines.lines().nth(problem.line.unwrap_or(0).saturating_sub(1));
             format!(
@@ -146,7 +149,8 @@ fn instances<'a>(file: &'a Directive, notes: &mut Vec<String>) -> Vec<&'a Direct
         file.all("vrrp_instance").partition(|instance| names.insert(instance.word(1)));
     for instance in repeated {
         mark_used(instance);
-        let (place, name) = (&instance.place, instance.word(1));
+        let place = &instance.place;
+        let name = instance.word(1);
         notes.push(format!("{place}: not converted: a second instance named {name}"));
     }
     first
@@ -175,7 +179,8 @@ fn name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     let valid = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
     let base: String = wanted.to_ascii_lowercase().chars().map(valid).take(32).collect();
     let base = Some(base.trim_matches(['-', '_'])).filter(|it| !it.is_empty()).unwrap_or("vip");
-    let (mut name, mut number) = (base.to_owned(), 1);
+    let mut name = base.to_owned();
+    let mut number = 1;
     while !taken.insert(name.clone()) {
         number += 1;
         name = format!("{base}-{number}");
@@ -215,7 +220,8 @@ fn alerting(file: &Directive) -> String {
 fn unused(file: &Directive) -> Vec<String> {
     // Its lines are reported one by one.
     file.all("global_defs").for_each(drop);
-    let (mut notes, mut not_needed) = (Vec::new(), BTreeSet::new());
+    let mut notes = Vec::new();
+    let mut not_needed = BTreeSet::new();
     for line in file.unused() {
         let keyword = line.keyword();
         if NOT_NEEDED.split(' ').any(|known| known == keyword) {

@@ -9,7 +9,9 @@ const ESSENTIAL: &str = "blackhole unreachable prohibit throw local broadcast an
 
 /// The route, and the words that it does without.
 pub(super) fn convert(words: &[String]) -> Result<(ServiceRoute, Vec<&str>), String> {
-    let (mut destination, mut options, mut lost) = (None, String::new(), Vec::new());
+    let mut destination = None;
+    let mut options = String::new();
+    let mut lost = Vec::new();
     let mut words = words.iter().map(String::as_str).peekable();
     while let Some(word) = words.next() {
         match word {

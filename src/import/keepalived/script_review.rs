@@ -30,7 +30,8 @@ const SYSTEM_FOLDERS: [&str; 6] = ["/bin", "/sbin", "/lib", "/usr/bin", "/usr/sb
 
 /// The warnings about all scripts of `file`.
 pub(super) fn warnings(file: &Directive) -> Vec<String> {
-    let (mut warnings, mut reviewed) = (Vec::new(), BTreeSet::new());
+    let mut warnings = Vec::new();
+    let mut reviewed = BTreeSet::new();
     for line in file.descendants() {
         if is_among(line.keyword(), KEYWORDS) && reviewed.insert(&line.words) {
             let found = ScriptReview::of(line).into_iter();
@@ -61,7 +62,8 @@ struct Origin<'a> {
 impl ScriptReview {
     fn of(line: &Directive) -> Vec<String> {
         let mut review = Self::default();
-        let (place, folder) = ("this command".to_owned(), Path::new("/"));
+        let place = "this command".to_owned();
+        let folder = Path::new("/");
         review.scan_line(line.word(1), &Origin { place, folder, language: Language::Shell }, 0);
         review.examine_program(line);
         for _ in 0..SCRIPTS_MAX {
@@ -281,7 +283,8 @@ fn is_executable(path: &Path) -> bool {
 
 /// The start of a file. Pipes, devices and the files of /proc, which have no size, could block.
 fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
-    let (metadata, mut bytes) = (fs::metadata(path)?, Vec::new());
+    let metadata = fs::metadata(path)?;
+    let mut bytes = Vec::new();
     if !metadata.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }

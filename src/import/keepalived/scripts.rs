@@ -106,7 +106,9 @@ fn is_name(word: &str) -> bool {
 /// None for an option that is not known here. Source: curl(1); without `--fail` every status
 /// gives exit code 0, with it those below 400, and redirects are followed only with `--location`.
 fn curl(arguments: &[&str]) -> Option<EntryDraft> {
-    let (mut url, mut flags, mut seconds) = (None, String::new(), None);
+    let mut url = None;
+    let mut flags = String::new();
+    let mut seconds = None;
     let mut arguments = arguments.iter().copied();
     while let Some(argument) = arguments.next() {
         match argument {

@@ -119,7 +119,9 @@ impl ShellVariables {
 /// Splits at control operators, and drops the comment. A command substitution becomes a command of
 /// its own, and leaves `$` in its place.
 fn split(line: &str) -> Vec<String> {
-    let (mut all, mut text, mut quote) = (Vec::new(), String::new(), None);
+    let mut all = Vec::new();
+    let mut text = String::new();
+    let mut quote = None;
     // The commands around the open substitutions, each with its quote and the closing character.
     let mut outer: Vec<(String, Option<char>, char)> = Vec::new();
     let mut chars = line.chars().peekable();

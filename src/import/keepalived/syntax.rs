@@ -198,7 +198,8 @@ impl<'a> Parser<'a> {
         let folder = std::path::absolute(path).ok();
         let folder = folder.as_deref().and_then(Path::parent).map(Path::to_string_lossy);
         let mut parts = line.split('$');
-        let (mut text, mut is_changed) = (parts.next()?.to_owned(), false);
+        let mut text = parts.next()?.to_owned();
+        let mut is_changed = false;
         for part in parts {
             let (name, rest) = match part.strip_prefix('{').and_then(|it| it.split_once('}')) {
                 Some(braced) => braced,
@@ -261,7 +262,8 @@ fn definition(line: &str) -> Option<(&str, &str)> {
 }
 
 fn without_comment(line: &str) -> &str {
-    let (mut quote, mut is_escaped) = (None, false);
+    let mut quote = None;
+    let mut is_escaped = false;
     for (at, c) in line.char_indices() {
         match (c, quote) {
             _ if is_escaped => {}
@@ -277,7 +279,9 @@ fn without_comment(line: &str) -> &str {
 
 /// Splits at white space outside of quotes, and removes one level of quotes and backslashes.
 pub(super) fn words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut chars = line.chars();
     while let Some(c) = chars.next() {
         match (c, quote) {

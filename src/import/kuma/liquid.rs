@@ -19,7 +19,8 @@ pub(super) fn set(draft: &mut EntryDraft, key: &str, theirs: &str) {
 
 /// The error is the tag or output that has no counterpart.
 fn convert(theirs: &str) -> Result<String, &str> {
-    let (mut ours, mut rest) = (String::new(), theirs);
+    let mut ours = String::new();
+    let mut rest = theirs;
     while let Some(start) = rest.as_bytes().windows(2).position(|it| it == b"{{" || it == b"{%") {
         let (literal, markup) = rest.split_at(start);
         let is_tag = markup.starts_with("{%");
@@ -74,7 +75,8 @@ fn condition(test: &str) -> Option<&'static str> {
     }
     let operator = ["==", "!=", " contains "].into_iter().find(|it| test.contains(it))?;
     let (name, value) = test.split_once(operator)?;
-    let (value, is_part) = (value.trim().replace('\'', "\""), operator == " contains ");
+    let value = value.trim().replace('\'', "\"");
+    let is_part = operator == " contains ";
     let is_up = match (&*dotted(name), &*value) {
         ("heartbeatJSON.status", "1") | ("status" | "STATUS", "\"✅ Up\"") => true,
         ("heartbeatJSON.status", "0") | ("status" | "STATUS", "\"🔴 Down\"") => false,

@@ -31,8 +31,8 @@ pub(super) fn window(row: &Foreign, server_zone: &str) -> Result<Option<EntryDra
         return Err("it is in the server's time zone, which the file does not name".to_owned());
     }
     let strategy = row.text("strategy");
-    let (from, until) =
-        (unix_s(row.text("start_date"), zone)?, unix_s(row.text("end_date"), zone)?);
+    let from = unix_s(row.text("start_date"), zone)?;
+    let until = unix_s(row.text("end_date"), zone)?;
     let now = clock::read().wall_ns / 1_000_000_000;
     let mut window = match (strategy, from, until) {
         (_, _, Some(until)) if until < now => Ok(None),
@@ -59,8 +59,8 @@ pub(super) fn window(row: &Foreign, server_zone: &str) -> Result<Option<EntryDra
 
 fn recurring(row: &Foreign, zone: &str) -> Option<EntryDraft> {
     let times = || {
-        let (start, end) =
-            (draft::minutes(row.text("start_time"))?, draft::minutes(row.text("end_time"))?);
+        let start = draft::minutes(row.text("start_time"))?;
+        let end = draft::minutes(row.text("end_time"))?;
         Some([start, (end + DAY_MINUTES).checked_sub(start)? % DAY_MINUTES])
     };
     let (times, dates, weekdays) = match row.text("strategy") {

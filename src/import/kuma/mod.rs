@@ -75,8 +75,8 @@ impl<'a> Tables<'a> {
     fn of(root: &'a Foreign) -> Self {
         let [monitors, proxies, docker_hosts] =
             ["monitor", "proxy", "docker_host"].map(|table| Rows::of(root, table, "id"));
-        let (settings, certificate_days) =
-            (Rows::of(root, "setting", "key"), WarningDays::default());
+        let settings = Rows::of(root, "setting", "key");
+        let certificate_days = WarningDays::default();
         let tables = Self { monitors, proxies, docker_hosts, settings, certificate_days };
         Self { certificate_days: WarningDays::of(&tables, "tlsExpiryNotifyDays"), ..tables }
     }
@@ -127,7 +127,8 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
             .notes
             .add_general("the file: it has no notifications, so no check has a contact");
     }
-    let (tables, windows) = (Tables::of(root), Rows::of(root, "maintenance", "id"));
+    let tables = Tables::of(root);
+    let windows = Rows::of(root, "maintenance", "id");
     let recipients = Recipients::of(root, &tables);
     for row in root.items("notification") {
         let config = row.find("config").unwrap_or(row);
@@ -184,7 +185,8 @@ fn add_checks(
     let tagged = tables.linked(root.items("monitor_tag"), "tag_id");
     let windows = Rows::of(root, "maintenance", "id");
     let maintained = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
-    let (all, mut names) = (tables.monitors.0, Vec::new());
+    let all = tables.monitors.0;
+    let mut names = Vec::new();
     let mut certificates = Vec::new();
     for (place, monitor) in all.iter().enumerate().filter(|it| it.1.text("type") != "group") {
         let ids = tables.lineage(place).into_iter().flat_map(|it| &maintained[it]);
@@ -239,7 +241,8 @@ fn arrange(root: &mut Foreign) {
     for column in
         root.children.iter_mut().flat_map(|it| &mut it.children).flat_map(|it| &mut it.children)
     {
-        let (mut key, mut is_in_word) = (String::new(), false);
+        let mut key = String::new();
+        let mut is_in_word = false;
         for character in column.key.trim_end_matches("_json").chars() {
             key.extend((is_in_word && character.is_ascii_uppercase()).then_some('_'));
             key.push(character.to_ascii_lowercase());

@@ -56,8 +56,10 @@ pub(super) fn note_stricter(check: &mut EntryDraft, monitor: &Foreign, note: &st
 }
 
 fn target(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) -> Result<(), String> {
-    let (kind, host) = (monitor.text("type"), monitor.text("hostname").trim());
-    let (port, security) = (monitor.text("port"), monitor.text("smtp_security"));
+    let kind = monitor.text("type");
+    let host = monitor.text("hostname").trim();
+    let port = monitor.text("port");
+    let security = monitor.text("smtp_security");
     match kind {
         "http" | "keyword" | "json-query" => http::convert(check, monitor, tables),
         "real-browser" => {
@@ -142,8 +144,10 @@ fn target(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) -> Res
 
 /// A monitor is up if one record meets its `conditions` (server/monitor-conditions).
 fn dns(check: &mut EntryDraft, monitor: &Foreign, name: &str) {
-    let (mut dns, mut expect) = (EntryDraft::default(), EntryDraft::default());
-    let (kind, port) = (monitor.text_or("dns_resolve_type", "A"), monitor.text_or("port", "53"));
+    let mut dns = EntryDraft::default();
+    let mut expect = EntryDraft::default();
+    let kind = monitor.text_or("dns_resolve_type", "A");
+    let port = monitor.text_or("port", "53");
     let servers = monitor.text_or("dns_resolve_server", "1.1.1.1").split([',', ' ']);
     let servers: Vec<_> = servers.filter(|it| !it.is_empty()).map(|it| address(it, port)).collect();
     dns.text("name", name).text("type", kind);
@@ -155,10 +159,13 @@ fn dns(check: &mut EntryDraft, monitor: &Foreign, name: &str) {
     let are_all_needed = all.iter().skip(1).all(|it| it.text("andOr") != "or");
     // Of MX and SRV only the host is compared, which is the last word here.
     let (start, any) = if is_among(kind, "MX SRV") { (" ", r" \S*") } else { ("^", "") };
-    let (mut wanted, mut unwanted) = (Vec::new(), Vec::new());
+    let mut wanted = Vec::new();
+    let mut unwanted = Vec::new();
     for condition in all {
-        let (operator, value) = (condition.text_or("operator", "group"), condition.text("value"));
-        let (test, text) = (operator.trim_start_matches("not_"), escape(value));
+        let operator = condition.text_or("operator", "group");
+        let value = condition.text("value");
+        let test = operator.trim_start_matches("not_");
+        let text = escape(value);
         let regex = match test {
             _ if is_among(kind, "SOA CAA") => None,
             "equals" => Some(format!("{start}{text}$")),
@@ -231,7 +238,8 @@ fn docker(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) {
                 true => format!(r#"{{"id":["{name}"]}}"#),
                 false => format!(r#"{{"name":["^/?{}$"]}}"#, name.replace('.', "[.]")),
             };
-            let (server, filter) = (server.trim_end_matches('/'), Syntax::Url.escape(&filter));
+            let server = server.trim_end_matches('/');
+            let filter = Syntax::Url.escape(&filter);
             check.url("http", &format!("http://{server}/containers/json?all=true&filters={filter}"))
         }
         None => check

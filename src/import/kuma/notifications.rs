@@ -73,7 +73,8 @@ pub(super) fn contact(config: &Foreign) -> Drafted {
 
 /// nodemailer uses STARTTLS if the server offers it. A contact either requires it or never uses it.
 fn email(config: &Foreign) -> EntryDraft {
-    let (host, is_secure) = (config.text("smtpHost").trim(), config.is_on("smtpSecure"));
+    let host = config.text("smtpHost").trim();
+    let is_secure = config.is_on("smtpSecure");
     let port = config.text_or("smtpPort", if is_secure { "465" } else { "587" });
     let to = ["smtpTo", "smtpCC", "smtpBCC"].map(|key| config.text(key)).join(",");
     let mut email = providers::email([host, port], config.text("smtpFrom"), &to);
@@ -119,8 +120,10 @@ fn ntfy(config: &Foreign) -> EntryDraft {
 }
 
 fn webhook(config: &Foreign) -> EntryDraft {
-    let (mut webhook, url) = (EntryDraft::default(), config.text("webhookURL").trim());
-    let (format, custom) = (config.text("webhookContentType"), config.text("webhookCustomBody"));
+    let mut webhook = EntryDraft::default();
+    let url = config.text("webhookURL").trim();
+    let format = config.text("webhookContentType");
+    let custom = config.text("webhookCustomBody");
     let mut content_type = "";
     if is_among(config.text("httpMethod"), "get") {
         let url = with_parameter(url, "msg={{subject}}");
@@ -149,7 +152,8 @@ fn webhook(config: &Foreign) -> EntryDraft {
 }
 
 fn discord(config: &Foreign) -> Drafted {
-    let (url, thread) = (config.text("discordWebhookUrl").trim(), config.text("threadId"));
+    let url = config.text("discordWebhookUrl").trim();
+    let thread = config.text("threadId");
     let mut contact = EntryDraft::default();
     match config.text("discordChannelType") {
         "createNewForumPost" => {

@@ -101,7 +101,8 @@ impl<'a> StatusPages<'a> {
             }
         }
         for page in &self.open {
-            let (title, mut entry) = (page.text("title"), EntryDraft::default());
+            let title = page.text("title");
+            let mut entry = EntryDraft::default();
             note_losses(page, conversion);
             if self.open.len() == 1 {
                 entry.copy(page, "title=title text=description");
@@ -139,7 +140,8 @@ fn note_losses(page: &Foreign, conversion: &mut Conversion) {
 /// Takes `wanted` as the name of a group, with a number if necessary.
 fn unique(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     let base = one_line(wanted, NAME_BYTES_MAX - " 1000".len());
-    let (mut name, mut number) = (base.trim().to_owned(), 1);
+    let mut name = base.trim().to_owned();
+    let mut number = 1;
     while !taken.insert(name.to_lowercase()) {
         number += 1;
         name = format!("{} {number}", base.trim());

@@ -12,7 +12,8 @@ use crate::json_tests::{Aspect, JsonTests};
 const PATTERN_BYTES_MAX: usize = 300;
 
 pub(super) fn expectation(monitor: &Foreign) -> EntryDraft {
-    let (mut expect, statuses) = (EntryDraft::default(), monitor.texts("accepted_statuscodes"));
+    let mut expect = EntryDraft::default();
+    let statuses = monitor.texts("accepted_statuscodes");
     if statuses != ["200-299"] {
         expect.list("status", &statuses);
     }
@@ -22,7 +23,8 @@ pub(super) fn expectation(monitor: &Foreign) -> EntryDraft {
     match monitor.text("type") {
         "keyword" => keyword(&mut expect, monitor),
         "json-query" => {
-            let (query, value) = (monitor.text("json_path").trim(), monitor.text("expected_value"));
+            let query = monitor.text("json_path").trim();
+            let value = monitor.text("expected_value");
             let operator = monitor.text_or("json_path_operator", "==");
             if json_query(&mut expect, query, operator, value).is_none() {
                 expect.lose_condition(&format!("{query} {operator} {value}"));
@@ -96,7 +98,8 @@ fn json_query(expect: &mut EntryDraft, query: &str, operator: &str, expected: &s
     if pointer.is_empty() && function.is_empty() && whole_text(expect, operator, expected) {
         return Some(());
     }
-    let (value, mut tests) = ((pointer.as_str(), Aspect::Value), JsonTests::default());
+    let value = (pointer.as_str(), Aspect::Value);
+    let mut tests = JsonTests::default();
     let word = |text: &str| vec![YamlValue::Word(text.to_owned())];
     match (function, operator) {
         ("", "contains") => tests.add(value, operator, word(expected)),
@@ -155,7 +158,8 @@ fn pointer(path: &str) -> Option<String> {
         None if path.is_empty() => String::new(),
         None => format!(".{path}"),
     };
-    let (mut rest, mut pointer) = (steps.as_str(), String::new());
+    let mut rest = steps.as_str();
+    let mut pointer = String::new();
     while !rest.is_empty() {
         let (step, after) = if let Some(index) = rest.strip_prefix('[') {
             index.split_once(']').filter(|it| it.0.parse::<u32>().is_ok())?

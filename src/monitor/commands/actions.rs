@@ -72,7 +72,8 @@ pub(crate) const SILENCE: CommandSpec = CommandSpec {
 };
 
 fn silence(args: &mut Args) -> Parsed {
-    let (check, group) = (args.operand()?, args.text("group")?);
+    let check = args.operand()?;
+    let group = args.text("group")?;
     if [check.is_some(), group.is_some(), args.has("all")].iter().filter(|it| **it).count() != 1 {
         return Err(args.error("use either --group GROUP, CHECK or --all"));
     }
@@ -294,7 +295,8 @@ pub(crate) const CONTACT_TEST: CommandSpec = CommandSpec {
 };
 
 fn test(args: &mut Args) -> Parsed {
-    let (contact, format) = (args.name("CONTACT")?, args.format());
+    let contact = args.name("CONTACT")?;
+    let format = args.format();
     action(move |paths, console| {
         let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
         let known = review::contact_names(settings.as_ref());

@@ -57,7 +57,8 @@ pub struct ContactReport {
 }
 
 fn list(args: &mut Args) -> Parsed {
-    let (mut selection, format) = (Selection::parse(args)?, args.format());
+    let mut selection = Selection::parse(args)?;
+    let format = args.format();
     action(move |paths, console| {
         let body = committed(&paths.socket)?.body;
         let settings = settings::parse(&body).map_err(invalid)?;

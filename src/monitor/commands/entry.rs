@@ -209,12 +209,15 @@ fn parse(args: &mut Args) -> Parsed {
     let shows_page = matches!(args.command, Some("page add" | "page set")) && !args.has("dry-run");
     let is_probed = matches!(args.command, Some("check add" | "check set"))
         && !["no-probe", "dry-run", "json"].iter().any(|flag| args.has(flag));
-    let (command, flags) = (EntryCommand::parse(args)?, ChangeFlags::parse(args)?);
+    let command = EntryCommand::parse(args)?;
+    let flags = ChangeFlags::parse(args)?;
     action(move |paths, console| {
         let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
-        let (list, name) = (command.list, command.name_in(settings.as_ref()));
+        let list = command.list;
+        let name = command.name_in(settings.as_ref());
         let known = (list.names)(settings.as_ref());
-        let (is_known, similar) = (known.contains(&name), review::meant(name, &known));
+        let is_known = known.contains(&name);
+        let similar = review::meant(name, &known);
         if command.verb == "remove" && similar != name {
             console.note(&format!("note: there is a {} `{similar}`, in other case", list.noun));
         } else if !is_known && !matches!(command.verb, "add" | "remove") {
@@ -264,7 +267,8 @@ impl EntryCommand {
             (false, false) => None,
             (is_default, _) => Some(is_default),
         };
-        let (name, mut words) = (args.name(list.placeholder)?, Vec::new());
+        let name = args.name(list.placeholder)?;
+        let mut words = Vec::new();
         while let Some(word) = args.operand()? {
             words.push(word);
         }
@@ -288,7 +292,8 @@ impl EntryCommand {
 
     /// Its edits of a document with these `settings`.
     pub(crate) fn edits(&self, settings: Option<&Monitoring>) -> Result<Vec<YamlEdit>, String> {
-        let (list, name) = (self.list, self.name_in(settings));
+        let list = self.list;
+        let name = self.name_in(settings);
         let paused = |value| YamlEdit::at(&[list.key, name, "paused"], value);
         let mut edits = match self.verb {
             "remove" => vec![YamlEdit::RemoveEntry(list.key, name.to_owned())],

@@ -108,7 +108,8 @@ pub(crate) const SHOW: CommandSpec = CommandSpec {
 };
 
 fn checks(args: &mut Args) -> Parsed {
-    let (is_watch, format) = (args.has("watch"), args.format());
+    let is_watch = args.has("watch");
+    let format = args.format();
     if let Some(state) = args.text("rehearse")? {
         let state = match same_in(&state, ["down", "warning", "up"]) {
             _ if is_watch => return Err(args.error("use either --watch or --rehearse")),
@@ -162,7 +163,8 @@ pub(crate) const INCIDENTS: CommandSpec = CommandSpec {
 };
 
 fn incidents(args: &mut Args) -> Parsed {
-    let (request, format) = (MonitorRequest::Incidents(args.newest()?), args.format());
+    let request = MonitorRequest::Incidents(args.newest()?);
+    let format = args.format();
     action(move |paths, console| {
         show(printable::<IncidentsReport>(&paths.socket, request), format, console)
     })
@@ -180,7 +182,8 @@ pub(crate) const REPORT: CommandSpec = CommandSpec {
 };
 
 fn uptimes(args: &mut Args) -> Parsed {
-    let (period, format) = (period(args)?, args.format());
+    let period = period(args)?;
+    let format = args.format();
     action(move |paths, console| {
         let bounds = period.bounds(clock::wall_ms());
         let future = || Failure::new(Exit::Usage, "that month has not begun");

@@ -51,7 +51,8 @@ pub struct PageReport {
 }
 
 fn list(args: &mut Args) -> Parsed {
-    let (mut selection, format) = (Selection::parse(args)?, args.format());
+    let mut selection = Selection::parse(args)?;
+    let format = args.format();
     action(move |paths, console| {
         let body = committed(&paths.socket)?.body;
         let mut all =
@@ -83,7 +84,8 @@ fn reports(settings: &Monitoring) -> Vec<PageReport> {
 fn table(pages: &[PageReport], style: Style) -> String {
     let mut table = TextTable::new(&["page", "path", "shows", "groups"], style);
     for page in pages {
-        let (shows, groups) = (names::count(page.checks.len(), "check"), page.groups.join(", "));
+        let shows = names::count(page.checks.len(), "check");
+        let groups = page.groups.join(", ");
         table.add(&[page.name.as_str(), &page.path, &shows, &groups], Tone::Strong, "");
     }
     table.text()

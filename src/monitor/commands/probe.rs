@@ -68,7 +68,8 @@ fn parse(args: &mut Args) -> Parsed {
 fn probe(socket: &ResolvedPath, word: &Path, format: Format, console: &mut Console<'_>) -> Outcome {
     let document = committed(socket)?.body;
     let mut settings = settings::parse(&document).map_err(invalid)?;
-    let (known, name) = (review::check_names(settings.as_ref()), word.to_string_lossy());
+    let known = review::check_names(settings.as_ref());
+    let name = word.to_string_lossy();
     let meant = review::meant(&name, &known);
     let (body, names) = if known.contains(&meant) && (meant == name || !word.exists()) {
         (None, vec![meant.to_owned()])
@@ -77,7 +78,8 @@ fn probe(socket: &ResolvedPath, word: &Path, format: Format, console: &mut Conso
         return Err(Failure::new(Exit::NoInput, format!("there is no such file, and {why}")));
     } else {
         require_secrets(&document)?;
-        let (text, file) = (input::read(word)?, input::name_of(word));
+        let text = input::read(word)?;
+        let file = input::name_of(word);
         let (body, names) = entries::complete(&text, &file, &document).map_err(invalid)?;
         settings = settings::parse(&body).map_err(invalid)?;
         (Some(body), names)
@@ -91,8 +93,8 @@ fn probe(socket: &ResolvedPath, word: &Path, format: Format, console: &mut Conso
         }
         None => Vec::new().into_iter(),
     };
-    let (checks, mut exit) =
-        (names.into_iter().map(|name| (name, bodies.next())).collect(), Exit::Done);
+    let checks = names.into_iter().map(|name| (name, bodies.next())).collect();
+    let mut exit = Exit::Done;
     probe_all(socket, checks, &takes_beats, &mut |results| {
         if results.probes.iter().any(|probe| probe.outcome != ReportedOutcome::Up) {
             exit = Exit::No;
@@ -111,14 +113,16 @@ pub fn probe_all(
     each: &mut dyn FnMut(ProbesReport) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let running_max = if socket.remote.is_some() { REMOTE_RUNNING_MAX } else { RUNNING_MAX };
-    let (mut waiting, mut started) = (checks.into_iter(), Vec::<(Stopwatch, JoinHandle<_>)>::new());
+    let mut waiting = checks.into_iter();
+    let mut started = Vec::<(Stopwatch, JoinHandle<_>)>::new();
     while waiting.len() > 0 || !started.is_empty() {
         let running = || started.iter().filter(|(_, thread)| !thread.is_finished());
         let connecting =
             running().filter(|(age, _)| age.elapsed() < ASSUME_CONNECTED_AFTER).count();
         let has_room = running().count() < running_max && connecting < CONNECTING_MAX;
         if let Some((check, body)) = has_room.then(|| waiting.next()).flatten() {
-            let (socket, is_beat) = (socket.clone(), takes_beats(&check));
+            let socket = socket.clone();
+            let is_beat = takes_beats(&check);
             let ask = move || match is_beat {
                 true => Ok(ProbesReport { schema: SCHEMA, check, probes: Vec::new() }),
                 false => report(&socket, MonitorRequest::Probe(check, body)),

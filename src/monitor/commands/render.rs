@@ -176,7 +176,8 @@ fn states(checks: &[CheckReport], style: Style) -> String {
         |check: &CheckReport| STATES.iter().position(|it| *it == check.state.as_str()).unwrap_or(0);
     for rank in 0..STATES.len() {
         for check in checks.iter().filter(|check| rank_of(check) == rank) {
-            let (up, down) = (check.up_at.len(), check.down_at.len());
+            let up = check.up_at.len();
+            let down = check.down_at.len();
             let all = up + down + check.unknown_at.len();
             let cells: [&str; 7] = [
                 &subject(&check.name, check.node.as_deref()),

@@ -26,7 +26,8 @@ pub(super) fn is_scheduled(args: &Args) -> bool {
 
 /// How long a silence from now lasts.
 pub(super) fn span(args: &mut Args) -> Result<Option<Duration>, UsageError> {
-    let (now_ms, until) = (clock::wall_ms(), args.text("until")?);
+    let now_ms = clock::wall_ms();
+    let until = args.text("until")?;
     match end(args, until, now_ms)? {
         Some((text, end_ms)) if end_ms <= now_ms => {
             Err(args.error(format!("--until {text} is in the past")))

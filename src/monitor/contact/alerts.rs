@@ -67,7 +67,8 @@ pub(super) fn pagerduty(
         "trigger"
     };
     event["event_action"] = action.into();
-    let (head, body) = (attempt.request(server)?.at("/v2/enqueue"), event.to_string());
+    let head = attempt.request(server)?.at("/v2/enqueue");
+    let body = event.to_string();
     // `Success` in reference/events-v2/openapiv3.json of PagerDuty/api-schema.
     let confirmation = Confirmation::JsonOrBare(|response| response["status"] == "success");
     attempt.send(ProviderRequest { method: "POST", head, body, confirmation }).map(drop)
@@ -129,7 +130,8 @@ fn alert_until(
     notice: &Notice,
     own: &[(String, String)],
 ) -> Value {
-    let (incident, cluster) = (&notice.incident, &wording.context.settings.cluster);
+    let incident = &notice.incident;
+    let cluster = &wording.context.settings.cluster;
     let mut labels = json!({
         "alertname": "QuorateIncident",
         "cluster": &**cluster,

@@ -53,7 +53,8 @@ impl ChatMessage for Outgoing<'_> {
     }
 
     fn titled(&self, limit: usize) -> (String, String) {
-        let (wording, notices) = (self.wording, &self.wording.latest);
+        let wording = self.wording;
+        let notices = &self.wording.latest;
         (wording.subject(notices, Syntax::Plain), wording.text(notices, Syntax::Plain, limit))
     }
 

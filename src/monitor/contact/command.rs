@@ -31,7 +31,8 @@ pub(super) fn run(
     });
     let environment: Vec<_> = environment.collect();
     let input = fixed_format(wording, notice) + "\n";
-    let (probes, timeout) = (attempt.context.probes, wording.contact.timeout);
+    let probes = attempt.context.probes;
+    let timeout = wording.contact.timeout;
     // This blocks on a mount that hangs. Until the lease is checked, another voter can take over.
     program::is_permitted(probes, words)
         .map_err(|why| attempt.failure(SendFailureKind::Temporary, &why))?;

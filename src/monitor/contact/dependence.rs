@@ -84,7 +84,8 @@ impl AlertTopology<'_> {
 
     /// The contacts of `notify` that are not paused, and those that `otherwise` leads to.
     fn with_fallbacks(&self, notify: &[Name]) -> Vec<&str> {
-        let (mut found, mut pending) = (Vec::new(), notify.iter().collect::<Vec<_>>());
+        let mut found = Vec::new();
+        let mut pending = notify.iter().collect::<Vec<_>>();
         while let Some(name) = pending.pop() {
             if let Some((name, _)) = self.contacts.get_key_value(name)
                 && !found.contains(&&**name)

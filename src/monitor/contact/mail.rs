@@ -48,7 +48,8 @@ pub(super) fn compose(wording: &Wording<'_>, email: &Email) -> String {
 
 /// Only the emoji is encoded if the rest needs no encoding, so that plain filters still match.
 fn subject(wording: &Wording<'_>) -> String {
-    let (emoji, words) = (wording.emoji(), wording.subject(&wording.latest, Syntax::Plain));
+    let emoji = wording.emoji();
+    let words = wording.subject(&wording.latest, Syntax::Plain);
     if emoji.is_empty() || header_text(&words, "") != words {
         return header_text(&(emoji + &words), "\r\n ");
     }

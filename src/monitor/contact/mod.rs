@@ -136,8 +136,8 @@ fn request_heartbeat(attempt: &Attempt<'_>, heartbeat: &Heartbeat) -> Result<(),
     let sent = if heartbeat.is_ntfy {
         chat::postpone_alarm(attempt, heartbeat)
     } else {
-        let (body, confirmation) =
-            (String::new(), Confirmation::Text { expect: None, absent: None });
+        let body = String::new();
+        let confirmation = Confirmation::Text { expect: None, absent: None };
         let get = |head| attempt.send(ProviderRequest { method: "GET", head, body, confirmation });
         attempt.request(&heartbeat.receiver).and_then(get).map(drop)
     };

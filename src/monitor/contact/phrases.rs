@@ -113,7 +113,8 @@ pub(super) fn urgency(notice: &Notice) -> Urgency {
 
 /// What happened, with names of at most `limit` bytes.
 pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
-    let (name, incident) = (shortened(name(notice), limit), &notice.incident);
+    let name = shortened(name(notice), limit);
+    let incident = &notice.incident;
     let lasted = duration(notice, now);
     let title = incident.title.as_ref().map(|it| one_line(it, limit.min(VALUE_BYTES_MAX)));
     match &incident.subject {

@@ -57,7 +57,8 @@ impl Rehearsal {
         let config = MonitorConfig { checks, ..MonitorConfig::default() };
         let mut now = Now { wall: began, local: LocalTime(0) };
         let mut coordinator = Coordinator::new(1, node.clone(), Arc::default(), now);
-        let (mut before, mut after) = (Arc::<Record>::default(), Arc::default());
+        let mut before = Arc::<Record>::default();
+        let mut after = Arc::default();
         for &(outcome, wall) in [(ProbeOutcome::Up, began)].iter().chain(&self.0) {
             now = Now { wall, local: now.local.after(CHANGE_INTERVAL) };
             let policy = &config.checks[check];
@@ -101,7 +102,9 @@ impl Rehearsal {
             CheckMode::EachNode => (policy.mode, one),
             CheckMode::Beat(_) | CheckMode::Majority => (CheckMode::Majority, one),
         };
-        let (needs, notify, beat) = (Vec::new(), Vec::new(), BeatPolicy::default());
+        let needs = Vec::new();
+        let notify = Vec::new();
+        let beat = BeatPolicy::default();
         CheckPolicy { mode, nodes, needs, notify, beat, is_paused: false, ..policy.clone() }
     }
 }

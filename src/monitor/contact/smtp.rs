@@ -162,7 +162,8 @@ impl SmtpSession<'_> {
             let mut lines = extensions.iter().map(|line| line.split([' ', '=']));
             lines.any(|mut words| words.next() == Some("AUTH") && words.any(|it| it == name))
         };
-        let (attempt, user) = (self.attempt, &login.user);
+        let attempt = self.attempt;
+        let user = &login.user;
         let password = attempt.reveal(&login.password)?;
         let last = if offers("PLAIN") {
             format!("AUTH PLAIN {}", attempt.encoded(&format!("\0{user}\0{password}")))
@@ -218,7 +219,8 @@ impl SmtpSession<'_> {
 
     /// The lines of the reply to `what`, without their code, which must start with `class`.
     fn reply(&mut self, what: &str, class: char) -> Result<String, ReplyError> {
-        let (attempt, host) = (self.attempt, &self.email.host);
+        let attempt = self.attempt;
+        let host = &self.email.host;
         let unclear = match self.is_complete {
             true => SendFailureKind::Unanswered,
             false => SendFailureKind::Temporary,

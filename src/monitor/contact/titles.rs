@@ -87,7 +87,8 @@ fn enumeration(group: &[&Notice], limit: usize) -> String {
     let mut names: Vec<_> = group.iter().take(NAMED_MAX).map(|notice| name(notice)).collect();
     // One `quorate ack` covers the warning and the outage of a check.
     names.dedup();
-    let (names, count) = (names.join(", "), group.len());
+    let names = names.join(", ");
+    let count = group.len();
     let is_short = count <= NAMED_MAX && names.len() <= limit.min(NAMES_BYTES_MAX);
     let plural = if count == 1 { "" } else { "s" };
     let who = match (own, verb(group[0])) {

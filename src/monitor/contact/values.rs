@@ -38,9 +38,10 @@ impl Wording<'_> {
     /// The value for the contact's templates, with the built-in subject and text. Names in the
     /// subject have at most `limit` bytes.
     pub(super) fn built_in(&self, notice: &Notice, variable: Variable, limit: usize) -> String {
-        let (incident, cluster) = (&notice.incident, &self.context.settings.cluster);
-        let (check, ReportCounts { passing, failing }) =
-            (|| self.check(notice), phrases::counts(notice));
+        let incident = &notice.incident;
+        let cluster = &self.context.settings.cluster;
+        let check = || self.check(notice);
+        let ReportCounts { passing, failing } = phrases::counts(notice);
         let line = |text: Option<&str>| one_line(text.unwrap_or_default(), VALUE_BYTES_MAX);
         match variable {
             Variable::Check => phrases::name(notice),

@@ -73,7 +73,8 @@ pub(super) fn send(
     let short_values = |variable, limit: usize| {
         shortened(values(variable, limit.min(HEAD_VALUE_BYTES_MAX)), HEAD_VALUE_BYTES_MAX)
     };
-    let (id, seconds) = (values(Variable::Id, usize::MAX), (wording.now.0 / 1000).to_string());
+    let id = values(Variable::Id, usize::MAX);
+    let seconds = (wording.now.0 / 1000).to_string();
     let url = attempt.reveal(&request.url.url)?;
     let head = attempt.request_at(&request.url, &url)?;
     let mut head = head.with("webhook-id", &id).with("webhook-timestamp", &seconds);
@@ -142,7 +143,8 @@ struct FixedFormat<'a> {
 }
 
 pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
-    let (incident, cluster) = (&notice.incident, &wording.context.settings.cluster);
+    let incident = &notice.incident;
+    let cluster = &wording.context.settings.cluster;
     let reason = match notice.kind {
         NoticeKind::Up if incident.is_withdrawn => "paused or removed".to_owned(),
         NoticeKind::Down | NoticeKind::StillDown if incident.is_flapping => {

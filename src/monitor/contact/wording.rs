@@ -112,7 +112,9 @@ impl<'a> Wording<'a> {
 
     /// The mentions that the author of the templates wrote for these notices, each once.
     pub(super) fn mentions(&self) -> Vec<&'a str> {
-        let (contact, mut mentions, mut bytes) = (self.contact, Vec::new(), 0);
+        let contact = self.contact;
+        let mut mentions = Vec::new();
+        let mut bytes = 0;
         for notice in &self.latest {
             let values = |variable, limit| self.built_in(notice, variable, limit);
             let templates = [&contact.subject, &contact.text].map(|it| own(it.as_ref(), notice));
@@ -182,7 +184,8 @@ impl<'a> Wording<'a> {
         }
         let room = limit.saturating_sub(remarks.len());
         let is_mixed = notices.iter().any(|it| phrases::color(it) != phrases::color(notices[0]));
-        let (mut text, mut ends) = (String::new(), Vec::new());
+        let mut text = String::new();
+        let mut ends = Vec::new();
         for notice in notices {
             text += if text.is_empty() { "" } else { "\n" };
             text += &match (self.own_text(notice, syntax, notices.len() == 1), notices.len()) {
@@ -241,7 +244,8 @@ impl<'a> Wording<'a> {
     fn remarks(&self) -> String {
         let mut remarks = String::new();
         if self.context.purpose != SendPurpose::Alert {
-            let (word, node) = (self.context.purpose.word(), self.context.node);
+            let word = self.context.purpose.word();
+            let node = self.context.node;
             remarks += &format!("\nThis is a {word}, sent by {node}. There is no such incident.");
         }
         if self.message.is_repetition {
@@ -280,7 +284,8 @@ impl<'a> Wording<'a> {
 
     /// One notice by itself.
     pub(super) fn details(&self, notice: &Notice) -> String {
-        let (incident, is_over) = (&notice.incident, notice.kind == NoticeKind::Up);
+        let incident = &notice.incident;
+        let is_over = notice.kind == NoticeKind::Up;
         let value = |variable| self.built_in(notice, variable, usize::MAX);
         let (of_end, noun) = match incident.subject {
             Subject::Check(..) | Subject::Contact(_) => ("Reason was", "Check"),
@@ -342,7 +347,8 @@ pub(super) fn scope(context: &SendContext<'_>, name: &str) -> String {
 
 /// The names of as many of `notices` as fit into `room` bytes, and the number of the others.
 fn names(notices: &[&Notice], syntax: Syntax, room: usize) -> String {
-    let (mut text, mut last) = (String::new(), "");
+    let mut text = String::new();
+    let mut last = "";
     for (index, notice) in notices.iter().enumerate() {
         let verb = verb(notice);
         let start = if verb == last { ", ".into() } else { format!("\n{verb}: ") };

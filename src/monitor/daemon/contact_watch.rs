@@ -124,7 +124,8 @@ impl Monitor {
         if !self.driver.committed().config.is_monitoring {
             return Vec::new();
         }
-        let (node, committed) = (&self.node, self.committed());
+        let node = &self.node;
+        let committed = self.committed();
         let evidence = lock(&self.contact_evidence);
         let unreachable = evidence.unreachable.iter().filter(|it| it.0 > 1).map(|(_, why)| {
             let message = format!("{node} reaches no default contact: {why}");

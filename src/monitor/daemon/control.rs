@@ -95,7 +95,8 @@ impl Monitor {
         byline: Option<Byline>,
         request: MonitorRequest,
     ) -> Result<String, CommandError> {
-        let (view, history) = (self.view(), self.history());
+        let view = self.view();
+        let history = self.history();
         let view = view.as_ref();
         let master = || self.driver.status().master.map(|master| master.id.to_string());
         let author = byline.as_ref().map_or("an unknown user", Byline::author);
@@ -168,7 +169,8 @@ fn answers(report: Result<String, CommandError>) -> Vec<Response> {
             return vec![Response::Error(ErrorReport { message, retry: true, denied: false })];
         }
     };
-    let (mut rest, mut answers) = (report.chars(), Vec::new());
+    let mut rest = report.chars();
+    let mut answers = Vec::new();
     while !rest.as_str().is_empty() {
         answers.push(Response::Part { json: rest.by_ref().take(PART_CHARS_MAX).collect() });
     }

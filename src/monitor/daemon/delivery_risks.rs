@@ -36,12 +36,13 @@ impl Monitor {
         settings: &Monitoring,
         services: &[ServiceReport],
     ) -> Vec<ObstacleReport> {
-        let (context, known) =
-            (&self.send_context(settings, SendPurpose::Probe), &self.fallbacks.addresses);
-        let (end, answers) = (Deadline::after(LOOKUPS_WITHIN), RefCell::new(BTreeMap::new()));
+        let context = &self.send_context(settings, SendPurpose::Probe);
+        let known = &self.fallbacks.addresses;
+        let end = Deadline::after(LOOKUPS_WITHIN);
+        let answers = RefCell::new(BTreeMap::new());
         let look_up = |host: &String| {
-            let (transport, deadline) =
-                (&Transport::default(), end.min(Deadline::after(LOOKUP_WITHIN)));
+            let transport = &Transport::default();
+            let deadline = end.min(Deadline::after(LOOKUP_WITHIN));
             let client = Client { context: context.probes, transport, deadline, guard: None };
             known
                 .last_answer(client, host)

@@ -76,7 +76,8 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
         receipts: VecDeque::new(),
     };
     state.configure();
-    let (mut first, mut sampler) = (None, ClusterSampler::default());
+    let mut first = None;
+    let mut sampler = ClusterSampler::default();
     loop {
         sampler.advance(monitor);
         state.follow();
@@ -90,7 +91,8 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
             state.take(input);
         }
         // This node counts as reachable, also between two probes.
-        let (revision, observations) = (state.committed.document.revision, Vec::new());
+        let revision = state.committed.document.revision;
+        let observations = Vec::new();
         let empty =
             ObservationBatch { revision, sent: monitor.now().local, clock: None, observations };
         monitor.receive(&monitor.node, empty);
@@ -124,7 +126,8 @@ impl MonitorLoop<'_> {
         }
         if !Arc::ptr_eq(&before, &self.committed) {
             // With the same names in both, a rename is no event.
-            let (mut old, config) = (Arc::clone(&before.shown.record), self.committed.config());
+            let mut old = Arc::clone(&before.shown.record);
+            let config = self.committed.config();
             if !old.follows(config) {
                 Arc::make_mut(&mut old).follow_edits(config, self.monitor.now().wall);
             }

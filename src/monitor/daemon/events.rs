@@ -26,7 +26,9 @@ const OF_VOTERS: IncidentCodes = (Code::VoterDown, Code::VoterUp, "voters");
 
 /// What has happened between two records.
 pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
-    let (mut begun, mut ended, mut events) = (Vec::new(), Vec::new(), Vec::new());
+    let mut begun = Vec::new();
+    let mut ended = Vec::new();
+    let mut events = Vec::new();
     for incident in new.incidents.iter().filter(|it| codes_of(it).is_some()) {
         let before = old.incident(incident.number);
         if before.is_none() {
@@ -43,7 +45,8 @@ pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
             events.push(DaemonEvent::new(Code::CheckAcknowledged, message));
         }
     }
-    let (mut first, mut last) = (Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut last = Vec::new();
     for kind @ &(down, up, noun) in [&OF_CHECKS, &OF_WARNINGS, &OF_MONITORING, &OF_VOTERS] {
         let [bad, good] = match *kind == OF_WARNINGS {
             true => ["have a warning", "no longer have a warning"],
@@ -66,7 +69,8 @@ pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
     for alike in silences.chunk_by(|a, b| (a.until, &a.by) == (b.until, &b.by)) {
         let what: Vec<_> =
             alike.iter().map(|it| it.check.as_deref().unwrap_or("all checks")).collect();
-        let (what, silence) = (names::abridged(&what, what.len()), alike[0]);
+        let what = names::abridged(&what, what.len());
+        let silence = alike[0];
         let until = clock::wall_text_of_seconds(silence.until.0.min(u64::MAX / 1_000_000));
         let message = format!("{} has silenced {what} until {until}", silence.by);
         events.push(DaemonEvent::new(Code::CheckSilenced, message));

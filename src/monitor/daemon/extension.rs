@@ -57,7 +57,8 @@ impl Extension for Monitor {
     /// `status` has the secret files that the other nodes lack.
     fn doctor_obstacles(&self, status: &StatusReport) -> Vec<ObstacleReport> {
         let Some(view) = self.view() else { return Vec::new() };
-        let (document, context) = (self.driver.committed(), &self.delivery_context);
+        let document = self.driver.committed();
+        let context = &self.delivery_context;
         let mut found =
             obstacles::of_machine(&view.settings, &document.config.members, &view.node, context);
         found.extend(self.delivery_risks(&view.settings, &status.services));
@@ -97,7 +98,8 @@ impl Extension for Monitor {
     }
 
     fn observe_cluster(&self, status: &StatusReport, reports: &SelfReports) {
-        let (sample, now) = (samples::sample(status, reports), self.now().local);
+        let sample = samples::sample(status, reports);
+        let now = self.now().local;
         let mut roster = self.watch.roster();
         roster.findings.observe(sample, now);
         roster.downtimes = samples::downtimes(status, reports);
@@ -106,7 +108,8 @@ impl Extension for Monitor {
     }
 
     fn observe_services(&self, services: &[ServiceReport], config: &ClusterConfig) {
-        let (samples, now) = (samples::service_samples(services, config), self.now().local);
+        let samples = samples::service_samples(services, config);
+        let now = self.now().local;
         self.watch.roster().observe_services(samples, now);
     }
 

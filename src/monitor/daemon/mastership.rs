@@ -70,7 +70,8 @@ pub(super) struct MonitorMastership {
 impl MonitorMastership {
     /// Begins with the committed document of this node's term.
     pub(super) fn new(monitor: &Arc<Monitor>, committed: &CommittedState) -> Self {
-        let (term, now) = (committed.document.position.term, monitor.now());
+        let term = committed.document.position.term;
+        let now = monitor.now();
         Self {
             monitor: Arc::clone(monitor),
             coordinator: Coordinator::new(

@@ -132,7 +132,9 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
         let is_passed_on = contact.failures.is_none() && contact.messages.is_empty();
         if is_passed_on {
             for sender in &contact.unable {
-                let (node, at, reason) = (&sender.node, time(sender.at), &sender.reason);
+                let node = &sender.node;
+                let at = time(sender.at);
+                let reason = &sender.reason;
                 let message = format!(
                     "{node} could not send to {name} at {at}, so other voters do: {reason}"
                 );

@@ -46,7 +46,8 @@ impl PeriodicSends {
         if Arc::strong_count(&failed) > RUNNING_MAX + 1 {
             return repeated(Level::Warn, format!("{what}: earlier requests are still running"));
         }
-        let (monitor, mut senders) = (Arc::clone(monitor), senders.to_vec());
+        let monitor = Arc::clone(monitor);
+        let mut senders = senders.to_vec();
         let order = lock(&failed).clone();
         senders.sort_by_key(|node| order.iter().position(|it| it == node));
         let started = spawn("alert", move || {

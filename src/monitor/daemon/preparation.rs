@@ -62,12 +62,14 @@ impl Monitor {
         let committed = self.committed();
         let Some(settings) = committed.monitoring() else { return };
         self.fallbacks.addresses.set_resolvers(&settings.resolvers);
-        let (mut state, revision) = (lock(&self.preparation), committed.document.revision);
+        let mut state = lock(&self.preparation);
+        let revision = committed.document.revision;
         let is_due = state.due.is_some_and(|due| due.has_passed() || state.revision != revision);
         if !is_due || !settings.config.watch.voters.contains(&self.node) {
             return;
         }
-        let (monitor, settings) = (Arc::clone(self), Arc::clone(settings));
+        let monitor = Arc::clone(self);
+        let settings = Arc::clone(settings);
         let started = spawn("contact-names", move || {
             let pause = monitor.prepare(&settings);
             monitor.store_addresses();
@@ -93,7 +95,8 @@ impl Monitor {
         let mut pause = if all.iter().all(Result::is_ok) { REFRESH_EVERY } else { RETRY_AFTER };
         let hosts: BTreeSet<_> = all.iter().flatten().flatten().map(|it| it.first_hop()).collect();
         for host in hosts.into_iter().filter(|host| host.parse::<IpAddr>().is_err()) {
-            let (transport, deadline) = (&Transport::default(), Deadline::after(TIMEOUT_DEFAULT));
+            let transport = &Transport::default();
+            let deadline = Deadline::after(TIMEOUT_DEFAULT);
             let client = Client { context: context.probes, transport, deadline, guard: None };
             if let Err(error) = self.fallbacks.addresses.refresh(client, host) {
                 repeated(Level::Info, format!("cannot resolve {host}, which alerts need: {error}"));
@@ -104,7 +107,8 @@ impl Monitor {
     }
 
     fn store_addresses(&self) {
-        let (answers, state) = (self.fallbacks.addresses.answers(), lock(&self.preparation));
+        let answers = self.fallbacks.addresses.answers();
+        let state = lock(&self.preparation);
         let has_same_names = answers.keys().eq(state.stored.keys());
         if answers == state.stored || has_same_names && !state.next_write.has_passed() {
             return;

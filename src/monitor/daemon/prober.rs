@@ -76,14 +76,17 @@ impl Prober {
 
     /// Follows another revision. Returns the checks whose observations no longer count.
     pub(super) fn configure(&mut self, committed: &CommittedState, now: Now) -> Vec<Name> {
-        let (config, revision) = (committed.config(), committed.document.revision);
+        let config = committed.config();
+        let revision = committed.document.revision;
         self.uplink.clone_from(&config.uplink);
         let mut before = mem::take(&mut self.checks);
         let mut reports = self.monitor.reports();
         let reports = Arc::make_mut(&mut reports);
-        let (mut changed, mut delay) = (Vec::new(), Duration::ZERO);
+        let mut changed = Vec::new();
+        let mut delay = Duration::ZERO;
         for check in committed.monitoring().iter().flat_map(|settings| &settings.checks) {
-            let (name, policy) = (&check.name, &config.checks[&check.name]);
+            let name = &check.name;
+            let policy = &config.checks[&check.name];
             let same = before.remove(name).filter(|it| it.check == *check && it.policy == *policy);
             let entry = same.unwrap_or_else(|| {
                 reports.reset(name, revision);
@@ -106,7 +109,8 @@ impl Prober {
         if now.local < self.may_start {
             return Some(self.may_start);
         }
-        let (mut due, mut next) = (Vec::new(), None);
+        let mut due = Vec::new();
+        let mut next = None;
         for ProbedCheck { check, schedule, policy } in self.checks.values_mut() {
             match schedule.as_ref().and_then(ProbeSchedule::due).zip(schedule.as_mut()) {
                 Some((time, schedule)) if time <= now.local => {
@@ -147,7 +151,8 @@ impl Prober {
             return false;
         };
         let Some(observation) = schedule.finish(policy, result, now).cloned() else { return false };
-        let (revision, result) = (committed.document.revision, Arc::clone(&observation.result));
+        let revision = committed.document.revision;
+        let result = Arc::clone(&observation.result);
         let observations = vec![(name.clone(), observation.clone())];
         let batch = ObservationBatch { revision, sent: now.local, clock: None, observations };
         let is_change = !self.monitor.receive(&self.monitor.node, batch).is_empty();
@@ -194,7 +199,8 @@ impl Prober {
         let is_new_master = old.document.position.term != new.document.position.term;
         let has_reconnected =
             new.shown.record.last_connection() > old.shown.record.last_connection();
-        let (time, mut failing_here) = (now.local.after(DISSENT_DELAY), Vec::new());
+        let time = now.local.after(DISSENT_DELAY);
+        let mut failing_here = Vec::new();
         for (name, ProbedCheck { policy, schedule, .. }) in &mut self.checks {
             let Some(schedule) = schedule else { continue };
             let node = (policy.mode == CheckMode::EachNode).then(|| self.monitor.node.clone());
@@ -279,7 +285,8 @@ impl Prober {
 
 fn start(monitor: &Arc<Monitor>, check: &Arc<Check>) {
     static THREADS: ThreadCache = ThreadCache::new("probe");
-    let (theirs, probed) = (Arc::clone(monitor), Arc::clone(check));
+    let theirs = Arc::clone(monitor);
+    let probed = Arc::clone(check);
     let started = THREADS.run(move || {
         let result = check::run(&probed, &theirs.probe_context());
         theirs.deliver(LoopInput::Probed(probed, result));

@@ -34,7 +34,8 @@ pub(super) struct Recorder {
 
 impl Recorder {
     pub(super) fn start(monitor: &Arc<Monitor>) -> Self {
-        let ((stop, stopped), (gap, gaps)) = (bounded(0), bounded(1));
+        let (stop, stopped) = bounded(0);
+        let (gap, gaps) = bounded(1);
         let relaying = Arc::clone(monitor);
         let monitor = Arc::clone(monitor);
         let also_stopped = stopped.clone();
@@ -62,7 +63,8 @@ impl Monitor {
         if self.view().is_none() {
             return;
         }
-        let ((done, finished), monitor) = (bounded::<()>(0), Arc::clone(self));
+        let (done, finished) = bounded::<()>(0);
+        let monitor = Arc::clone(self);
         let started = spawn("uptime-sync", move || {
             save(&monitor);
             drop(done);
@@ -84,7 +86,8 @@ impl Recording {
     /// Counts until `stopped` is closed, and reports the end of each gap.
     fn count(&self, stopped: &Receiver<()>, gap: &Sender<()>) {
         let history = self.monitor.history();
-        let (mut counter, mut record) = (UptimeCounter::default(), Arc::<Record>::default());
+        let mut counter = UptimeCounter::default();
+        let mut record = Arc::<Record>::default();
         let mut is_clock_wrong = false;
         // All nodes look in the middle of the same second, and so mostly see the same verdicts.
         let pause = || Duration::from_millis(1000 - (self.monitor.now().wall.0 + 500) % 1000);
@@ -130,11 +133,13 @@ impl Recording {
 
     /// Asks all voters after each gap and at each interval, and again those that did not answer.
     fn sync(&self, gaps: &Receiver<()>) {
-        let (mut due, mut retry) = (Deadline::after(SYNC_EVERY), RETRY_FIRST);
+        let mut due = Deadline::after(SYNC_EVERY);
+        let mut retry = RETRY_FIRST;
         let mut pending = Vec::new();
         loop {
             let pause = if pending.is_empty() { due.left() } else { retry.min(due.left()) };
-            let (woken, is_due) = (gaps.recv_timeout(pause), due.has_passed());
+            let woken = gaps.recv_timeout(pause);
+            let is_due = due.has_passed();
             match woken {
                 Err(RecvTimeoutError::Disconnected) => return save(&self.monitor),
                 Err(RecvTimeoutError::Timeout) if !is_due => retry = SYNC_EVERY.min(retry * 2),
@@ -189,7 +194,8 @@ fn save(monitor: &Monitor) {
 fn latency_us(view: &MonitorView, subject: &Subject) -> Option<u64> {
     let Subject::Check(name, node) = subject else { return None };
     let policy = view.settings.config.checks.get(name)?;
-    let (mut sum, mut count) = (0_u64, 0);
+    let mut sum = 0_u64;
+    let mut count = 0;
     for report in view.reports.of(name).iter().filter(|it| it.outcome().is_up()) {
         if node.as_ref().is_none_or(|it| *it == report.node)
             && report.is_valid(policy, view.now.local)

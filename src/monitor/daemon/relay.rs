@@ -47,7 +47,8 @@ pub(super) fn run(monitor: &Arc<Monitor>, stopped: &Receiver<()>) {
                 fetch(monitor, peer).map_err(|why| log::debug!("no record from {peer}: {why}")).ok()
             });
             if let Some(copy) = copy {
-                let (before, state) = (monitor.shown(), Arc::clone(&copy.state));
+                let before = monitor.shown();
+                let state = Arc::clone(&copy.state);
                 let master = NodeId::new(&copy.confirmation.master);
                 *lock(&monitor.relayed) = Some(copy);
                 master.iter().for_each(|it| sending::follow(monitor, it, &before, &state));

@@ -44,7 +44,8 @@ pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
 
 /// The check of that name in full.
 pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<CheckDetailReport> {
-    let (check, config) = (view.settings.check(name)?, &view.settings.config);
+    let check = view.settings.check(name)?;
+    let config = &view.settings.config;
     let policy = config.checks.get(name)?;
     let planned = planned_work(view);
     let states = Subject::all_of(&check.name, policy);
@@ -181,7 +182,8 @@ pub(crate) fn uptimes(
 
 /// The section of the status.
 pub fn status(view: &MonitorView, obstacles: &[ObstacleReport]) -> MonitoringReport {
-    let (mut states, mut down) = (Vec::new(), Vec::new());
+    let mut states = Vec::new();
+    let mut down = Vec::new();
     for (_, subject) in subjects(view) {
         let state = state(view, &subject);
         states.push(state.word());
@@ -282,7 +284,8 @@ fn row(
     subject: &Subject,
     planned: &BTreeSet<Name>,
 ) -> CheckReport {
-    let (now, state) = (view.now.wall, state(view, subject));
+    let now = view.now.wall;
+    let state = state(view, subject);
     let recorded = view.record.states.get(subject);
     let since = recorded.filter(|it| view.master.is_some() && it.state == state).map(|it| it.since);
     let open = view.record.open_incidents().filter(|incident| incident.subject == *subject);
@@ -332,7 +335,8 @@ fn row(
 fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) {
     let policy = &view.settings.config.checks[name];
     let is_concerned = |node: &&Name| row.node.as_deref().is_none_or(|own| *own == ***node);
-    let (mut total_us, mut warning) = (0_u64, None);
+    let mut total_us = 0_u64;
+    let mut warning = None;
     for node in policy.nodes.iter().filter(is_concerned) {
         let Ok(report) = current(view, name, policy, node) else {
             row.unknown_at.push(node.to_string());

@@ -81,7 +81,9 @@ impl ReportLinks {
 
     fn start(&mut self, peer: &NodeId) {
         let (waker, wakeups) = bounded(1);
-        let (monitor, own, to) = (Arc::clone(&self.monitor), Arc::clone(&self.own), peer.clone());
+        let monitor = Arc::clone(&self.monitor);
+        let own = Arc::clone(&self.own);
+        let to = peer.clone();
         match spawn(&format!("report-{peer}"), move || run(&monitor, &own, &to, &wakeups)) {
             Ok(_) => self.wakers.push((peer.clone(), waker)),
             Err(error) => log::error!("{error}; restart this node"),
@@ -151,7 +153,8 @@ fn send_news(
     receipts.iter().try_for_each(&mut send)?;
     loop {
         let observations = news.split_off(news.len().saturating_sub(BATCH_MAX));
-        let (sent, clock) = (monitor.now().local, Some(monitor.clock_sample()));
+        let sent = monitor.now().local;
+        let clock = Some(monitor.clock_sample());
         let batch = ObservationBatch { revision, sent, clock, observations };
         send(&LinkRequest::Observations(batch))?;
         if news.is_empty() {

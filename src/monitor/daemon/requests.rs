@@ -56,7 +56,8 @@ impl fmt::Display for CommandError {
 impl Monitor {
     /// Has the master record `command`, and waits until this node knows of that.
     pub fn command(&self, command: MonitorCommand) -> Result<(), CommandError> {
-        let (shown, none) = (self.shown(), MonitorConfig::default());
+        let shown = self.shown();
+        let none = MonitorConfig::default();
         let config = shown.settings.as_ref().map_or(&none, |(settings, _)| &settings.config);
         if !self.is_about_service(&command) {
             command.validate(config).map_err(|it| CommandError::Refused(it.to_string()))?;
@@ -117,7 +118,9 @@ impl Monitor {
         let policy = &config.checks[check];
         let limit = policy.timeout + ANSWER_LIMIT;
         let start = |node: &Name| {
-            let (monitor, node, body) = (Arc::clone(self), node.clone(), Arc::clone(&body));
+            let monitor = Arc::clone(self);
+            let node = node.clone();
+            let body = Arc::clone(&body);
             let request = LinkRequest::Probe(check.into());
             spawn("probe", move || monitor.ask(&node, &request, body.as_bytes(), limit))
         };
@@ -362,7 +365,8 @@ impl Monitor {
 fn log_secret_files(settings: &Monitoring, check: &Check, author: &str) {
     let files = settings.files_named_by(&SecretOwner::Check(check.name.clone()));
     if !files.is_empty() {
-        let (name, target) = (&check.name, check.target());
+        let name = &check.name;
+        let target = check.target();
         log::warn!("{author} requests a probe of {name} at {target}, which reads {files:?}");
     }
 }

@@ -110,7 +110,8 @@ impl ClusterSampler {
 }
 
 fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
-    let (status, config) = (driver.status(), driver.committed().config);
+    let status = driver.status();
+    let config = driver.committed().config;
     let name = |id: &NodeId| Name::from(id.as_str());
     // Only a master removes an entry that has expired, and there may be none.
     let applies = |entry: &Override| entry.until.is_none_or(|until| now.0 < until);
@@ -169,14 +170,16 @@ impl Monitor {
     }
 
     fn decide_quorum<T>(&self, decide: impl FnOnce(&mut QuorumWatch, &QuorumInputs<'_>) -> T) -> T {
-        let (committed, now) = (self.committed(), self.now());
+        let committed = self.committed();
+        let now = self.now();
         let roster = &*self.watch.roster();
         let mut watch = lock(&self.watch.quorum);
         let windows = &match &committed.settings {
             Some((_, windows)) if watch.memory().open.is_some() => windows.active(now.wall),
             Some(_) | None => Default::default(),
         };
-        let (config, record) = (committed.config(), &*committed.record);
+        let config = committed.config();
+        let record = &*committed.record;
         decide(&mut watch, &QuorumInputs { config, record, windows, roster, now })
     }
 
@@ -186,8 +189,8 @@ impl Monitor {
         let Some((settings, contact)) = found else {
             return Some(SendFailure::temporary("it was removed".into()));
         };
-        let (impact, context) =
-            (self.impact_for(message), self.send_context(settings, SendPurpose::Alert));
+        let impact = self.impact_for(message);
+        let context = self.send_context(settings, SendPurpose::Alert);
         // A master may return while the connection is being established.
         let is_withdrawal = message.notices.iter().all(|it| it.incident.is_withdrawn);
         let may_send = &|| is_withdrawal || !self.watch.roster().has_lease_holder();
@@ -211,7 +214,8 @@ struct QuorumAlerter {
 
 impl QuorumAlerter {
     fn new(monitor: &Arc<Monitor>) -> Self {
-        let (monitor, next_refresh) = (Arc::clone(monitor), Deadline::after(REFRESH_INTERVAL));
+        let monitor = Arc::clone(monitor);
+        let next_refresh = Deadline::after(REFRESH_INTERVAL);
         Self { monitor, stored: None, writer: None, shared: Vec::new(), next_refresh }
     }
 
@@ -284,8 +288,10 @@ impl QuorumAlerter {
         if is_writing || self.stored.as_ref() == Some(&memory) {
             return;
         }
-        let ((result, written), file) = (bounded(1), &self.monitor.watch.file);
-        let (path, content) = (file.clone(), memory.clone());
+        let (result, written) = bounded(1);
+        let file = &self.monitor.watch.file;
+        let path = file.clone();
+        let content = memory.clone();
         // One slot: this fails only if the wait below is over.
         let started = spawn("quorum-file", move || drop(result.try_send(write(&path, &content))));
         let outcome = started.and_then(|writer| {
@@ -303,7 +309,8 @@ impl QuorumAlerter {
     /// Sends all messages at once, and waits for their outcomes.
     fn send(&self, messages: Vec<ContactMessage>) -> Vec<(ContactMessage, Option<SendFailure>)> {
         let start = |message: &ContactMessage| {
-            let (monitor, message) = (Arc::clone(&self.monitor), message.clone());
+            let monitor = Arc::clone(&self.monitor);
+            let message = message.clone();
             spawn("alert", move || monitor.send_without_lease(&message))
         };
         let threads: Vec<_> = messages.iter().map(start).collect();

@@ -133,7 +133,8 @@ pub(super) fn follow(
     before: &ShownState,
     committed: &ShownState,
 ) {
-    let (record, term) = (&committed.record, committed.position.term);
+    let record = &committed.record;
+    let term = committed.position.term;
     for (state, open, attempt) in record.attempts() {
         let is_own = attempt.sender == monitor.node && master != monitor.driver.name();
         let is_new = || before.record.attempts().all(|(.., known)| known.id != attempt.id);
@@ -152,10 +153,12 @@ pub(super) fn begin(
     attempt: &SendAttempt,
     message: ContactMessage,
 ) {
-    let (id, attempt) = (attempt.id, attempt.clone());
+    let id = attempt.id;
+    let attempt = attempt.clone();
     let permit = Arc::new(Permit::new(monitor, Term(id.0), master, Some(id)));
     let started = committed.monitoring().ok_or("it was removed".to_owned()).and_then(|settings| {
-        let (monitor, settings) = (Arc::clone(monitor), Arc::clone(settings));
+        let monitor = Arc::clone(monitor);
+        let settings = Arc::clone(settings);
         let started = spawn("alert", move || {
             // Without the claim there is no receipt: an earlier process may have sent it.
             if permit.ask(&monitor, Some(PermitRequest::Claim(id))) {
@@ -199,8 +202,9 @@ fn supervise(
     // Whichever thread sets this decides whether anything is written.
     let is_decided = Arc::new(AtomicBool::new(false));
     let (finish, finished) = bounded(1);
-    let (sender, theirs, decision) =
-        (Arc::clone(monitor), Arc::clone(permit), Arc::clone(&is_decided));
+    let sender = Arc::clone(monitor);
+    let theirs = Arc::clone(permit);
+    let decision = Arc::clone(&is_decided);
     let started = spawn("alert", move || {
         let has_begun = Cell::new(false);
         let may_send = &|| {
@@ -270,7 +274,8 @@ impl Monitor {
         settings: &'a Monitoring,
         purpose: SendPurpose,
     ) -> SendContext<'a> {
-        let (node, probes) = (&*self.node, &self.delivery_context);
+        let node = &*self.node;
+        let probes = &self.delivery_context;
         SendContext {
             settings,
             node,

@@ -116,8 +116,8 @@ impl Monitor {
     /// Follows the documents that the node commits, and monitors whenever they ask for it.
     pub(super) fn start(context: &ExtensionContext<'_>) -> Arc<Self> {
         let ExtensionContext { driver, peers, settings, limits, state_dir, .. } = *context;
-        let (probes, fallbacks) =
-            (ProbeContext::new(settings, limits), Arc::<DeliveryFallbacks>::default());
+        let probes = ProbeContext::new(settings, limits);
+        let fallbacks = Arc::<DeliveryFallbacks>::default();
         let monitor = Arc::new(Self {
             driver: Arc::clone(driver),
             node: driver.name().as_str().into(),
@@ -275,7 +275,8 @@ impl Monitor {
     pub(super) fn committed(&self) -> Arc<CommittedState> {
         let mut decoded = lock(&self.decoded);
         let latest = lock(&self.latest);
-        let (document, small) = (latest.document.clone(), Arc::clone(&latest.small));
+        let document = latest.document.clone();
+        let small = Arc::clone(&latest.small);
         drop(latest);
         let current = match decoded.take() {
             Some(known) if known.document.position == document.position && known.small == small => {

@@ -33,7 +33,8 @@ pub(crate) fn encode_record(record: &Record) -> Option<Label> {
 /// patch stays small. Each block is padded to whole groups of base64.
 fn compress_in_blocks(json: &[u8]) -> Vec<u8> {
     let flags = create_comp_flags_from_zip_params(COMPRESSION_LEVEL, WINDOW_BITS, 0);
-    let (mut compressor, mut packed) = (CompressorOxide::new(flags), Vec::new());
+    let mut compressor = CompressorOxide::new(flags);
+    let mut packed = Vec::new();
     let blocks = chunks(json, BLOCK_BITS).map(|block| (block, TDEFLFlush::Full));
     for (block, flush) in blocks.chain([(&[][..], TDEFLFlush::Finish)]) {
         while packed.len() % 3 != 0 {

@@ -84,7 +84,8 @@ impl Monitor {
     ) -> Result<Vec<Notice>, String> {
         let unknown = || review::unknown_name("check", check, &review::check_names(Some(settings)));
         let (check, policy) = settings.config.checks.get_key_value(check).ok_or_else(unknown)?;
-        let (key, now) = ([contact.name.clone(), check.clone()], self.now().wall);
+        let key = [contact.name.clone(), check.clone()];
+        let now = self.now().wall;
         let mut rehearsals = lock(&self.rehearsals);
         let begun = rehearsals.iter().position(|it| it.0 == key);
         let mut rehearsal = begun.map(|index| rehearsals.remove(index).1).unwrap_or_default();

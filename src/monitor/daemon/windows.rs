@@ -126,6 +126,7 @@ fn is_among(days: Days, day: i64) -> bool {
 /// it; a window then covers both.
 fn instants(zone: &TimeZone, local_s: i64) -> Option<(i64, i64)> {
     let as_at = |at| Some(local_s - i64::from(zone.find_local_time_type(at).ok()?.ut_offset()));
-    let (one, other) = (as_at(as_at(local_s - DAY_S)?)?, as_at(as_at(local_s + DAY_S)?)?);
+    let one = as_at(as_at(local_s - DAY_S)?)?;
+    let other = as_at(as_at(local_s + DAY_S)?)?;
     Some((one.min(other), one.max(other)))
 }

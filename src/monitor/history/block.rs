@@ -155,9 +155,11 @@ impl Block {
 
     /// The intact rows of `bytes`, and whether that is all of them.
     pub(super) fn decode(id: BlockId, mut bytes: Vec<u8>) -> (Self, bool) {
-        let (size, total) = (id.tier.row_bytes(), bytes.len());
+        let size = id.tier.row_bytes();
+        let total = bytes.len();
         let count = bytes.strip_prefix(MAGIC).map_or(0, |rows| rows.len() / size);
-        let (mut end, mut last) = (0, None);
+        let mut end = 0;
+        let mut last = None;
         for start in (0..count.min(SUBJECTS_MAX)).map(|index| MAGIC.len() + index * size) {
             let row = &bytes[start..start + size];
             if id.is_intact(row) && Some(Row(row).key()) > last {
@@ -173,8 +175,10 @@ impl Block {
     /// Only the row of `key`, found in `file` by binary search.
     pub(super) fn read_row(id: BlockId, file: &File, key: u64) -> io::Result<Self> {
         let mut row = vec![0; id.tier.row_bytes()];
-        let (size, head) = (row.len() as u64, MAGIC.len() as u64);
-        let (mut low, mut high) = (0, file.metadata()?.len().saturating_sub(head) / size);
+        let size = row.len() as u64;
+        let head = MAGIC.len() as u64;
+        let mut low = 0;
+        let mut high = file.metadata()?.len().saturating_sub(head) / size;
         while low < high {
             let middle = low.midpoint(high);
             file.read_exact_at(&mut row, head + middle * size)?;
@@ -248,7 +252,8 @@ impl Block {
     /// The offset of the row of `key`, or else the offset at which it belongs.
     fn find(&self, key: u64) -> Result<usize, usize> {
         let size = self.id.tier.row_bytes();
-        let (mut low, mut high) = (0, self.rows.len() / size);
+        let mut low = 0;
+        let mut high = self.rows.len() / size;
         while low < high {
             let middle = usize::midpoint(low, high);
             match Row(&self.rows[middle * size..]).key() {
@@ -261,7 +266,8 @@ impl Block {
     }
 
     fn find_or_add(&mut self, key: u64) -> Option<usize> {
-        let (size, end) = (self.id.tier.row_bytes(), self.rows.len());
+        let size = self.id.tier.row_bytes();
+        let end = self.rows.len();
         let start = match self.find(key) {
             Ok(start) => return Some(start),
             Err(_) if end >= SUBJECTS_MAX * size => return None,

@@ -68,7 +68,8 @@ impl Blocks {
 
     /// The samples of `key` in `period`. It reads only that row of a block that is not in memory.
     pub(super) fn samples(&mut self, period: u64, key: u64) -> Vec<Uptime> {
-        let (id, count) = (self.id(period), self.tier.samples());
+        let id = self.id(period);
+        let count = self.tier.samples();
         let all = |block: &Block| {
             let row = block.row(key);
             (0..count).map(|index| row.map(|it| it.sample(index)).unwrap_or_default()).collect()

@@ -78,8 +78,10 @@ impl UptimeHistory {
 
     /// The uptime of `subject` in all hours that overlap the span from `from` to `to`.
     pub fn uptime(&self, subject: &Subject, from: WallTime, to: WallTime) -> Uptime {
-        let (first, end) = (from.0 / HOUR_MS, to.0.div_ceil(HOUR_MS));
-        let (key, mut store) = (key_of(subject), self.settled());
+        let first = from.0 / HOUR_MS;
+        let end = to.0.div_ceil(HOUR_MS);
+        let key = key_of(subject);
+        let mut store = self.settled();
         let days: Vec<u64> = store.hours.digests().map(|(id, _)| id.period).collect();
         days.into_iter().fold(Uptime::default(), |sum, day| {
             let hours = first.saturating_sub(day * 24)..end.saturating_sub(day * 24).min(24);
@@ -103,13 +105,15 @@ impl UptimeHistory {
     ) -> Vec<Uptime> {
         let end = now.0 / 1000 / step as u64 + 1;
         let wanted = end.saturating_sub(count)..end;
-        let (key, mut store) = (key_of(subject), self.settled());
+        let key = key_of(subject);
+        let mut store = self.settled();
         let tier = match step {
             SampleStep::Minute => Tier::Minutes,
             SampleStep::Hour => Tier::Hours,
             SampleStep::Day => return wanted.map(|day| store.hours.total(day, key)).collect(),
         };
-        let (size, mut series) = (tier.samples(), Vec::new());
+        let size = tier.samples();
+        let mut series = Vec::new();
         for period in wanted.start / size..end.div_ceil(size) {
             // Short series are asked for all subjects in turn, so their blocks are worth loading.
             if count <= size {

@@ -63,7 +63,8 @@ impl Uptime {
     pub(super) fn unpacked(word: u64, bits: u32) -> Self {
         let latency = word >> (2 * bits) & mask(16);
         let us = (latency & mask(MANTISSA_BITS)) << (latency >> MANTISSA_BITS);
-        let (up_s, down_s) = (word & mask(bits), word >> bits & mask(bits));
+        let up_s = word & mask(bits);
+        let down_s = word >> bits & mask(bits);
         Self { up_s, down_s, latency_us: (us > 0).then_some(us) }
     }
 }

@@ -218,7 +218,8 @@ pub(super) fn read(
     };
     let warning = top.field(&DEFAULT_WARNING).map(|field| WARNING_IS.parse(&field));
     let warning = top.tolerate(warning.transpose())?;
-    let (mut checks, mut dependents) = (Vec::new(), Vec::new());
+    let mut checks = Vec::new();
+    let mut dependents = Vec::new();
     for item in top.list(&KEY)? {
         let Some((table, mut check, policy)) = item.if_understood(|| entry(&item, &scope))? else {
             continue;
@@ -420,7 +421,8 @@ fn all_needs(
     field: &Field<'_>,
     config: &MonitorConfig,
 ) -> Result<Vec<Name>, ConfigError> {
-    let (mut all, mut pending) = (Vec::new(), vec![name]);
+    let mut all = Vec::new();
+    let mut pending = vec![name];
     while let Some(through) = pending.pop() {
         for needed in &config.checks[through].needs {
             if needed == name {

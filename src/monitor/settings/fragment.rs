@@ -56,8 +56,8 @@ pub fn is_fragment(text: &str) -> bool {
 
 /// `committed` with what only the fragment `text` has, in its usual spelling.
 pub fn merge(committed: &str, text: &str, file: &str) -> Result<Merged, ConfigError> {
-    let (typed, error) =
-        (with_key(text), |error: YamlEditError| ConfigError::new(file, error.to_string()));
+    let typed = with_key(text);
+    let error = |error: YamlEditError| ConfigError::new(file, error.to_string());
     let restored = masks::restored(&typed, committed);
     let mut merged = combined(committed, &restored).map_err(error)?;
     // The file may come from a stranger, and its checks are probed before anybody has agreed.
@@ -157,9 +157,11 @@ fn trees(text: &str) -> Result<(YamlNode, YamlNode), YamlEditError> {
 impl Merged {
     /// `text` with the names that its entries have in `old`, where they were renamed.
     fn with_present_names(&mut self, text: &str, old: &YamlNode) -> Result<String, YamlEditError> {
-        let (usual, mut text) = (trees(text)?.1, text.to_owned());
+        let usual = trees(text)?.1;
+        let mut text = text.to_owned();
         for list in ["checks", "contacts"] {
-            let (wanted, mut others) = (entries::named(&usual, list), entries::named(old, list));
+            let wanted = entries::named(&usual, list);
+            let mut others = entries::named(old, list);
             let names: Vec<_> = others.iter().map(|it| it.0).collect();
             others.retain(|other| wanted.iter().all(|it| it.0 != other.0));
             for (name, entry) in wanted {
@@ -169,7 +171,8 @@ impl Merged {
                 let Some(at) = others.iter().position(|it| is_renamed(entry, it.1)) else {
                     continue;
                 };
-                let (new, noun) = (others.remove(at).0, list.trim_end_matches('s'));
+                let new = others.remove(at).0;
+                let noun = list.trim_end_matches('s');
                 let edit = YamlEdit::at(&[list, name, "name"], Some(YamlValue::Word(new.into())));
                 text = yaml_edit::apply_edit(&text, &edit)?;
                 self.renamed.push(format!("{noun} `{name}`: the cluster has it as `{new}`"));
@@ -185,7 +188,8 @@ impl Merged {
         wanted: &[(&str, &YamlNode)],
         present: &[(&str, &YamlNode)],
     ) -> Vec<usize> {
-        let (names, mut new): (Vec<_>, _) = (present.iter().map(|it| it.0).collect(), Vec::new());
+        let names: Vec<_> = present.iter().map(|it| it.0).collect();
+        let mut new = Vec::new();
         for (index, (name, entry)) in wanted.iter().enumerate() {
             let name_there = review::meant(name, &names);
             let is_it = |(own, other): &&(&str, &YamlNode)| match *name {
@@ -236,7 +240,8 @@ fn appended(
         return Ok(text.to_owned());
     }
     let tree = yaml::read(text, FILE).map_err(YamlEditError::Wrong)?;
-    let (spans, path) = (Spans::scan(text, &tree).ok_or(UNUSUAL)?, [Step::Key(list.to_owned())]);
+    let spans = Spans::scan(text, &tree).ok_or(UNUSUAL)?;
+    let path = [Step::Key(list.to_owned())];
     let mut expected: Vec<_> = entries::named(&tree, list).iter().map(|it| it.1.clone()).collect();
     let offered = entries::named(source.tree, list);
     expected.extend(new.iter().map(|index| offered[*index].1.clone()));
@@ -245,7 +250,8 @@ fn appended(
     if spans.is_flow(&[]) == Some(true) {
         return set(Some(YamlValue::of(&expected).ok_or(UNUSUAL)?));
     }
-    let ((old, end), (offered, _)) = (items(&spans, list)?, items(source, list)?);
+    let (old, end) = items(&spans, list)?;
+    let (offered, _) = items(source, list)?;
     let mut lines: Vec<&str> = new.iter().map(|index| &*offered[*index]).collect();
     let (mut after, indent, rest) = match end {
         Some((end, indent)) => (text[..end].to_owned(), indent, &text[end..]),
@@ -272,10 +278,12 @@ type ListEnd = Option<(usize, usize)>;
 /// The lines of each item of `list`, from the dash in their first column on. An item has the
 /// comments above it, and those below it that are indented further than its dash.
 fn items(spans: &Spans<'_>, list: &str) -> Result<(Vec<String>, ListEnd), YamlEditError> {
-    let (text, key) = (spans.text, Step::Key(list.to_owned()));
+    let text = spans.text;
+    let key = Step::Key(list.to_owned());
     let line_end = |at: usize| text[at..].find('\n').map_or(text.len(), |length| at + length + 1);
     let indent_of = |line: &str| line.len() - line.trim_start_matches(' ').len();
-    let (mut items, mut last) = (Vec::new(), None);
+    let mut items = Vec::new();
+    let mut last = None;
     for index in 0..entries::named(spans.tree, list).len() {
         let value = spans.value(&[key.clone(), Step::Item(index)]).ok_or(UNUSUAL)?;
         if spans.is_flow(std::slice::from_ref(&key)) == Some(true) {

@@ -260,7 +260,8 @@ fn read(
     if checks.is_empty() && contacts.is_empty() && heartbeat.is_none() && pages.is_empty() {
         return Ok(None);
     }
-    let (cluster, web_urls) = (cluster.into(), Vec::new());
+    let cluster = cluster.into();
+    let web_urls = Vec::new();
     Ok(Some(Monitoring {
         cluster,
         config,

@@ -14,7 +14,8 @@ pub(super) fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
     let mut record = Record::default();
     record.follow_edits(&before.config, WallTime(0));
     let renames = record.follow_edits(&after.config, WallTime(0)).unwrap_or_default();
-    let (old, new) = (&before.config.definitions, &after.config.definitions);
+    let old = &before.config.definitions;
+    let new = &after.config.definitions;
     let lists = [
         ("check", &old.checks, &new.checks, &renames.checks, "history and incidents"),
         ("contact", &old.contacts, &new.contacts, &renames.contacts, "open incidents"),

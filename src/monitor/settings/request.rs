@@ -40,7 +40,8 @@ pub struct HttpReceiver {
 impl HttpReceiver {
     /// Adds the `token`, or the `user` and `password`, of `table`.
     pub(super) fn authenticated(self, table: &Table<'_>) -> Result<Self, ConfigError> {
-        let (token, login) = (Bearer::read(table)?.token, Login::read(table)?);
+        let token = Bearer::read(table)?.token;
+        let login = Login::read(table)?;
         if token.is_some() && login.is_some() {
             return Err(table.problem("`token` and `user` exclude each other").hint("keep one"));
         }

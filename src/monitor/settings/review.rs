@@ -101,7 +101,8 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
 /// or a form is refused for it.
 pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
     let [before, after] = [before, after].map(|body| super::parse(body).ok().flatten());
-    let (known, found) = (warnings(before.as_ref(), now_ms), warnings(after.as_ref(), now_ms));
+    let known = warnings(before.as_ref(), now_ms);
+    let found = warnings(after.as_ref(), now_ms);
     let new = found.into_iter().find(|warning| !known.contains(warning));
     new.or_else(|| super::pages::disclosure(&before?, &after?))
 }

@@ -126,7 +126,8 @@ fn window(item: &Field<'_>, config: &MonitorConfig) -> Result<Window, ConfigErro
 fn members(field: &Field<'_>, config: &MonitorConfig) -> Result<Vec<Name>, ConfigError> {
     let mut names = Vec::new();
     for item in field.one_or_more() {
-        let (group, before) = (item.text()?, names.len());
+        let group = item.text()?;
+        let before = names.len();
         names.extend(config.checks_in(group).cloned());
         if names.len() == before {
             let known: Vec<_> =

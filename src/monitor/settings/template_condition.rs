@@ -29,7 +29,9 @@ struct VariableTest {
 impl TemplateCondition {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let tokens = tokens(text)?;
-        let (mut rest, mut alternatives, mut tests) = (&tokens[..], Vec::new(), Vec::new());
+        let mut rest = &tokens[..];
+        let mut alternatives = Vec::new();
+        let mut tests = Vec::new();
         loop {
             tests.push(VariableTest::parse(&mut rest)?);
             match rest.split_off_first().copied() {
@@ -79,7 +81,8 @@ impl VariableTest {
         }
         if let Some(choices) = variable.choices() {
             word = choices.iter().find(|it| it.eq_ignore_ascii_case(word)).ok_or_else(|| {
-                let (word, choices) = (first_word(word), choices.join(", "));
+                let word = first_word(word);
+                let choices = choices.join(", ");
                 format!("`{name}` is never `{word}`, but one of: {choices}")
             })?;
         }

@@ -163,7 +163,8 @@ impl TextTemplate {
 
     /// The text for `values`, which are escaped. The author's own text is not.
     pub fn fill(&self, values: Values<'_>, syntax: Syntax) -> String {
-        let (mut text, values) = (String::new(), remembered(values));
+        let mut text = String::new();
+        let values = remembered(values);
         for part in self.chosen(&values) {
             if let TemplatePart::Literal(literal) = part {
                 text += literal;
@@ -199,7 +200,8 @@ impl TextTemplate {
     /// The literals and values in the branches whose conditions hold.
     fn chosen(&self, values: Values<'_>) -> Vec<&TemplatePart> {
         // For each open `if`: whether the present branch applies, and whether no later one can.
-        let (mut chosen, mut open) = (Vec::new(), Vec::<(bool, bool)>::new());
+        let mut chosen = Vec::new();
+        let mut open = Vec::<(bool, bool)>::new();
         for part in &self.0 {
             let applies = open.last().is_none_or(|(applies, _)| *applies);
             match part {
@@ -299,7 +301,8 @@ fn keyword(text: &str) -> (&str, &str) {
 fn value(tag: &str) -> Result<TemplatePart, String> {
     let mut steps = tag.split('|').map(str::trim);
     let variable = Variable::named(steps.next().unwrap_or_default())?;
-    let (mut filter, mut limit) = (None, usize::MAX);
+    let mut filter = None;
+    let mut limit = usize::MAX;
     for step in steps {
         let next = match keyword(step) {
             ("", _) => continue,

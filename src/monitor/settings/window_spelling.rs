@@ -51,7 +51,9 @@ fn days_and_times(text: &str) -> Option<String> {
     for (typed, spaced) in spacing {
         text = text.replace(typed, spaced);
     }
-    let (mut usual, mut follows_day, mut halves) = (String::new(), false, 0);
+    let mut usual = String::new();
+    let mut follows_day = false;
+    let mut halves = 0;
     for word in text.split_whitespace() {
         let stem = Some(word.trim_end_matches(['s', '.'])).filter(|it| it.len() >= 2);
         let day = WEEKDAYS.iter().find(|day| stem.is_some_and(|it| day.starts_with(it)));

@@ -50,7 +50,8 @@ impl Days {
         let mut days = Self::default();
         for range in text.split(',') {
             let (first, last) = range.split_once(['-', '–']).unwrap_or((range, range));
-            let (first, last) = (weekday(first)?, weekday(last)?);
+            let first = weekday(first)?;
+            let last = weekday(last)?;
             let range = (0..=(last + 7 - first) % 7).map(|later| (first + later) % 7);
             range.for_each(|day| days.weekdays[day] = u8::MAX);
         }
@@ -113,7 +114,9 @@ impl Recurrence {
         let (from, rest) = rest.split_once(['-', '–'])?;
         let (end, rest) = before_time(rest)?;
         let (until, zone) = rest.split_once(' ').unwrap_or((rest, "UTC"));
-        let (from_s, until_s, zone) = (seconds(from)?, seconds(until)?, zone.trim());
+        let from_s = seconds(from)?;
+        let until_s = seconds(until)?;
+        let zone = zone.trim();
         let days = read_days(days)?;
         let end_days = match end {
             "" => Days::ALL,
@@ -143,7 +146,8 @@ fn weekday(name: &str) -> Option<usize> {
 
 fn seconds(time: &str) -> Option<i64> {
     let (hours, minutes) = time.trim().split_once(':').filter(|(_, minutes)| minutes.len() == 2)?;
-    let (hours, minutes): (u16, u16) = (hours.parse().ok()?, minutes.parse().ok()?);
+    let hours: u16 = hours.parse().ok()?;
+    let minutes: u16 = minutes.parse().ok()?;
     let seconds = i64::from(hours) * 3600 + i64::from(minutes) * 60;
     (minutes < 60 && seconds <= DAY_S).then_some(seconds)
 }

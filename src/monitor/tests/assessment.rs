@@ -346,7 +346,8 @@ fn an_expected_state_excuses_only_what_it_explains() {
             it.charlie().streak_ms = Some(0);
         })
     };
-    let (master, follower) = (0, 1);
+    let master = 0;
+    let follower = 1;
     assert_eq!(no_alerts_beside_a_new_link_to(follower), Effect::Risk);
     assert_eq!(no_alerts_beside_a_new_link_to(master), Effect::Expected);
 }
@@ -636,7 +637,8 @@ fn the_advised_check_uses_the_port_of_the_service_unless_a_check_names_its_addre
         let advice = check_advice(&service::parse("web", text, "").unwrap(), document);
         advice.map(|it| it.rsplit(' ').next().unwrap().to_owned())
     };
-    let (plain, other) = ("address: 10.0.0.10", "checks: [{name: a, tcp: '10.0.0.100:80'}]");
+    let plain = "address: 10.0.0.10";
+    let other = "checks: [{name: a, tcp: '10.0.0.100:80'}]";
     let with = |check: &str| advice(&format!("{plain}\ncheck: {check}"), other).unwrap();
     assert_eq!(with("{http: 'https://localhost/up'}"), "tcp=10.0.0.10:443");
     assert_eq!(with("{tcp: '[::1]:5432'}"), "tcp=10.0.0.10:5432");

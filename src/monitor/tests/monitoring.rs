@@ -143,7 +143,8 @@ fn a_month_ends_where_the_next_begins_or_now() {
 fn a_screen_of_checks_begins_with_what_is_down_and_obeys_no_target() {
     let up = CheckReport { name: "監".repeat(33), state: "up".into(), ..CheckReport::default() };
     let mut checks = vec![up.clone(); 99];
-    let (reason, uptime_30d_ppm) = (Some("bad \x1b[2J".into()), Some(999_999));
+    let reason = Some("bad \x1b[2J".into());
+    let uptime_30d_ppm = Some(999_999);
     checks.push(CheckReport { state: "down".into(), reason, uptime_30d_ppm, ..up });
     let report = ChecksReport { master: Some("alpha".into()), checks, ..ChecksReport::default() };
     let lines = report.screen(Style { size: Some((80, 24)), ..Style::PLAIN }, 10);

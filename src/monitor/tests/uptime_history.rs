@@ -117,11 +117,14 @@ fn latency_is_the_mean_over_the_time_in_which_a_check_was_up() {
 
 #[test]
 fn nodes_with_different_gaps_end_with_the_same_history_and_then_fetch_nothing() {
-    let (alpha, bravo, mut new) = (Node::new(), Node::new(), Node::new());
+    let alpha = Node::new();
+    let bravo = Node::new();
+    let mut new = Node::new();
     for day in 0..8 {
         [&alpha, &bravo][usize::from(day % 2 == 0)].saves(day * DAY..day * DAY + 100, Up);
     }
-    let (today, now) = (8 * DAY, 8 * DAY + HOUR);
+    let today = 8 * DAY;
+    let now = 8 * DAY + HOUR;
     alpha.counts(today..today + 90, Down);
     bravo.counts(today + 60..today + 180, Down);
     alpha.fills_from(&bravo, now);
@@ -138,7 +141,8 @@ fn nodes_with_different_gaps_end_with_the_same_history_and_then_fetch_nothing() 
 /// M13
 #[test]
 fn a_peer_that_has_counted_an_outage_as_uptime_does_not_erase_it() {
-    let (alpha, lagging) = (Node::new(), Node::new());
+    let alpha = Node::new();
+    let lagging = Node::new();
     alpha.counts(5..60, Down);
     lagging.counts(0..60, Up);
     alpha.fills_from(&lagging, 90);
@@ -163,7 +167,8 @@ fn a_clock_that_jumps_counts_nothing_twice_and_deletes_nothing() {
 
 #[test]
 fn a_new_node_copies_a_year_in_one_round() {
-    let (peer, new) = (Node::new(), Node::new());
+    let peer = Node::new();
+    let new = Node::new();
     for day in 0..365 {
         peer.saves(day * DAY..day * DAY + 60, if day == 0 { Down } else { Up });
     }
@@ -173,7 +178,8 @@ fn a_new_node_copies_a_year_in_one_round() {
 
 #[test]
 fn a_damaged_file_loses_only_its_damaged_rows_and_a_peer_restores_them() {
-    let (mut node, peer) = (Node::new(), Node::new());
+    let mut node = Node::new();
+    let peer = Node::new();
     node.saves(0..100, Up);
     peer.saves(0..100, Up);
     let file = node.folder().join("day-20000.v1");
@@ -230,7 +236,8 @@ fn an_incident_outlives_the_record_even_if_its_end_was_never_in_it() {
     };
     let with = |incidents| Record { incidents, ..record(Up) };
     let before = with(vec![incident(1, None), incident(2, None)]);
-    let (mut away, present) = (Node::new(), Node::new());
+    let mut away = Node::new();
+    let present = Node::new();
     away.history.note_incidents(&before, &with(vec![incident(3, None)]), at(99));
     present.history.note_incidents(&before, &with(vec![incident(2, Some(at(20)))]), at(99));
     away.fills_from(&present, 99);

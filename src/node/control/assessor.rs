@@ -36,7 +36,8 @@ impl Control {
                 on_change.try_send(()).unwrap_or_default();
             }
         });
-        let (mut last, never) = (SelfReport::default(), never());
+        let mut last = SelfReport::default();
+        let never = never();
         loop {
             changes.try_recv().unwrap_or_default();
             let view = self.driver.view();

@@ -41,7 +41,8 @@ impl DoctorFacts {
         status: StatusReport,
         now: Moment,
     ) -> FactsReport {
-        let (document, own) = (&view.committed, view.accepted.config.members.find(driver.name()));
+        let document = &view.committed;
+        let own = view.accepted.config.members.find(driver.name());
         FactsReport {
             member: status.member.clone(),
             address: own.map(|member| member.address.to_string()),

@@ -83,7 +83,8 @@ impl Control {
     /// Compares the time zones of the nodes that may run jobs, if the cluster has any jobs.
     pub(super) fn time_zone_obstacle(&self) -> Option<ObstacleReport> {
         self.driver.record::<JobRecord>(JOB_RECORD).filter(|record| !record.jobs.is_empty())?;
-        let (config, status) = (self.driver.committed().config, self.driver.status());
+        let config = self.driver.committed().config;
+        let status = self.driver.status();
         let nodes = config.members.all().filter(|member| {
             let is_heard = status.peers.iter().any(|peer| peer.id == member.id && peer.is_heard);
             member.may_lead() && (is_heard || member.id == status.node)
@@ -151,7 +152,8 @@ fn run_report(run: &JobRun) -> JobRunReport {
 
 fn zone(UtcOffsets { january, july }: UtcOffsets) -> String {
     let offset = |seconds: i32| {
-        let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.unsigned_abs() / 60);
+        let sign = if seconds < 0 { '-' } else { '+' };
+        let minutes = seconds.unsigned_abs() / 60;
         format!("UTC{sign}{:02}:{:02}", minutes / 60, minutes % 60)
     };
     match january == july {

@@ -103,7 +103,8 @@ impl Control {
     ) -> Self {
         jobs::register(&driver, &peers);
         let lines = LogThrottle::about_strangers();
-        let (client_limit, rotation) = (Arc::default(), None);
+        let client_limit = Arc::default();
+        let rotation = None;
         Self {
             driver,
             fitness,
@@ -518,7 +519,8 @@ impl Control {
         revision: u64,
         body: &str,
     ) -> Response {
-        let (committed, byline) = (self.driver.committed(), self.byline(stream, remote));
+        let committed = self.driver.committed();
+        let byline = self.byline(stream, remote);
         // An operator who gets masks in place of secrets sends them back.
         let body = masks::restored(body, &committed.body);
         let Some(caller) = remote else { return self.edit(byline, revision, &body) };

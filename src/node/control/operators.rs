@@ -53,8 +53,10 @@ impl OperatorService {
         source: IpAddr,
         request: &Request,
     ) -> io::Result<Vec<Response>> {
-        let (name, pin) = (operator.name.clone(), operator.pin);
-        let (source, credential) = (source.to_string(), Credential::Login);
+        let name = operator.name.clone();
+        let pin = operator.pin;
+        let source = source.to_string();
+        let credential = Credential::Login;
         let mut answers = Ok(Vec::new());
         self.run(RemoteCaller { name, pin, credential, source }, &mut |stream| {
             answers = exchange(stream, request);
@@ -96,7 +98,8 @@ impl OperatorHandler for OperatorService {
         }
         sessions.push(pin);
         drop(sessions);
-        let (source, credential) = (source.to_string(), Credential::Key);
+        let source = source.to_string();
+        let credential = Credential::Key;
         let caller = RemoteCaller { name: name.clone(), pin, credential, source };
         let outcome = self.run(caller, relay);
         let mut sessions = lock(&self.sessions);
@@ -180,7 +183,8 @@ impl RemoteCaller {
 
     fn check(&self, needed: Permission, has: Permission, summary: &str) -> Option<Response> {
         if needed > has {
-            let ([needed, has], holder) = ([needed, has].map(Permission::word), self.holder());
+            let [needed, has] = [needed, has].map(Permission::word);
+            let holder = self.holder();
             let why = format!("this needs the permission {needed}, and the {holder} has {has}");
             return Some(self.deny(&why));
         }

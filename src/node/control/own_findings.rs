@@ -62,7 +62,8 @@ impl Control {
     }
 
     pub(super) fn examine(&self) {
-        let (node, revision) = (self.driver.name(), self.driver.committed().revision);
+        let node = self.driver.name();
+        let revision = self.driver.committed().revision;
         let network = Interfaces::open().and_then(|mut it| it.view()).inspect_err(|error| {
             repeated(Level::Info, format!("cannot read the network interfaces: {error}"));
         });
@@ -73,7 +74,8 @@ impl Control {
         });
         let of_extensions = self.extensions.iter().flat_map(|it| it.examine_files());
         let files = refused.chain(self.broken_settings()).chain(of_extensions).collect();
-        let (network, next_hops) = (network.ok(), self.next_hops());
+        let network = network.ok();
+        let next_hops = self.next_hops();
         let hardware = network.as_ref().map(hardware).unwrap_or_default();
         let at = Some(Deadline::now());
         *lock(&self.examination) =
@@ -95,7 +97,8 @@ impl Control {
 
     /// The gateways through which this node reaches the other voters.
     fn next_hops(&self) -> BTreeMap<String, String> {
-        let (document, connections) = (self.driver.committed(), self.driver.connections());
+        let document = self.driver.committed();
+        let connections = self.driver.connections();
         let others = document.config.members.voters().filter(|it| it.id != *self.driver.name());
         let targets = others.filter_map(|voter| {
             let listed = || voter.address.parse().ok().map(|it: SocketAddr| it.ip());
@@ -112,7 +115,8 @@ impl Control {
 
     /// `status` has no findings yet.
     pub(super) fn self_report(&self, view: &View, status: &StatusReport) -> SelfReport {
-        let (node, document) = (&status.node, &view.committed);
+        let node = &status.node;
+        let document = &view.committed;
         let Examination { network, files, hardware, next_hops, .. } =
             lock(&self.examination).clone();
         let listed = document.config.members.find(self.driver.name());
@@ -236,7 +240,8 @@ impl Control {
 
     /// What would keep this node from taking over, apart from its objections.
     fn election_findings(&self, status: &StatusReport, document: &Document) -> Vec<Finding> {
-        let (node, mut found) = (&status.node, Vec::new());
+        let node = &status.node;
+        let mut found = Vec::new();
         if !document.config.is_understood && !extension::is_full() {
             // A witness or an observer would not become master anyway.
             if status.may_lead() {

@@ -149,7 +149,8 @@ struct FormerMasters {
 impl FormerMasters {
     fn of(View { status, holders, .. }: &View) -> Self {
         let reports = HolderReports::of(status);
-        let (unfenced, not_undone) = (holders.unfenced(&reports), holders.not_undone(&reports));
+        let unfenced = holders.unfenced(&reports);
+        let not_undone = holders.not_undone(&reports);
         let awaited = &holders.awaited & &(&unfenced | &not_undone);
         let [unfenced, not_undone, awaited] =
             [unfenced, not_undone, awaited].map(|it| it.iter().map(NodeId::to_string).collect());
@@ -322,7 +323,8 @@ fn refusal(why: &HandoverRefusal, to: Option<&NodeId>) -> String {
 /// The refusal of a plain transfer while the winner waits for a former master (R222). The node that
 /// is asked refuses by itself, because a winner of 0.10 would take the transfer as a confirmation.
 pub(super) fn waits_for_holder(view: &View) -> Option<HandoverReport> {
-    let (record, former) = (&view.holders, FormerMasters::of(view));
+    let record = &view.holders;
+    let former = FormerMasters::of(view);
     let winner = &view.status.master.as_ref().filter(|it| it.term == record.term)?.id;
     let is_waiting = !record.names(winner, record.term) && !record.may_act(winner);
     if !is_waiting {

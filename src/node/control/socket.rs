@@ -297,7 +297,8 @@ fn set_access(path: &Path, access: SocketAccess, alone: u32, together: u32) -> i
 }
 
 fn access() -> SocketAccess {
-    let (is_root, own) = (geteuid().is_root(), getegid().as_raw());
+    let is_root = geteuid().is_root();
+    let own = getegid().as_raw();
     let groups = users::read("/etc/group");
     // Only for root's daemon may this be any group: a supplementary group of a user says nothing
     // about who may use that user's daemon.

@@ -150,7 +150,9 @@ impl HeardCommit {
         let Input::Received { from, message: Message::Heartbeat(beat) } = input else {
             return None;
         };
-        let (is_acting, term, committed) = (beat.is_acting, beat.term, beat.committed);
+        let is_acting = beat.is_acting;
+        let term = beat.term;
+        let committed = beat.committed;
         Some(Self { master: from.clone(), at, is_acting, term, committed })
     }
 }
@@ -359,7 +361,8 @@ impl Driver {
     /// The same for `daemon-started`: see [`EventReport::previous_write`].
     pub(crate) fn report_start(&self, daemon_event: DaemonEvent, previous_write: Option<String>) {
         let core = &mut *self.lock();
-        let (term, stamp) = (core.node.durable().term, core.stamp());
+        let term = core.node.durable().term;
+        let stamp = core.stamp();
         core.event_ring.push_start(daemon_event, previous_write, &core.name, term, stamp);
     }
 
@@ -393,7 +396,8 @@ impl Driver {
         let mut core = self.lock();
         if core.holders.may_go_on(term) {
             let request = core.next_request();
-            let (hold_off, reason) = (Duration::ZERO, StepDownReason::GuardLost);
+            let hold_off = Duration::ZERO;
+            let reason = StepDownReason::GuardLost;
             let client_request = ClientRequest::StepDown { hold_off, reason };
             self.take(core, Input::Asked { request, client_request });
         }
@@ -463,7 +467,8 @@ impl Driver {
     /// while a voter has not greeted this process: a caller that must keep working without that
     /// voter commits the fact that the level was reached.
     pub fn voters_level(&self) -> Option<FeatureLevel> {
-        let (config, connections) = (self.committed().config, self.connections());
+        let config = self.committed().config;
+        let connections = self.connections();
         let mut peers = config.members.voters().filter(|voter| voter.id != *self.name());
         peers.try_fold(FeatureLevel::CURRENT, |lowest, voter| {
             Some(lowest.min(connections.get(&voter.id)?.peer_info.level?))
@@ -472,7 +477,8 @@ impl Driver {
 
     /// The lowest level among those voters that have greeted this process.
     pub fn lowest_known_level(&self) -> FeatureLevel {
-        let (config, connections) = (self.committed().config, self.connections());
+        let config = self.committed().config;
+        let connections = self.connections();
         let levels =
             config.members.voters().filter_map(|it| connections.get(&it.id)?.peer_info.level);
         levels.fold(FeatureLevel::CURRENT, Ord::min)
@@ -509,7 +515,8 @@ impl Driver {
     /// Everything. Takes the lock briefly.
     pub fn view(&self) -> View {
         let connections = self.connections();
-        let (mut core, now) = (self.lock(), clock::now());
+        let mut core = self.lock();
+        let now = clock::now();
         View {
             status: core.status(now),
             ranking: core.node.ranking(now),
@@ -741,7 +748,8 @@ impl Driver {
 
     /// Stores the node's hold-off, and whether it has given up, if either changed.
     fn note_hold_off(&self, core: &mut Core) {
-        let (hold_off, has_given_up) = (core.node.hold_off(), core.node.has_given_up());
+        let hold_off = core.node.hold_off();
+        let has_given_up = core.node.has_given_up();
         if (hold_off, has_given_up) == (core.hold_off, core.has_given_up) {
             return;
         }

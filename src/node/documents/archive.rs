@@ -16,7 +16,8 @@ const UNFINISHED: &str = "unfinished";
 /// are too many. An existing copy is kept.
 pub(super) fn keep(state: &Folder, document: &DocumentReport) -> io::Result<()> {
     let folder = state.inner(DIRECTORY)?;
-    let (name, bytes) = (document.revision.to_string(), document_archive::encode(document));
+    let name = document.revision.to_string();
+    let bytes = document_archive::encode(document);
     let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let is_there = |page: super::files::FileText| {
         document_archive::decode(&page.bytes).is_some_and(|kept| kept.hash == document.hash)

@@ -160,7 +160,8 @@ impl ManualEdits {
     /// Reads the file; none if it has to be read again a little later.
     fn read(&mut self) -> Option<Text> {
         let unfit = |hash, bytes, problem| {
-            let (found, hash) = (FileContent::Invalid(hash), Some(hash));
+            let found = FileContent::Invalid(hash);
+            let hash = Some(hash);
             Some(Text { found, hash, bytes: Some(bytes), document: None, problem })
         };
         let shown = self.path.display().to_string();
@@ -173,7 +174,8 @@ impl ManualEdits {
                 return unfit(hash, hash, problem);
             }
         };
-        let (owner, bytes) = (page.owner, hash_of(&page.bytes));
+        let owner = page.owner;
+        let bytes = hash_of(&page.bytes);
         let text = settings::text(page.bytes, &shown);
         let is_blank = |text: &String| text.chars().all(|c| c == '\0' || c.is_whitespace());
         if text.as_ref().is_ok_and(is_blank) {
@@ -211,8 +213,10 @@ impl ManualEdits {
         match document {
             Ok(mut document) => {
                 document.byline = author::of(owner, self.driver.name());
-                let (found, hash) = (FileContent::Valid(hash), Some(hash));
-                let (bytes, document) = (Some(bytes), Some(document));
+                let found = FileContent::Valid(hash);
+                let hash = Some(hash);
+                let bytes = Some(bytes);
+                let document = Some(document);
                 Some(Text { found, hash, bytes, document, ..nothing() })
             }
             Err(problem) => unfit(hash, bytes, problem),

@@ -141,7 +141,8 @@ pub(crate) fn write_now(message: &str) {
         None => format!("quorate: {message}\n"),
     };
     let text = journal::for_stderr(Level::Error, &text);
-    let (stderr, deadline) = (io::stderr(), Deadline::after(SAID_WITHIN));
+    let stderr = io::stderr();
+    let deadline = Deadline::after(SAID_WITHIN);
     let mut rest = text.as_bytes();
     while !rest.is_empty() && matches!(wait(&stderr, Interest::Writing, deadline), Ok(true)) {
         let piece = &rest[..rest.len().min(PIECE_BYTES)];

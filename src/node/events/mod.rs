@@ -293,7 +293,9 @@ impl EventRing {
     pub(crate) fn push_event(&mut self, event: &Event, node: &NodeId, term: Term, stamp: Stamp) {
         let described = describe(event);
         let DaemonEvent { code, severity, reason, .. } = described;
-        let (refusals, change, positions) = (refusals(event), change(event), positions(event));
+        let refusals = refusals(event);
+        let change = change(event);
+        let positions = positions(event);
         let report = report(described, node, term, stamp);
         // An election is one line in the log, that of `elected`.
         let is_detail = code == Code::Won || reason == Some(Code::ElectedHere);
@@ -322,7 +324,8 @@ impl EventRing {
         term: Term,
         stamp: Stamp,
     ) {
-        let (code, level) = (event.code, event.severity.log_level());
+        let code = event.code;
+        let level = event.severity.log_level();
         self.publish(
             code,
             level,

@@ -110,7 +110,8 @@ impl NodeHealth {
         if let Some(probe) = &settings.position {
             let freshness = Arc::clone(&self.freshness);
             let command = command(&probe.command, probe.interval, probe.timeout);
-            let (requests, driver) = (driver.sample_requests(), Arc::clone(driver));
+            let requests = driver.sample_requests();
+            let driver = Arc::clone(driver);
             let on_sample = move |began| driver.deliver(Input::Sampled { began });
             spawn("position", move || freshness.run(&command, &requests, on_sample))?;
         }

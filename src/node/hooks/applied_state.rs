@@ -47,7 +47,8 @@ impl AppliedState {
     /// Starts the thread for the file in that state directory.
     pub(crate) fn start(state_dir: &Path) -> io::Result<Self> {
         let (sender, unwritten) = bounded(1);
-        let (path, records) = (state_dir.join(FILE), unwritten.clone());
+        let path = state_dir.join(FILE);
+        let records = unwritten.clone();
         spawn("hooks-record", move || {
             for error in records.iter().filter_map(|record| write(&path, &record).err()) {
                 repeated(Level::Warn, format!("cannot write {}: {error}", path.display()));

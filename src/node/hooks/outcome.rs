@@ -62,7 +62,8 @@ fn of_check(hook: HookName, end: HookExit, daemon_event: DaemonEvent) -> Option<
 
 /// The event for a completed run; none for one that was cut short, whose result means nothing.
 pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
-    let (word, took) = (hook.word(), ran.took_ms);
+    let word = hook.word();
+    let took = ran.took_ms;
     if ran.dropped > 0 {
         log::warn!("hook {word}: {} more bytes of its output are not logged", ran.dropped);
     }

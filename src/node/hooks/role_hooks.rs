@@ -565,7 +565,8 @@ impl RoleHooks {
         if self.scheduler.is_busy() {
             span = span.min(until(self.next_beat));
         }
-        let (waker, deadline) = (self.hook_config.mailbox().waker(), Deadline::after(span));
+        let waker = self.hook_config.mailbox().waker();
+        let deadline = Deadline::after(span);
         let outcome = match &self.supervisor {
             Guard::Running(post) => {
                 wait_with_waker(post, Interest::Reading, waker, Some(deadline)).map(drop)

@@ -333,7 +333,8 @@ impl EventLoop {
         };
         let Service::Answer(handler) = &self.service else { return };
         self.epoll.forget(&*stream.socket);
-        let (handler, name) = (Arc::clone(handler), self.name);
+        let handler = Arc::clone(handler);
+        let name = self.name;
         let Some(slot) = self.slots.admit(source, &stream.socket) else {
             return refuse_client(&mut stream);
         };

@@ -77,7 +77,8 @@ impl Measured<'_> {
     }
 
     fn write_role(&self, text: &mut PrometheusText) {
-        let (probe_snapshot, report) = (self.probe_snapshot, self.report);
+        let probe_snapshot = self.probe_snapshot;
+        let report = self.report;
         let summary = &probe_snapshot.snapshot.summary;
         let left = probe_snapshot.acting.map_or(Duration::ZERO, |(_, left)| left);
         let is_master = bool_value(probe_snapshot.acting.is_some());
@@ -188,7 +189,8 @@ impl Measured<'_> {
         let revision = report.revision.to_string();
         let help = "The revision of the committed cluster.yaml, which counts its edits.";
         text.one("quorate_config_revision", Gauge, help, &revision);
-        let (sound, read_at) = (bool_value(self.counts.is_sound), self.counts.read_at_ns);
+        let sound = bool_value(self.counts.is_sound);
+        let read_at = self.counts.read_at_ns;
         let help = "Whether the last reload of node.yaml succeeded.";
         text.one("quorate_config_last_reload_success", Gauge, help, sound);
         let at = match read_at {
@@ -344,7 +346,8 @@ impl Measured<'_> {
         }
         text.family("quorate_hook_duration_seconds", Kind::Summary, "Duration of hook runs.");
         for hook in HookName::ALL {
-            let (mut took, mut runs) = (Duration::ZERO, 0);
+            let mut took = Duration::ZERO;
+            let mut runs = 0;
             for one in counts.hooks.iter().filter(|one| one.hook == hook) {
                 took = took.saturating_add(one.took);
                 runs += one.count;

@@ -197,7 +197,8 @@ impl HttpRouter {
                 json_pages::cluster(&self.control.status_of(&view), &view.committed)
             }
             DataPage::History => {
-                let (name, recent) = (self.driver.name().as_str(), self.driver.events());
+                let name = self.driver.name().as_str();
+                let recent = self.driver.events();
                 json_pages::history(&self.state_dir, name, &self.driver.stamp(), &recent)
             }
             DataPage::Config => {
@@ -210,9 +211,10 @@ impl HttpRouter {
 
     fn measured(&self) -> String {
         let view = self.driver.view();
-        let (report, document) = (self.control.status_of(&view), view.committed);
-        let (counts, writing) =
-            (self.driver.counters().read(), &self.control.doctor_facts().writing);
+        let report = self.control.status_of(&view);
+        let document = view.committed;
+        let counts = self.driver.counters().read();
+        let writing = &self.control.doctor_facts().writing;
         let measured = Measured {
             // After the lock was taken, so that the acting state is read last.
             probe_snapshot: &ProbeSnapshot::of(&self.driver),

@@ -33,7 +33,8 @@ pub(crate) fn run(driver: &Driver) {
             wake.try_send(()).ok();
         }
     });
-    let (mut alarmed, mut waiting) = (BTreeSet::new(), None);
+    let mut alarmed = BTreeSet::new();
+    let mut waiting = None;
     loop {
         let outcome = match driver.term_held_without_fence() {
             Some(term) => await_holders(driver, term, &mut waiting).map(Some),

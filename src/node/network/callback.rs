@@ -82,7 +82,8 @@ impl Callbacks {
 pub(crate) fn request(shared: &NetworkState, peer: &NodeId) -> Result<Accepted, String> {
     let session = shared.callback_session(peer).ok_or("it is not connected")?;
     let random = generate(&SystemRandom::new()).map_err(|_| "cannot get random numbers")?;
-    let (ticket, (answer, accepted)) = (Ticket(random.expose()), bounded(1));
+    let ticket = Ticket(random.expose());
+    let (answer, accepted) = bounded(1);
     {
         let mut requests = lock(&shared.callbacks.requests);
         if requests.values().filter(|it| it.session.peer == *peer).count() >= REQUESTS_MAX {
@@ -105,7 +106,8 @@ pub(crate) fn read_ticket(
     mut socket: &TcpStream,
     deadline: Deadline,
 ) -> Result<Option<Ticket>, SessionError> {
-    let (mut preamble, mut filled) = ([[0; 16]; 2], 0);
+    let mut preamble = [[0; 16]; 2];
+    let mut filled = 0;
     let bytes = preamble.as_flattened_mut();
     while filled < bytes.len() {
         if deadline.has_passed() || !wait(socket, Interest::Reading, deadline)? {

@@ -279,7 +279,8 @@ pub(crate) fn ask_each(
     for (index, (question, member)) in asked.into_iter().enumerate() {
         let config = tls::dialing(keys, &trust, &member.id)
             .map_err(|error| Failure::new(Exit::BadData, error.to_string()))?;
-        let (sender, origin) = (sender.clone(), origin.clone());
+        let sender = sender.clone();
+        let origin = origin.clone();
         let body = move || {
             // The receiver may have stopped waiting.
             let found = question.ask(&member, config, &member.address, &origin);
@@ -360,7 +361,8 @@ pub(crate) fn receive(
     // The cluster's id is no secret. The storage ids of members are only in its document.
     let lists_us = query.yours == disk_named(shared.hello.storage, &number);
     let Some(state) = shared.delivery.cluster_state() else { return Err(SessionError::Closed) };
-    let (checks, own) = (&shared.identity_checks, OwnCluster::running(shared, &state));
+    let checks = &shared.identity_checks;
+    let own = OwnCluster::running(shared, &state);
     let former = checks.former(|id| query.cluster == named(id, &number));
     let lines = || state.lines_of(pin, query.storage);
     let lists_you = lines().next().is_some();
@@ -420,7 +422,8 @@ fn evaluate(
     query: &ClusterQuery,
     proved: Proved,
 ) -> Option<Verdict> {
-    let (checks, peer) = (&shared.identity_checks, &query.node);
+    let checks = &shared.identity_checks;
+    let peer = &query.node;
     let has_member_key = proved == Proved::MemberKey;
     match query.ended {
         Some(tag) if tag != tag_of(shared.hello.cluster) => {
@@ -481,7 +484,8 @@ pub(crate) fn other_key_of(shared: &Arc<NetworkState>, peer: &NodeId, address: &
 /// A recovery of this cluster answered at `address`. It has to query this node if that is a voter
 /// (R62), and may be unable to dial it.
 pub(crate) fn offer_to_recovery(shared: &Arc<NetworkState>, address: &str) {
-    let (hello, state) = (&shared.hello, shared.delivery.cluster_state());
+    let hello = &shared.hello;
+    let state = shared.delivery.cluster_state();
     if state
         .is_some_and(|it| it.accepted.config.members.voter(&hello.node, hello.storage).is_some())
     {
@@ -495,7 +499,8 @@ fn question_of_voter<'a>(
     state: &'a ClusterState,
     peer: &NodeId,
 ) -> Option<(&'a Member, Question)> {
-    let (hello, members) = (&shared.hello, &state.accepted.config.members);
+    let hello = &shared.hello;
+    let members = &state.accepted.config.members;
     let listed = members.find(peer).filter(|member| member.votes())?;
     members.voter(&hello.node, hello.storage)?;
     let question = Question {

@@ -64,7 +64,8 @@ fn check(shared: &NetworkState, links: &[Arc<PeerLink>]) {
     if due.is_empty() {
         return;
     }
-    let (keys, origin) = (shared.keyring.present_keys(), Origin::dialing(shared.sources()));
+    let keys = shared.keyring.present_keys();
+    let origin = Origin::dialing(shared.sources());
     let question = Question::of(&shared.identity(), &state.accepted);
     let found = question.ask_all(&keys, &due, &origin, ROUND_MAX).unwrap_or_else(|failure| {
         log::warn!("cannot check whether peers can be dialed again: {failure}");

@@ -67,8 +67,11 @@ impl DocumentParser {
         if Arc::strong_count(&self.pending) > PENDING_MAX {
             self.last.take().into_iter().for_each(join);
         }
-        let (previous, pending) = (self.last.take(), Arc::clone(&self.pending));
-        let (node, parse, from) = (Arc::clone(&shared.delivery), shared.parse_config, peer.clone());
+        let previous = self.last.take();
+        let pending = Arc::clone(&self.pending);
+        let node = Arc::clone(&shared.delivery);
+        let parse = shared.parse_config;
+        let from = peer.clone();
         let body = move || {
             let _pending = pending;
             previous.into_iter().for_each(join);

@@ -221,7 +221,8 @@ impl ObserverLoop {
     }
 
     fn watch(&self, number: u64, slot: &mut ObserverSlot) -> io::Result<()> {
-        let (was, is) = (slot.socket.take(), slot.endpoint.socket());
+        let was = slot.socket.take();
+        let is = slot.endpoint.socket();
         match (&was, &is) {
             (Some((old, had)), Some((new, wants))) if Arc::ptr_eq(old, new) => {
                 if had != wants {

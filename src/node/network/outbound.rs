@@ -429,7 +429,8 @@ fn linger(session: &Session, peer: &NodeId) {
 
 /// The connection was established.
 pub(crate) fn begun(shared: &Arc<NetworkState>, link: &PeerLink, reached: &OutboundSession) {
-    let (peer, route) = (&link.peer, &reached.route);
+    let peer = &link.peer;
+    let route = &reached.route;
     link.connected(Some(route.clone()));
     link.note(LinkCondition::connected());
     shared.stored_addresses.note_connected(link);
@@ -449,7 +450,8 @@ pub(crate) fn disconnected(
     ending: Option<&SessionError>,
     backoff: &mut DialBackoff,
 ) {
-    let (peer, route) = (&link.peer, &reached.route);
+    let peer = &link.peer;
+    let route = &reached.route;
     reached.session.send_close_notify();
     link.connected(None);
     if let Some(ending) = ending {
@@ -493,7 +495,8 @@ pub(crate) fn call(
     link: &Arc<PeerLink>,
     on_outcome: impl FnOnce(Result<OutboundSession, LinkCondition>) + Send + 'static,
 ) -> Result<JoinHandle<()>, LinkCondition> {
-    let (theirs, one) = (Arc::clone(shared), Arc::clone(link));
+    let theirs = Arc::clone(shared);
+    let one = Arc::clone(link);
     let body = move || on_outcome(opened(&theirs, &one));
     let started = spawn(&format!("call-{}", link.peer), body);
     started.map_err(LinkCondition::other)
@@ -587,7 +590,8 @@ fn by_dialing(
         let why = "waiting until the name in `listen` of this node resolves";
         return Err(OpenError::Final(LinkCondition::other(why)));
     }
-    let (address, history) = (link.next_address(), link.with(|inner| inner.history.clone()));
+    let address = link.next_address();
+    let history = link.with(|inner| inner.history.clone());
     let user_timeout = shared.user_timeout();
     let options = ConnectOptions { sources, user_timeout, outbox: Some(&link.outbox) };
     let dialer = Dialer::new(&address, &history, options);

@@ -61,7 +61,8 @@ impl Network {
         Arc::make_mut(&mut config).alpn_protocols = vec![PROTOCOL.to_vec()];
         let in_words = |error: SessionError| error.to_string();
         let socket = if let Some((_, target)) = link.dialed() {
-            let (sources, history) = (&shared.sources(), AddressHistory::default());
+            let sources = &shared.sources();
+            let history = AddressHistory::default();
             let options =
                 ConnectOptions { sources, user_timeout: UNACKNOWLEDGED_MAX, outbox: None };
             let connected = Dialer::among(vec![target], &history, options).connect();

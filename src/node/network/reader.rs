@@ -35,12 +35,14 @@ impl Reader {
         caller: Arc<InboundSession>,
         session: Box<Session>,
     ) -> Self {
-        let (allowance, idle) = (RateLimiter::full(), Deadline::after(shared.idle_limit()));
+        let allowance = RateLimiter::full();
+        let idle = Deadline::after(shared.idle_limit());
         Self { caller, session, allowance, idle, frame: None, paused: None }
     }
 
     pub(super) fn socket(&self) -> (Arc<TcpStream>, Wants) {
-        let (reading, writing) = (self.paused.is_none(), self.session.has_to_write());
+        let reading = self.paused.is_none();
+        let writing = self.session.has_to_write();
         (self.session.socket(), Wants { reading, writing })
     }
 
@@ -107,7 +109,8 @@ impl Reader {
 
     /// Continues on a thread of its own.
     pub(super) fn move_to_thread(self, shared: &Arc<NetworkState>) {
-        let (theirs, caller) = (Arc::clone(shared), Arc::clone(&self.caller));
+        let theirs = Arc::clone(shared);
+        let caller = Arc::clone(&self.caller);
         let name = format!("read-{}", caller.peer);
         if let Err(error) = spawn(&name, move || self.run(&theirs)) {
             listener::departed(shared, &caller, &error.into());
@@ -120,8 +123,9 @@ impl Reader {
     }
 
     fn read_all(&mut self, shared: &NetworkState) -> Result<Infallible, SessionError> {
-        let (caller, socket, waker) =
-            (Arc::clone(&self.caller), self.session.socket(), Waker::new()?);
+        let caller = Arc::clone(&self.caller);
+        let socket = self.session.socket();
+        let waker = Waker::new()?;
         let waker = caller.waker.get_or_init(|| waker);
         let mut wake = Wake::Waker;
         loop {

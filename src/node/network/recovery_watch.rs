@@ -36,7 +36,8 @@ enum NextRound {
 /// Runs until the network closes, or this disk is silenced for a reason of its own.
 pub(crate) fn run(shared: &Arc<NetworkState>) {
     let checks = &shared.identity_checks;
-    let (started, mut wait) = (Deadline::now(), DecisionWait::default());
+    let started = Deadline::now();
+    let mut wait = DecisionWait::default();
     while !shared.is_closing() && !checks.is_silenced() {
         let next = poll(shared, &mut wait, started).unwrap_or_else(|failure| {
             log::warn!("cannot query the former cluster: {}", failure.message);
@@ -52,7 +53,8 @@ pub(crate) fn run(shared: &Arc<NetworkState>) {
     // Nodes that are down or cut off have to hear it, too, whenever they return.
     while !shared.is_closing() && checks.has_ended() {
         let Some(state) = shared.delivery.cluster_state() else { return };
-        let (keys, identity) = (shared.keyring.present_keys(), shared.identity());
+        let keys = shared.keyring.present_keys();
+        let identity = shared.identity();
         announce_end(&keys, &identity, &state.accepted, &checks.formers(), &Origin::of(shared));
         pause(NOTICE_EVERY);
     }
@@ -65,17 +67,20 @@ fn poll(
     started: Deadline,
 ) -> Result<NextRound, Failure> {
     let Some(state) = shared.delivery.cluster_state() else { return Ok(NextRound::Soon) };
-    let (checks, identity, document) =
-        (&shared.identity_checks, shared.identity(), &state.accepted);
+    let checks = &shared.identity_checks;
+    let identity = shared.identity();
+    let document = &state.accepted;
     if document.config.members.voter(&identity.node, identity.storage).is_none() {
         // This node takes part in no election. Once it votes, it asks at once.
         return Ok(NextRound::Soon);
     }
     let own = OwnCluster::running(shared, &state);
-    let (keys, origin) = (shared.keyring.present_keys(), Origin::of(shared));
+    let keys = shared.keyring.present_keys();
+    let origin = Origin::of(shared);
     let mut formers = checks.formers();
     if formers.is_empty() {
-        let (question, others) = (Question::of(&identity, document), others(&identity, document));
+        let question = Question::of(&identity, document);
+        let others = others(&identity, document);
         for (_, found) in question.ask_all(&keys, &others, &origin, ROUND_MAX)? {
             if let Found::Answers(ClusterAnswer::Same(theirs)) = found {
                 checks.learn_formers(theirs.formers);
@@ -159,7 +164,8 @@ pub(crate) fn announce_end(
 pub(crate) fn announce_yield(shared: &Arc<NetworkState>, document: &Document, tag: Tag) {
     let identity = shared.identity();
     let notice = Question { yielded_to: Some(tag), ..Question::of(&identity, document) };
-    let (keys, others) = (shared.keyring.present_keys(), others(&identity, document));
+    let keys = shared.keyring.present_keys();
+    let others = others(&identity, document);
     if let Err(failure) = notice.ask_all(&keys, &others, &Origin::of(shared), ROUND_MAX) {
         log::warn!("cannot notify the other voters that this cluster yields: {}", failure.message);
     }

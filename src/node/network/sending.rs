@@ -69,7 +69,8 @@ impl Sending {
         link: &PeerLink,
         shared: &Arc<NetworkState>,
     ) -> (Box<Session>, Option<SessionError>) {
-        let (socket, base) = (session.socket(), DeltaBase::default());
+        let socket = session.socket();
+        let base = DeltaBase::default();
         *lock(&self.0) = Some(Writer { session, base, partial_write, is_drained: Ok(false) });
         let mut prepared = Ok(None);
         loop {

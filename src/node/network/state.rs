@@ -382,7 +382,8 @@ impl NetworkState {
         drop(inbound);
         let links = lock(&self.links);
         let of = |(peer, link): (&NodeId, &Arc<PeerLink>)| {
-            let (document, reached) = (link.listed(), link.reached());
+            let document = link.listed();
+            let reached = link.reached();
             let told = link.told().map(|place| place.to_string());
             let dialing = match (link.is_by_callback(), by_callback.get(peer)) {
                 (true, Some(_)) => Some(Dialing::Peer),
@@ -393,8 +394,8 @@ impl NetworkState {
             let dial_failure = link.dial_failure();
             let reached_ip = link.dialed().map(|(_, target)| target.ip().to_canonical());
             let LinkCondition { state: link_state, words: link } = link.condition();
-            let (reached, is_calling) =
-                (reached.map(|it| it.to_string()), by_callback.contains_key(peer));
+            let reached = reached.map(|it| it.to_string());
+            let is_calling = by_callback.contains_key(peer);
             let peer_info = self.peer_directory.of(peer);
             let says = peer_info.address.clone().filter(|says| **says != *document);
             (
@@ -697,7 +698,8 @@ impl NetworkState {
         handed_over: Option<(OutboundSession, PartialWrite)>,
     ) -> io::Result<()> {
         let name = format!("send-{}", link.peer);
-        let (shared, link) = (Arc::clone(self), Arc::clone(link));
+        let shared = Arc::clone(self);
+        let link = Arc::clone(link);
         spawn(&name, move || {
             outbound::run(&shared, &link, handed_over);
             shared.sender_has_ended();

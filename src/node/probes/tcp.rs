@@ -37,7 +37,8 @@ impl TcpConnector {
         let lookup = match self.lookup.take() {
             Some(lookup) => lookup,
             None => {
-                let ((sender, lookup), address) = (bounded(1), target.to_string());
+                let (sender, lookup) = bounded(1);
+                let address = target.to_string();
                 // Sending fails only if the probe has been removed meanwhile.
                 spawn("resolve", move || sender.send(resolved(&address)).ok()).map_err(
                     |error| ClientError::local(format!("{error}; raise the limit on tasks")),

@@ -60,7 +60,8 @@ pub fn openrc(unit: &str, directory: &Path) -> ProbeFinding {
         return Err(ClientError::remote(format!("{unit} is {}", state.unwrap_or("stopped"))));
     }
     let option = |name| system_file(&directory.join("options").join(unit).join(name));
-    let (chroot, pidfile) = (option("chroot")?, option("pidfile")?);
+    let chroot = option("chroot")?;
+    let pidfile = option("pidfile")?;
     if !pidfile.is_empty() {
         let path = [chroot.trim_end(), pidfile.trim_end()].concat();
         process::by_pidfile(Path::new(&path), None).map_err(|error| match error.is_local {

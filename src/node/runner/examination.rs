@@ -155,7 +155,8 @@ pub(super) fn examine(
     members: &BTreeMap<String, String>,
     held: &[IpAddr],
 ) -> Vec<Examined> {
-    let (mut found, mut held) = (Vec::new(), held.to_vec());
+    let mut found = Vec::new();
+    let mut held = held.to_vec();
     let units = units_of(service.run.iter().chain(&service.backup));
     for other in all.iter().filter(|it| it.name != service.name) {
         let mut note_shared = |word: String| {

@@ -66,7 +66,8 @@ pub(super) struct Examiner {
 impl Examiner {
     /// `waker` is woken when the results have changed.
     pub(super) fn start(places: FilePlaces, waker: Arc<Waker>) -> io::Result<Self> {
-        let (shared, (requests, received)) = (Arc::<Mutex<Shared>>::default(), bounded(1));
+        let shared = Arc::<Mutex<Shared>>::default();
+        let (requests, received) = bounded(1);
         let own = Arc::clone(&shared);
         spawn("examiner", move || {
             child_limits::restore_priority();

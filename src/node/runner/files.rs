@@ -60,7 +60,8 @@ pub(super) struct FileThread {
 
 impl FileThread {
     pub(super) fn start(places: FilePlaces, waker: Arc<Waker>) -> io::Result<Self> {
-        let ((jobs, queue), (done, results)) = (bounded(1), bounded(1));
+        let (jobs, queue) = bounded(1);
+        let (done, results) = bounded(1);
         spawn("files", move || {
             let mut record = RecordFile::new(places.state.clone());
             for job in queue {

@@ -125,7 +125,9 @@ fn unit_hook(argv: &[&str]) -> Result<(), HookFailure> {
     let usage = |message: &str| HookFailure::Usage(message.to_owned());
     let named = argv.split_first().filter(|(name, _)| !name.is_empty() && !name.starts_with('-'));
     let (name, mut rest) = named.ok_or_else(|| usage("no name of a service is given"))?;
-    let (mut within, mut init, mut order) = (WITHIN_DEFAULT, None, JobOrder::Kept);
+    let mut within = WITHIN_DEFAULT;
+    let mut init = None;
+    let mut order = JobOrder::Kept;
     while let Some(option @ (&"within" | &"by" | &"unordered")) = rest.first() {
         let value = rest.get(1).copied().unwrap_or_default();
         match *option {

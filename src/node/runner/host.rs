@@ -43,7 +43,8 @@ struct HostedService {
 
 impl Host {
     pub(super) fn open(runner: Option<RunnerPlace>, probes: ProbeHost) -> io::Result<Self> {
-        let (orphans, launcher) = (ProcessTree::of_strangers()?, probes.launcher.clone());
+        let orphans = ProcessTree::of_strangers()?;
+        let launcher = probes.launcher.clone();
         Ok(Self {
             addresses: Addresses::open()?,
             steps: StepHost { runner, orphans, is_terminating: false, launcher },

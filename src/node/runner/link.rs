@@ -50,8 +50,14 @@ pub(super) struct DaemonLink {
 impl DaemonLink {
     pub(super) fn new(socket: PathBuf) -> Self {
         let now = clock::now();
-        let (orders, hold, announcement, next_attempt) = (None, None, None, Some(now));
-        let (report, holdings, is_lost, lost_at) = (None, None, false, now);
+        let orders = None;
+        let hold = None;
+        let announcement = None;
+        let next_attempt = Some(now);
+        let report = None;
+        let holdings = None;
+        let is_lost = false;
+        let lost_at = now;
         Self {
             socket,
             orders,

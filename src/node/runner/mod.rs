@@ -221,7 +221,8 @@ impl Runner {
         };
         let probes = ProbeHost::new(settings)?;
         let waker = Arc::clone(&probes.waker);
-        let (socket, started) = (paths.socket.path.clone(), clock::now());
+        let socket = paths.socket.path.clone();
+        let started = clock::now();
         let mut host = Host::open(Some(RunnerPlace { directory, socket, started }), probes)?;
         host.addresses.remove_recorded(&recorded.addresses)?;
         Ok(Self {
@@ -263,7 +264,8 @@ impl Runner {
 
     /// Runs the state machine until it has nothing more to order.
     fn settle(&mut self) {
-        let (mut observed, mut read_again) = (self.observe(), None);
+        let mut observed = self.observe();
+        let mut read_again = None;
         loop {
             // Each extension costs a round, so rounds that all read one might never end.
             if read_again.is_none_or(|at| clock::now().may_have_reached(at)) {

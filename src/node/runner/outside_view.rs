@@ -31,7 +31,8 @@ pub(super) fn ask<'a>(
         return Ok(Vec::new());
     }
     let view = Interfaces::open()?.view()?;
-    let (mut names, mut queries) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut queries = Vec::new();
     for service in services {
         queries.extend(service.addresses.iter().filter_map(|it| query_for(&view, it)));
         names.resize(queries.len(), &service.name);

@@ -215,8 +215,8 @@ fn combine(first: ProbeState, second: ProbeState) -> ProbeState {
 
 impl ProbeThread<Option<Sample>> {
     pub(super) fn position(service: &str, position: &ServicePosition, host: &ProbeHost) -> Self {
-        let (executor, position) =
-            (ProbeExecutor::new(service, "position", host), position.clone());
+        let executor = ProbeExecutor::new(service, "position", host);
+        let position = position.clone();
         Self::start(
             &host.launcher,
             None,
@@ -254,7 +254,8 @@ impl<T: Clone + Send + 'static> ProbeThread<T> {
         failed: fn(String) -> T,
         mut run: impl FnMut(&Mutex<T>) -> Duration + Send + 'static,
     ) -> Self {
-        let (result, (requests, received)) = (Arc::new(Mutex::new(first)), bounded(1));
+        let result = Arc::new(Mutex::new(first));
+        let (requests, received) = bounded(1);
         let wanted = Arc::downgrade(&result);
         launcher.submit(move || {
             let Some(result) = wanted.upgrade() else { return };

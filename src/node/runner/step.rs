@@ -223,7 +223,8 @@ impl StepRun {
                 let started = command_line(&self.applied.step).zip(self.limits);
                 let (cmd, limits) = started.expect("only `start` of a command has this supervisor");
                 // It joins our process group, since the leader of one cannot begin a session.
-                let (environment, group) = (self.environment(Task::Start), exec::foreground());
+                let environment = self.environment(Task::Start);
+                let group = exec::foreground();
                 let spec = RunSpec { cmd, environment, grace: None, group, needs_cgroup: false };
                 (self.stage, self.is_verified) = (Stage::Started, true);
                 Supervisor::Command(ready.begin(&spec, &self.span(limits))?)
@@ -421,7 +422,8 @@ impl StepRun {
     }
 
     fn drive_command(&mut self, now: Moment, limits: Limits) {
-        let (span, is_changed) = (self.span(limits), self.limits.replace(limits) != Some(limits));
+        let span = self.span(limits);
+        let is_changed = self.limits.replace(limits) != Some(limits);
         let Supervisor::Command(handle) = &mut self.supervisor else { return };
         self.wants_stop |= now.may_have_reached(limits.until);
         if self.wants_stop && self.stage == Stage::Started {
@@ -442,7 +444,8 @@ impl StepRun {
         let is_unit = matches!(self.applied.step, Step::Unit { .. });
         // The runner stops scripts in their order during the first half of the time.
         let until = if is_unit { limits.until } else { limits.until.after(stop_time / 2) };
-        let (until, kill) = (until.into(), limits.kill.into());
+        let until = until.into();
+        let kill = limits.kill.into();
         match self.stage {
             Stage::Preparing if self.wants_stop || is_lost => {
                 self.is_ready = false;

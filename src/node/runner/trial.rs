@@ -73,7 +73,8 @@ impl Trial {
         members: BTreeMap<String, String>,
     ) -> Result<Self, String> {
         let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
-        let (node, cluster) = (settings.id.to_string(), cluster.to_owned());
+        let node = settings.id.to_string();
+        let cluster = cluster.to_owned();
         let mut probes =
             ProbeHost::new(&settings).map_err(|error| format!("cannot prepare probes: {error}"))?;
         probes.environment = base_environment(&node, &cluster, &paths.socket.path);
@@ -192,7 +193,9 @@ impl Trial {
             ..service.clone()
         };
         let (mut machine, mut host) = self.begin(bare)?;
-        let (mut start, mut observed, mut reported) = (None, host.observe(), None);
+        let mut start = None;
+        let mut observed = host.observe();
+        let mut reported = None;
         let mut end = None;
         loop {
             let now = clock::now();

@@ -337,7 +337,8 @@ fn holders() -> Vec<(PidFd, Vec<ServiceAddress>)> {
         std::env::var(environment::SOCKET).unwrap_or_default()
     );
     let found = fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|entry| {
-        let (pid, path) = (entry.file_name().to_str()?.parse().ok()?, entry.path());
+        let pid = entry.file_name().to_str()?.parse().ok()?;
+        let path = entry.path();
         // The other files of a process that hangs in the kernel may block.
         fs::read(path.join("comm"))
             .ok()

@@ -30,12 +30,15 @@ const TEXT_BYTES_MAX: usize = 200;
 
 pub(super) fn run(services: &Services, mut child: RunnerChild) {
     let mut cache = CachedRecord::<ServiceRecord>::default();
-    let (mut due, mut pause, mut last) = (None, SETTLE, NodeServices::default());
+    let mut due = None;
+    let mut pause = SETTLE;
+    let mut last = NodeServices::default();
     let mut next_takeover = Deadline::now();
     loop {
-        let (committed, name) = (services.driver.committed(), services.driver.name());
-        let (known, own) =
-            (cache.read(&committed, SERVICE_RECORD), bounded(services.own_services()));
+        let committed = services.driver.committed();
+        let name = services.driver.name();
+        let known = cache.read(&committed, SERVICE_RECORD);
+        let own = bounded(services.own_services());
         let members = &committed.config.members;
         let wanted = merged(known.clone(), name.as_str(), &own, members);
         let may_lead = members.find(name).is_some_and(|it| it.role == MemberRole::Voter);
@@ -85,7 +88,8 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
             due = Some(Deadline::after(pause));
         }
         let state = services.lock();
-        let (lenient, is_attached) = (state.lenient_until, state.is_attached);
+        let lenient = state.lenient_until;
+        let is_attached = state.is_attached;
         let is_needed = !state.files.is_empty() || state.abandoned.is_some();
         drop(state);
         let respawn = if is_attached { None } else { child.keep_running(is_needed) };
@@ -122,7 +126,8 @@ pub(super) fn record(
     if node != driver.name().as_str() {
         theirs.term = 0;
     }
-    let (theirs, config) = (bounded(theirs), driver.committed().config);
+    let theirs = bounded(theirs);
+    let config = driver.committed().config;
     driver.update_record(SERVICE_RECORD, |old: Option<ServiceRecord>| {
         let old = old.unwrap_or_default();
         Some(merged(old.clone(), node, &theirs, &config.members)).filter(|new| *new != old)

@@ -24,7 +24,8 @@ impl Services {
         if !status.may_lead() {
             return Vec::new();
         }
-        let (node, mut state) = (&status.node, self.lock());
+        let node = &status.node;
+        let mut state = self.lock();
         let Some(runner) = &state.runner else { return Vec::new() };
         let mut examination = (*runner.examination).clone();
         // A reload has found that mistake too, so it is a finding already.

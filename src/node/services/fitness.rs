@@ -14,7 +14,8 @@ use crate::core::objections::{Objection, ObjectionSource};
 impl Services {
     /// Passes the obstacles of this node on to the election.
     pub(super) fn object(&self) {
-        let (state, objections) = (self.lock(), self.health.objections());
+        let state = self.lock();
+        let objections = self.health.objections();
         let before = objections.unfitness_by(ObjectionSource::ServiceRunner);
         let of_runner = if state.abandoned.is_some() {
             Some(self.objection_to_abandoned())

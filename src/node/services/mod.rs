@@ -180,7 +180,8 @@ impl Services {
             (services.marker.is_set() && state.files.is_empty()).then(|| driver.confirmation());
         drop(state);
         services.object();
-        let (answering, watching) = (Arc::clone(&services), Arc::clone(&services));
+        let answering = Arc::clone(&services);
+        let watching = Arc::clone(&services);
         peers.register(move |peer, request, _| {
             Some((answering.answer_peer(peer.as_str(), request), Vec::new()))
         });
@@ -307,7 +308,8 @@ impl Services {
     }
 
     fn restart_here(&self, name: String) -> Result<(), String> {
-        let (own, node) = (self.own_services(), self.driver.name());
+        let own = self.own_services();
+        let node = self.driver.name();
         let committed = self.driver.committed();
         let is_stopped = ClusterDocument::of(&committed).stopped_services.contains(&name);
         let is_removed = self.record_in(&committed).removed().any(|it| *it == name);
@@ -371,7 +373,8 @@ impl Services {
 
     /// The record as it will be once the master has the report `own`.
     fn record_with(&self, own: &NodeServices, committed: &Document) -> ServiceRecord {
-        let (node, members) = (self.driver.name().as_str(), &committed.config.members);
+        let node = self.driver.name().as_str();
+        let members = &committed.config.members;
         order::merged(self.record_in(committed), node, own, members)
     }
 

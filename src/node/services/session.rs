@@ -177,7 +177,8 @@ impl Services {
     }
 
     fn situation(&self) -> Situation {
-        let (status, committed) = (self.driver.status(), self.driver.committed());
+        let status = self.driver.status();
+        let committed = self.driver.committed();
         let members =
             committed.config.members.all().map(|it| (it.id.to_string(), it.address.to_string()));
         let stopped = self.stopped_or_removed(&committed);
@@ -276,7 +277,8 @@ struct Sampler {
 
 impl Sampler {
     fn start(services: &Arc<Services>, name: &str) -> io::Result<Self> {
-        let ((end, ended), services) = (bounded::<()>(0), Arc::clone(services));
+        let (end, ended) = bounded::<()>(0);
+        let services = Arc::clone(services);
         let requests = services.driver.sample_requests();
         spawn("position", move || {
             loop {

@@ -45,7 +45,8 @@ impl Services {
 
     /// Answers the query of `peer`.
     pub(super) fn share(&self, peer: &str, query: FileQuery) -> Result<FileAnswer, String> {
-        let (node, config) = (self.driver.name(), self.driver.committed().config);
+        let node = self.driver.name();
+        let config = self.driver.committed().config;
         if !config.members.all().any(|it| it.id.as_str() == peer && it.role == MemberRole::Voter) {
             return Err(format!("{node} sends service files only to nodes that can become master"));
         }

@@ -64,7 +64,8 @@ pub(crate) fn ensure_state(
     if !is_asked || fs::exists(directory.join(STATE_FILE)).map_err(unknown)? {
         return Ok(ControlFlow::Continue(StateOrigin::Disk));
     }
-    let (paths, (sender, done)) = (paths.clone(), bounded(1));
+    let paths = paths.clone();
+    let (sender, done) = bounded(1);
     // The receiver is gone if the process is about to end.
     spawn("first-start", move || sender.send(create_state(paths)).ok()).map_err(Failure::from)?;
     loop {
@@ -133,7 +134,9 @@ fn invalid(why: impl ToString) -> Failure {
 }
 
 fn create_state(paths: Paths) -> Result<(), Failure> {
-    let (name, advertise, token) = (variable(NAME), variable(ADVERTISE), token());
+    let name = variable(NAME);
+    let advertise = variable(ADVERTISE);
+    let token = token();
     let options = InitOptions { paths, name, advertise, cluster: None, from: None };
     if let Some(cluster) = variable(CLUSTER)
         && token.as_ref().map_or(Ok(true), is_awaited)?

@@ -37,7 +37,8 @@ const MARKER: &str = "founded";
 /// Why it was not founded.
 pub fn found_to_start(options: &InitOptions, name: &str) -> Result<(), Failure> {
     init::check_name(name, "cluster", "choose another with --cluster")?;
-    let (paths, mut plan) = (&options.paths, init::plan(options)?);
+    let paths = &options.paths;
+    let mut plan = init::plan(options)?;
     if paths.state_dir.path.join(STATE_FILE).exists() {
         return init::introduce(&init::open(paths)?, &plan, Some(name), Vec::new()).map(drop);
     }

@@ -50,7 +50,8 @@ pub fn highest_under(
 /// forgotten.
 pub(crate) fn propose_term(driver: &Driver, disk_metadata: &DiskMetadata, used: Term) {
     loop {
-        let (document, master) = (driver.committed(), driver.status().master);
+        let document = driver.committed();
+        let master = driver.status().master;
         // Without a master, what is known here may be outdated.
         let Some(master) = master else {
             pause(TRY_EVERY);

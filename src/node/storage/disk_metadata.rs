@@ -222,7 +222,8 @@ impl DiskMetadata {
 
     /// Stores those of `exclusions` that outlast a process; written at once.
     pub(crate) fn set_exclusions(&self, exclusions: &Exclusions) {
-        let (stays_out_for, yielded_to) = (exclusions.met_members(), exclusions.yielded_to());
+        let stays_out_for = exclusions.met_members();
+        let yielded_to = exclusions.yielded_to();
         let mut kept = self.lock();
         if kept.marks.stays_out_for != stays_out_for || kept.marks.yielded_to != yielded_to {
             (kept.marks.stays_out_for, kept.marks.yielded_to) = (stays_out_for, yielded_to);

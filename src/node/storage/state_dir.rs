@@ -101,7 +101,8 @@ impl StateDir {
     /// The error of the system. The file then has its old name, or perhaps the new one.
     pub fn rename(&self, from: &str, to: &str) -> Result<(), Failure> {
         self.check_ours();
-        let (folder, path) = (&self.handle, self.path.join(from));
+        let folder = &self.handle;
+        let path = self.path.join(from);
         let renamed = rustix::fs::renameat_with(folder, from, folder, to, RenameFlags::NOREPLACE);
         let renamed = match renamed {
             // This file system has no such flag. The holder of the lock can check it beforehand.

@@ -233,7 +233,8 @@ impl Drop for Station {
 }
 
 fn pair() -> (Station, Station) {
-    let (alpha, bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let bravo = Station::new("bravo");
     alpha.knows(&[&alpha, &bravo]);
     bravo.knows(&[&alpha, &bravo]);
     alpha.wait_for_link(&bravo, "connected");
@@ -309,7 +310,8 @@ fn stopping_sends_what_was_posted_before() {
 /// F24, F66
 #[test]
 fn a_peer_with_another_key_is_refused_and_told() {
-    let (alpha, mut bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let mut bravo = Station::new("bravo");
     let real_pin = bravo.member.pin;
     bravo.member.pin = Keys::generate(&bravo.name).pin();
     alpha.knows(&[&bravo]);
@@ -322,7 +324,8 @@ fn a_peer_with_another_key_is_refused_and_told() {
 /// F66
 #[test]
 fn a_key_of_one_member_does_not_speak_for_another() {
-    let (alpha, bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let bravo = Station::new("bravo");
     let mut charlie = Station::new("charlie");
     charlie.member.address = bravo.member.address.clone();
     alpha.knows(&[&bravo, &charlie]);
@@ -332,7 +335,8 @@ fn a_key_of_one_member_does_not_speak_for_another() {
 /// F77, H12
 #[test]
 fn a_node_of_another_cluster_is_refused_with_both_ids() {
-    let (alpha, bravo) = (Station::in_cluster("alpha", 3), Station::in_cluster("bravo", 4));
+    let alpha = Station::in_cluster("alpha", 3);
+    let bravo = Station::in_cluster("bravo", 4);
     alpha.knows(&[&bravo]);
     bravo.knows(&[&alpha]);
     alpha.wait_for_link(&bravo, "refused: other cluster");

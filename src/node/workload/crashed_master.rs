@@ -44,7 +44,8 @@ impl CrashedMaster {
         driver: &Arc<Driver>,
         survivors: &Arc<Survivors>,
     ) -> Result<(), Failure> {
-        let (driver, survivors) = (Arc::clone(driver), Arc::clone(survivors));
+        let driver = Arc::clone(driver);
+        let survivors = Arc::clone(survivors);
         let body = move || self.release(&driver, survivors.record(), survivors.objections());
         spawn("crash-release", body).map(drop).map_err(|error| {
             Failure::of_system(Exit::InputOutput, "cannot start the daemon", &error)
@@ -53,7 +54,8 @@ impl CrashedMaster {
 
     /// Waits until the term can be released, or the promises to it have expired.
     fn release(&self, driver: &Driver, record: &RunRecord, objections: &Objections) {
-        let (term, waited) = (Term(self.recorded.term), Stopwatch::start());
+        let term = Term(self.recorded.term);
+        let waited = Stopwatch::start();
         while let Some(obstacle) = self.obstacle(record, objections) {
             let status = driver.status();
             if status.term != term || status.quiet_left.is_none() {

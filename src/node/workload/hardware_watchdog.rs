@@ -107,7 +107,9 @@ impl WatchdogThread {
     ) -> io::Result<Self> {
         let waker = Arc::new(Waker::new()?);
         driver.hold_back(ActivationGate::Watchdog, &waker);
-        let (policy, device, fault) = (WatchdogPolicy::default(), None, None);
+        let policy = WatchdogPolicy::default();
+        let device = None;
+        let fault = None;
         Ok(Self { reset, driver, objections, waker, policy, device, fault, is_known: false })
     }
 

@@ -76,7 +76,8 @@ impl LocalJobs {
     fn apply(&self, driver: &Driver, mut record: JobRecord) -> JobRecord {
         let entries = &mut lock(&self.table).entries;
         // Read under the lock, so that a claim which came after a planned end began is not started.
-        let (acting, node) = (driver.acting().term_at(clock::now()), driver.name().as_str().into());
+        let acting = driver.acting().term_at(clock::now());
+        let node = driver.name().as_str().into();
         let end =
             |entry: &Entry| if let Entry::Ended(end) = entry { Some(end.clone()) } else { None };
         record.settle(&entries.iter().map(|(id, entry)| (*id, end(entry))).collect());

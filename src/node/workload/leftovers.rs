@@ -41,7 +41,8 @@ pub(crate) fn end_all(
     store: &StateFile,
     signals: &Receiver<Signal>,
 ) -> ControlFlow<(), Option<RecordedMaster>> {
-    let (directory, timing) = (store.directory(), store.last().committed.config.timing);
+    let directory = store.directory();
+    let timing = store.last().committed.config.timing;
     // No lease that they granted lasts longer.
     let lease_end = clock::now().after(timing.dead_after() + timing.kill());
     let recorded = run_record::read(directory);

@@ -106,7 +106,8 @@ impl MasterSession {
         survivors.programs().set(id, None);
         let tracked_run = client.map(TrackedRun::of);
         let job = JobSession::new(survivors.jobs());
-        let (driver, survivors) = (Arc::clone(driver), Arc::clone(survivors));
+        let driver = Arc::clone(driver);
+        let survivors = Arc::clone(survivors);
         Some(Self {
             driver,
             survivors,
@@ -269,7 +270,9 @@ impl MasterSession {
 
     fn identity(&self) -> Identity {
         let status = self.driver.status();
-        let (cluster, generation, storage) = (status.cluster, status.generation, status.storage);
+        let cluster = status.cluster;
+        let generation = status.generation;
+        let storage = status.storage;
         Identity { cluster, generation, node: status.node.clone(), storage }
     }
 

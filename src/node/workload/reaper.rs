@@ -310,7 +310,8 @@ impl<'a> Reaper<'a> {
 
     fn kill(&mut self, now: Moment) {
         self.killing_since.get_or_insert(now);
-        let (run, unread) = (self.tracked_run, &mut self.unread);
+        let run = self.tracked_run;
+        let unread = &mut self.unread;
         let list = |search: &mut ProcessSearch| {
             let living = match run.root() {
                 Some(root) => search.find_below(root.pid),

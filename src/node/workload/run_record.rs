@@ -159,7 +159,8 @@ impl RunRecord {
             let master = state.term.zip(daemon).map(|(Term(term), (daemon, directory))| {
                 RecordedMaster { term, daemon, directory, clients: state.clients.clone() }
             });
-            let (runs, changes) = (state.runs.values().cloned().collect(), state.changes);
+            let runs = state.runs.values().cloned().collect();
+            let changes = state.changes;
             drop(state);
             pause = Duration::MAX;
             let content = Recorded { numbered_by: numbered_by.clone(), runs, master };

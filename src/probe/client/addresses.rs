@@ -37,7 +37,8 @@ pub(crate) fn in_groups<T>(
     addresses: &[SocketAddr],
     mut attempt: impl FnMut(Client<'_>, &[SocketAddr]) -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
-    let (mut groups, mut failure) = (addresses.chunks(GROUP_MAX), None);
+    let mut groups = addresses.chunks(GROUP_MAX);
+    let mut failure = None;
     while let Some(group) = groups.next() {
         let deadline = match groups.len() {
             0 => client.deadline,

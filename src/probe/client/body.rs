@@ -148,7 +148,9 @@ impl Reading<'_, '_> {
             BodyNeed::Texts(texts) => (Vec::from_iter(texts), ending != Ending::Announced),
             BodyNeed::Start | BodyNeed::Whole => (Vec::new(), false),
         };
-        let (has_texts, mut leave_at, mut chunk) = (!missing.is_empty(), None, [0; 8192]);
+        let has_texts = !missing.is_empty();
+        let mut leave_at = None;
+        let mut chunk = [0; 8192];
         loop {
             if may_leave && missing.is_empty() && leave_at.is_none() {
                 if ending == Ending::Never {

@@ -78,7 +78,8 @@ fn named(label: &str) -> Option<&'static Encoding> {
 }
 
 fn is_mostly_utf8(body: &[u8]) -> bool {
-    let (mut good, mut bad) = (0, 0);
+    let mut good = 0;
+    let mut bad = 0;
     for chunk in body.utf8_chunks() {
         good += chunk.valid().chars().filter(|it| !it.is_ascii()).count();
         bad += chunk.invalid().len();

@@ -177,9 +177,11 @@ impl Read for Gzip<'_> {
 
 /// RFC 1952, section 8.
 static CRC_TABLE: [u32; 256] = {
-    let (mut table, mut byte) = ([0; 256], 0_u32);
+    let mut table = [0; 256];
+    let mut byte = 0_u32;
     while byte < 256 {
-        let (mut crc, mut bit) = (byte, 0);
+        let mut crc = byte;
+        let mut bit = 0;
         while bit < 8 {
             (crc, bit) = (crc >> 1 ^ ((crc & 1) * 0xedb8_8320), bit + 1);
         }

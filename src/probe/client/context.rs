@@ -122,7 +122,8 @@ impl ProbeContext {
         };
         let shown = path.display();
         let unreadable = |error| format!("cannot read {shown}: {error}; each node needs this file");
-        let (own, allowed) = (path.clone(), self.secret_directories.clone());
+        let own = path.clone();
+        let allowed = self.secret_directories.clone();
         let read = move || within(&own, &allowed).map(|real| read_text(&real?)).transpose();
         let text = match &self.fallbacks {
             Some(fallbacks) => fallbacks.files.read(path, read),

@@ -91,8 +91,11 @@ impl Cookie {
         }
         let (name, value) = pair.split_once('=')?;
         let name = Some(name.trim()).filter(|name| !name.is_empty())?;
-        let (mut domain, mut path, mut is_secure) = (None, None, false);
-        let (mut expires, mut max_age) = (None, None);
+        let mut domain = None;
+        let mut path = None;
+        let mut is_secure = false;
+        let mut expires = None;
+        let mut max_age = None;
         for part in parts {
             let (key, value) = part.split_once('=').unwrap_or((part, ""));
             let value = value.trim();
@@ -146,7 +149,10 @@ fn date(text: &str) -> Option<u64> {
         let mut parts = token.split(':').map(|part| number(part, 1, 2));
         Some([parts.next()??, parts.next()??, parts.next()??])
     };
-    let (mut time, mut day, mut month, mut year) = (None, None, None, None);
+    let mut time = None;
+    let mut day = None;
+    let mut month = None;
+    let mut year = None;
     for token in text.split(|it: char| !it.is_alphanumeric() && it != ':') {
         let start = token.get(..3).unwrap_or_default();
         let named = MONTHS.iter().find(|month| month.eq_ignore_ascii_case(start));
@@ -160,7 +166,9 @@ fn date(text: &str) -> Option<u64> {
             year = year.or(number(token, 2, 4));
         }
     }
-    let ([hour, minute, second], day, month) = (time?, day?, month?);
+    let [hour, minute, second] = time?;
+    let day = day?;
+    let month = month?;
     let year = match year? {
         year @ ..70 => year + 2000,
         year @ 70..100 => year + 1900,

@@ -59,12 +59,14 @@ pub(super) fn with_edns(query: &[u8]) -> Vec<u8> {
 /// without EDNS.
 pub fn response(message: &[u8], query: &[u8]) -> Option<DnsResponse> {
     let mut reader = Reader { message, at: 0 };
-    let (id, [flags, code]) = (reader.bytes(2)?, reader.array()?);
+    let id = reader.bytes(2)?;
+    let [flags, code] = reader.array()?;
     (query.starts_with(id) && flags & 0x80 != 0).then_some(())?;
-    let (questions, counts) =
-        (reader.short()?, [reader.short()?, reader.short()?, reader.short()?]);
+    let questions = reader.short()?;
+    let counts = [reader.short()?, reader.short()?, reader.short()?];
     let is_competent = flags & 4 != 0 || code & 0x80 != 0;
-    let (code, is_truncated) = (code & 15, flags & 2 != 0);
+    let code = code & 15;
+    let is_truncated = flags & 2 != 0;
     let mut response =
         DnsResponse { code, is_truncated, is_competent, counts, records: Vec::new() };
     // A server that refuses a query need not repeat it.
@@ -96,7 +98,9 @@ impl<'a> Reader<'a> {
     /// The type and the data of the next record.
     fn entry(&mut self) -> Option<(u16, Self)> {
         self.name()?;
-        let (kind, _class_and_ttl, length) = (self.short()?, self.bytes(6)?, self.short()?);
+        let kind = self.short()?;
+        let _class_and_ttl = self.bytes(6)?;
+        let length = self.short()?;
         let at = self.at;
         self.bytes(length.into())?;
         Some((kind, Self { message: &self.message[..self.at], at }))
@@ -151,9 +155,10 @@ impl<'a> Reader<'a> {
 
     /// A parameter of SVCB or HTTPS (RFC 9460, sections 2.2 and 7).
     fn parameter(&mut self) -> Option<String> {
-        let (key, length) = (self.short()?, self.short()?);
-        let (mut value, mut items) =
-            (Self { message: self.bytes(length.into())?, at: 0 }, Vec::new());
+        let key = self.short()?;
+        let length = self.short()?;
+        let mut value = Self { message: self.bytes(length.into())?, at: 0 };
+        let mut items = Vec::new();
         while value.at < value.message.len() {
             items.push(match key {
                 0 => parameter_name(value.short()?),
@@ -183,7 +188,8 @@ impl<'a> Reader<'a> {
     }
 
     fn name(&mut self) -> Option<String> {
-        let (mut name, mut end) = (Vec::new(), None);
+        let mut name = Vec::new();
+        let mut end = None;
         for _ in 0..STEPS_MAX {
             match *self.message.get(self.at)? {
                 0 => {

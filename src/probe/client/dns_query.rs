@@ -162,7 +162,8 @@ impl Lookup<'_> {
     }
 
     fn receive(&mut self, index: usize) {
-        let (server, mut buffer) = (self.sockets[index].0, vec![0; DATAGRAM_BYTES_MAX]);
+        let server = self.sockets[index].0;
+        let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         let message = match self.sockets[index].1.recv(&mut buffer) {
             Ok(count) => &buffer[..count],
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,

@@ -138,7 +138,8 @@ impl<'a> Exchange<'a> {
         let mut response =
             final_head(&mut stream).map_err(|it| ClientError { was_sent: true, ..it })?;
         response.processing = watch.elapsed();
-        let (client, is_head) = (Client { deadline: end, ..client }, request.method == "HEAD");
+        let client = Client { deadline: end, ..client };
+        let is_head = request.method == "HEAD";
         Ok(Self { response, client, stream, is_head, permit: None })
     }
 

@@ -76,8 +76,8 @@ impl KnownAddresses {
 
     /// Looks `host` up, and keeps the answer or the failure.
     pub fn refresh(&self, client: Client<'_>, host: &str) -> Result<Vec<IpAddr>, ClientError> {
-        let (found, is_known) =
-            (self.look_up(client, host), self.last_answer(client, host).is_some());
+        let found = self.look_up(client, host);
+        let is_known = self.last_answer(client, host).is_some();
         let mut state = lock(&self.0);
         match &found {
             Ok(addresses) => {
@@ -112,7 +112,8 @@ impl KnownAddresses {
 
     /// The last answer for `host`, unless it is too old.
     pub fn last_answer(&self, client: Client<'_>, host: &str) -> Option<Vec<IpAddr>> {
-        let (today, state) = (today(client), &mut *lock(&self.0));
+        let today = today(client);
+        let state = &mut *lock(&self.0);
         state.answers.retain(|_, (day, _)| today.saturating_sub(*day) <= AGE_DAYS_MAX);
         state.failures.retain(|host, _| state.answers.contains_key(host));
         state.answers.get(host).map(|(_, addresses)| addresses.clone())

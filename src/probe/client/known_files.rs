@@ -43,7 +43,8 @@ impl KnownFiles {
         let file = files.entry(path.to_owned()).or_default();
         file.is_used = true;
         if file.reading.is_none() {
-            let (shared, path) = (Arc::clone(&self.0), path.to_owned());
+            let shared = Arc::clone(&self.0);
+            let path = path.to_owned();
             spawn("secret-file", move || {
                 let outcome = read();
                 lock(&shared.0).entry(path).or_default().finish(outcome);
@@ -52,7 +53,8 @@ impl KnownFiles {
             let wait = if file.is_known() { WAIT_IF_KNOWN } else { WAIT_MAX };
             file.reading = Some(Deadline::after(wait));
         }
-        let (awaited, left) = (file.reading, file.reading.map(|it| it.left()).unwrap_or_default());
+        let awaited = file.reading;
+        let left = file.reading.map(|it| it.left()).unwrap_or_default();
         let waited = ended.wait_timeout_while(files, left, |files| {
             files.get(path).is_some_and(|file| file.reading == awaited)
         });

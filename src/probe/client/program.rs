@@ -51,7 +51,8 @@ pub fn is_permitted(context: &ProbeContext, argv: &[String]) -> Result<(), Strin
 /// Whether `policy` allows this command now.
 pub fn permit(policy: &CommandPolicy, argv: &[String]) -> Result<(), String> {
     let (program, arguments) = argv.split_first().ok_or("the command is empty")?;
-    let (path, name) = (Path::new(program), program_name(program));
+    let path = Path::new(program);
+    let name = program_name(program);
     let allowed: Vec<_> = policy.commands.iter().map(PathBuf::from).collect();
     let real = within(path, &allowed).ok_or_else(|| {
         format!("{name} is not allowed on the node; add it to `checks.commands` in node.yaml")

@@ -118,7 +118,8 @@ fn cached(
     kept: &dyn Fn(&RdapAnswer) -> [Duration; 2],
     read: fn(&HttpResponse) -> Result<RdapAnswer, String>,
 ) -> Result<Arc<RdapAnswer>, String> {
-    let (cache, origin) = (&client.context.rdap, url.origin());
+    let cache = &client.context.rdap;
+    let origin = url.origin();
     let known = |server: &RdapServer, limit: usize| {
         let (age, answer) = server.answers.get(&url.path)?;
         (age.elapsed() < kept(answer)[limit]).then(|| Arc::clone(answer))

@@ -142,7 +142,8 @@ impl Resolver {
         if !found.is_empty() {
             return Ok(found);
         }
-        let (mut names, mut failure) = (self.candidates(host).into_iter(), None);
+        let mut names = self.candidates(host).into_iter();
+        let mut failure = None;
         while found.is_empty() {
             let Some(name) = names.next() else {
                 return Err(failure.unwrap_or(ClientError::remote("no such name (NXDOMAIN)")));

@@ -76,7 +76,8 @@ impl<'a> Stream<'a> {
         let watch = Stopwatch::start();
         let (address, tcp) =
             addresses::in_groups(client, all, |client, group| connect(group, client.deadline))?;
-        let (address, connect) = (Some(address), watch.elapsed());
+        let address = Some(address);
+        let connect = watch.elapsed();
         let trace = ConnectionTrace { address, connect, ..ConnectionTrace::default() };
         let socket = Socket { tcp, client, is_stopped: false };
         Ok(Self {

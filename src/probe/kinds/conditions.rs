@@ -23,7 +23,8 @@ impl Evidence<'_> {
         if !expect.reads_body() {
             return Ok(());
         }
-        let (text, most) = (String::from_utf8_lossy(&self.answer), expect.searched_bytes_max());
+        let text = String::from_utf8_lossy(&self.answer);
+        let most = expect.searched_bytes_max();
         let end = (0..=most.min(text.len())).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
         let unsearched = (end < text.len()).then(|| search_limit(most)).or(self.unread.clone());
         let mut unmet = Vec::from_iter(unmet_texts(expect, &text, self.unread.as_ref()));

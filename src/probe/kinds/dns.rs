@@ -32,7 +32,8 @@ pub(super) fn probe(
     evidence.phase(PHASES, "resolve", watch.elapsed());
     evidence.servers.clone_from(&resolver.servers);
     let name = query.name.parse().map_or_else(|_| query.name.clone(), reverse_name);
-    let (watch, (kind, number)) = (Stopwatch::start(), query.record);
+    let watch = Stopwatch::start();
+    let (kind, number) = query.record;
     evidence.transcript.push(format!("> {name} {kind}"));
     let response = resolver.ask(client, &name, number);
     evidence.phase(PHASES, "request", watch.elapsed());
@@ -122,7 +123,9 @@ fn is_same(kind: &str, record: &str, wanted: &str) -> bool {
 
 /// The joined text of strings in quotes, with their escapes (RFC 1035, section 5.1).
 fn unquoted(text: &str) -> Option<String> {
-    let (mut rest, mut bytes, mut is_inside) = (text.as_bytes(), Vec::new(), false);
+    let mut rest = text.as_bytes();
+    let mut bytes = Vec::new();
+    let mut is_inside = false;
     loop {
         let length = match (is_inside, rest) {
             (false, []) => return Some(String::from_utf8_lossy(&bytes).into_owned()),

@@ -19,7 +19,8 @@ pub(super) fn probe(
     to: &DomainProbe,
     evidence: &mut Evidence<'_>,
 ) -> ProbeFinding {
-    let (name, now_s) = (&to.name, client.context.now().0 / 1000);
+    let name = &to.name;
+    let now_s = client.context.now().0 / 1000;
     let least_s = evidence.probe.expires_in.unwrap_or_default().as_secs();
     let is_settled = |it: &Registration| {
         it.expiry_s.is_some_and(|expiry| expiry.saturating_sub(now_s) > least_s)

@@ -37,7 +37,9 @@ pub(super) fn probe(
     for redirects in 0..=first.redirects {
         evidence.measure("probe_http_redirects", redirects as f64);
         let now_s = client.context.now().0 / 1000;
-        let (method, url, headers) = (visit.method, &visit.url, &visit.headers(now_s));
+        let method = visit.method;
+        let url = &visit.url;
+        let headers = &visit.headers(now_s);
         let request = HttpRequest { method, url, headers, body: visit.body };
         let exchange =
             begin(Client { transport: &visit.transport, ..client }, &request, &first.url, evidence);
@@ -245,7 +247,8 @@ fn location(url: &Url, response: &HttpResponse) -> Option<Result<Url, ClientErro
 }
 
 fn check_response(url: &Url, response: HttpResponse, evidence: &mut Evidence<'_>) -> ProbeFinding {
-    let (expect, status) = (&evidence.probe.expect, response.status);
+    let expect = &evidence.probe.expect;
+    let status = response.status;
     let default = [if expect.redirect.is_some() { (300, 399) } else { (200, 299) }];
     let good = if expect.status.is_empty() { &default[..] } else { &expect.status };
     if !good.iter().any(|(first, last)| (first..=last).contains(&&status)) {

@@ -53,7 +53,10 @@ fn failure(
             optional: test.optional,
             ..ValueTest::default()
         };
-    let (mut passed, mut first, mut limit, mut bytes) = (0, None, None, 0);
+    let mut passed = 0;
+    let mut first = None;
+    let mut limit = None;
+    let mut bytes = 0;
     select(Some(body), &steps, test, &mut Vec::new(), &mut |path, value| {
         bytes += value.map_or(0, |it| it.as_str().len());
         let outcome = match value {

@@ -72,7 +72,8 @@ fn examine<'a>(
     context: &ProbeContext,
 ) -> (ProbeFinding, Evidence<'a>, Duration) {
     let own_time = OwnTime::start();
-    let (watch, deadline) = (Stopwatch::start(), Deadline::after(timeout));
+    let watch = Stopwatch::start();
+    let deadline = Deadline::after(timeout);
     let client = Client { context, transport: &probe.transport, deadline, guard: None };
     let mut evidence = Evidence::new(probe);
     let finding = match &probe.target {

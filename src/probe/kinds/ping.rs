@@ -47,14 +47,17 @@ fn echo(
     addresses: &[SocketAddr],
     evidence: &mut Evidence<'_>,
 ) -> Result<SocketAddr, ClientError> {
-    let (watch, payload) = (Stopwatch::start(), nonce()?);
-    let (mut sockets, mut failure) = (Vec::new(), None);
+    let watch = Stopwatch::start();
+    let payload = nonce()?;
+    let mut sockets = Vec::new();
+    let mut failure = None;
     let mut fail = |error: ClientError| failure = Some(error.or_earlier(failure.take()));
     for &address in addresses {
         open(address).map_or_else(&mut fail, |socket| sockets.push((address, socket)));
     }
     evidence.phase(PHASES, "setup", watch.elapsed());
-    let (loss_max_ppm, left) = (evidence.probe.expect.loss_ppm, client.deadline.left());
+    let loss_max_ppm = evidence.probe.expect.loss_ppm;
+    let left = client.deadline.left();
     let (requests, needed, pause) = match loss_max_ppm {
         // Half of the time remains for the last reply.
         Some(_) => {
@@ -62,7 +65,9 @@ fn echo(
         }
         None => (REQUESTS_MAX, 1, PAUSE_MAX.min(left / u32::from(REQUESTS_MAX))),
     };
-    let (mut sent, mut answered, mut responder) = (Vec::new(), BTreeSet::new(), None);
+    let mut sent = Vec::new();
+    let mut answered = BTreeSet::new();
+    let mut responder = None;
     for number in 0..requests {
         sent.push(Stopwatch::start());
         sockets.retain(|(address, socket)| {
@@ -80,7 +85,8 @@ fn echo(
             let Some(index) = ready.map_err(|it| ClientError::io("cannot wait", &it))? else {
                 break;
             };
-            let (address, mut packet) = (sockets[index].0, [0; 128]);
+            let address = sockets[index].0;
+            let mut packet = [0; 128];
             match sockets[index].1.recv(&mut packet) {
                 Ok(count) => {
                     let reply = reply_number(&packet[..count], &payload);

@@ -24,7 +24,8 @@ pub(super) fn probe(
     let send = to.send.as_ref().map(|text| client.context.contents(text)).transpose();
     let send = send.map_err(ClientError::local)?;
     let watch = Stopwatch::start();
-    let (host, port) = (&to.address.host, to.address.port);
+    let host = &to.address.host;
+    let port = to.address.port;
     let mut stream = Stream::connect(client, host, port)?;
     let secured = ask_for_tls(&mut stream, to, evidence)
         .and_then(|()| if to.has_tls { stream.start_tls(host) } else { Ok(()) });
@@ -61,7 +62,8 @@ fn await_answer(
     deadline: Deadline,
     evidence: &mut Evidence<'_>,
 ) -> ProbeFinding {
-    let (expect, mut is_complete) = (&evidence.probe.expect, false);
+    let expect = &evidence.probe.expect;
+    let mut is_complete = false;
     loop {
         let more = match stream.read_some() {
             Ok(more) => more,

@@ -62,7 +62,8 @@ fn exchange(
     addresses: &[SocketAddr],
     request: &[u8],
 ) -> Result<Option<(SocketAddr, Vec<u8>)>, ClientError> {
-    let (mut sockets, mut failure) = (Vec::new(), None);
+    let mut sockets = Vec::new();
+    let mut failure = None;
     let mut fail = |address: SocketAddr, error: io::Error| {
         let error = ClientError::io(&format!("cannot reach {address}"), &error);
         failure = Some(error.or_earlier(failure.take()));

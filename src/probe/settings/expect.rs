@@ -157,7 +157,8 @@ fn json(field: &Field<'_>) -> Result<Vec<(String, ValueTest)>, ConfigError> {
             let message = format!("{} is not a JSON pointer", value.name());
             return Err(value.problem(message).hint("write `json: {/checks/0/status: ok}`"));
         }
-        let (test, has_star) = (ValueTest::of(&value)?, pointer.split('/').any(|it| it == "*"));
+        let test = ValueTest::of(&value)?;
+        let has_star = pointer.split('/').any(|it| it == "*");
         if has_star {
             value.requires(Release::V0_9);
         } else if test.any {

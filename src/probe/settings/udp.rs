@@ -34,7 +34,8 @@ impl UdpProbe {
         send: Option<Secret>,
         expect: &mut Expectation,
     ) -> Result<Self, ConfigError> {
-        let (address, is_hex) = (HostPort::read(field, None)?, UdpKeys::read(table)?.hex);
+        let address = HostPort::read(field, None)?;
+        let is_hex = UdpKeys::read(table)?.hex;
         let send = send.ok_or_else(|| {
             let problem = table.problem("this `udp` check has no `send`");
             problem.hint("add a request that the server answers: only a reply shows that it runs")

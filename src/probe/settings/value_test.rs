@@ -64,7 +64,8 @@ impl ValueTest {
             field.requires(Release::V0_9);
         }
         let test = Self::read(&field.table(&MAPPING)?)?;
-        let (name, any) = (field.name(), test.any);
+        let name = field.name();
+        let any = test.any;
         if test == (Self { any, optional: test.optional, ..Self::default() }) {
             let problem = field.problem(format!("{name} has no condition"));
             return Err(problem.hint("write a value, or a condition such as {exists: true}"));
@@ -120,7 +121,8 @@ impl fmt::Display for Pattern {
 }
 
 fn patterns(field: &Field<'_>) -> Result<Vec<Pattern>, ConfigError> {
-    let (items, name) = (field.one_or_more(), field.name());
+    let items = field.one_or_more();
+    let name = field.name();
     if items.len() > PATTERNS_MAX {
         let problem = field.problem(format!("{name} has more than {PATTERNS_MAX} items"));
         return Err(problem.hint("join alternatives with `|`"));

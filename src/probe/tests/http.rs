@@ -69,7 +69,8 @@ fn a_response_may_arrive_a_byte_at_a_time_but_must_be_complete() {
 #[test]
 fn whatever_a_server_answers_it_is_up_or_down_unless_the_coding_is_unknown() {
     let words = ["", "\n", "\r\n", "ffffffffffffffff", "99999999999", "-", "é", "\0", "\x1b", " "];
-    let (mut any, mut ups) = (Any::from_seed(19), 0);
+    let mut any = Any::from_seed(19);
+    let mut ups = 0;
     for round in 0..300 {
         let mut bytes = RESPONSES[round % 3].as_bytes().to_vec();
         let at = any.below(bytes.len());
@@ -88,8 +89,11 @@ fn whatever_a_server_answers_it_is_up_or_down_unless_the_coding_is_unknown() {
 #[test]
 fn nothing_is_written_once_the_guard_says_no() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (context, transport, may_send) = (&node(""), &Default::default(), Cell::new(true));
-    let (guard, deadline) = (|| may_send.replace(false), Deadline::after(PATIENCE));
+    let context = &node("");
+    let transport = &Default::default();
+    let may_send = Cell::new(true);
+    let guard = || may_send.replace(false);
+    let deadline = Deadline::after(PATIENCE);
     let client = Client { context, transport, deadline, guard: Some(&guard) };
     let port = listener.local_addr().unwrap().port();
     let mut stream = Stream::connect(client, "127.0.0.1", port).unwrap();

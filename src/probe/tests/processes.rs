@@ -94,7 +94,8 @@ fn a_unit_of_systemd_is_up_while_it_is_active_and_has_no_result_if_systemd_is_un
 #[test]
 fn a_service_of_openrc_is_up_while_it_is_started_and_its_process_is_alive() {
     let directory = tempdir().unwrap();
-    let (run, pidfile) = (directory.path(), directory.path().join("web.pid"));
+    let run = directory.path();
+    let pidfile = directory.path().join("web.pid");
     let state = || outcome(unit::openrc("web", run));
     let mark = |state| {
         fs::create_dir(run.join(state)).unwrap();

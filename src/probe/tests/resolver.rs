@@ -17,7 +17,8 @@ const ADDRESS: &[u8] = &[127, 0, 0, 7];
 /// A name server without TCP.
 fn name_server(respond: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let (address, mut query) = (socket.local_addr().unwrap(), [0; 512]);
+    let address = socket.local_addr().unwrap();
+    let mut query = [0; 512];
     let serve = move || {
         while let Ok((count, from)) = socket.recv_from(&mut query) {
             respond(&query[..count]).map(|response| socket.send_to(&response, from).unwrap());
@@ -68,7 +69,8 @@ fn a_dns_check_offers_edns_and_does_without_if_it_is_rejected_or_dropped() {
 
 #[test]
 fn a_lookup_goes_on_where_the_c_library_does() {
-    let (context, transport) = (&node(""), &Default::default());
+    let context = &node("");
+    let transport = &Default::default();
     let lookup = |config: &str, servers: &[SocketAddr]| {
         let deadline = Deadline::after(Duration::from_secs(4));
         let resolver = Resolver { servers: servers.to_vec(), ..Resolver::parse(config) };

@@ -20,8 +20,10 @@ fn masterships(
     span: Duration,
     each_tick: impl Fn(&mut TestCluster, usize, Duration),
 ) -> Vec<Duration> {
-    let (end, mut lengths) = (cluster.now() + span, Vec::new());
-    let (mut master, mut since) = (cluster.acting().unwrap(), cluster.now());
+    let end = cluster.now() + span;
+    let mut lengths = Vec::new();
+    let mut master = cluster.acting().unwrap();
+    let mut since = cluster.now();
     while cluster.now() < end {
         each_tick(cluster, master, cluster.now() - since);
         cluster.run_for(SECOND / 4);

@@ -91,7 +91,8 @@ fn a_command_that_hangs_or_fails_is_replaced_by_its_last_value() {
         cluster.run_for(SECOND * 5);
         let compared = comparisons(&mut cluster);
         (cluster.replica(C).sample_time, cluster.replica(C).is_failing) = (sample_time, is_failing);
-        let (last, lost_at) = (cluster.status(C).fitness.freshness, cluster.now());
+        let last = cluster.status(C).fitness.freshness;
+        let lost_at = cluster.now();
         cluster.crash(A);
         cluster.await_master(C);
         assert!(cluster.now() < lost_at + SECOND * 3, "{:?}", cluster.now() - lost_at);

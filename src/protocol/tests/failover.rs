@@ -31,7 +31,8 @@ fn led(size: usize, timing: Timing, failback: Failback, seed: u64) -> TestCluste
 
 /// The time from `fault` at the master until another node acts.
 fn failover(cluster: &mut TestCluster, fault: impl FnOnce(&mut TestCluster, usize)) -> Duration {
-    let (master, start) = (cluster.acting().unwrap(), cluster.now());
+    let master = cluster.acting().unwrap();
+    let start = cluster.now();
     fault(cluster, master);
     cluster
         .await_that("another acts", |cluster| cluster.acting().is_some_and(|node| node != master));
@@ -90,7 +91,8 @@ fn after_a_reboot_nothing_is_released() {
 /// R81
 #[test]
 fn none_of_ten_thousand_failovers_takes_much_longer_than_a_promise() {
-    let (mut longest, mut repeated) = (Duration::ZERO, 0);
+    let mut longest = Duration::ZERO;
+    let mut repeated = 0;
     for seed in 0..10_000 {
         let mut draw = Draw::new(seed);
         let size = draw.pick(&[3, 3, 5]);
@@ -182,12 +184,14 @@ fn an_edit_that_needs_a_longer_lease_gets_it() {
 
 /// How often a master ends during 20 minutes of bursts of loss, jitter and stalls, after `calm`.
 fn false_failovers(timing: Timing, calm: Duration, seed: u64) -> usize {
-    let (mut cluster, mut draw) = (led(3, timing, Failback::Never, seed), Draw::new(seed));
+    let mut cluster = led(3, timing, Failback::Never, seed);
+    let mut draw = Draw::new(seed);
     let fair = cluster.world.network.weather;
     cluster.run_for(calm);
     while cluster.now() < calm + MINUTE * 20 {
         cluster.run_for(draw.between(SECOND * 5, MINUTE));
-        let (node, mut lasts) = (draw.index(3), SECOND * 2);
+        let node = draw.index(3);
+        let mut lasts = SECOND * 2;
         let weather = &mut cluster.world.network.weather;
         match draw.below(4) {
             0 => (weather.loss, lasts) = (draw.pick(&[20, 40, 60]), SECOND * 5),
@@ -237,7 +241,8 @@ fn trade_off(timing: Timing) -> TradeOff {
     };
     let mut failovers: Vec<_> = (0..100).map(|seed| failover(&mut quiet(seed), lose)).collect();
     failovers.sort();
-    let (mut ended, mut interrupted) = (0, 0);
+    let mut ended = 0;
+    let mut interrupted = 0;
     for mut cluster in (0..100).map(quiet) {
         let master = cluster.acting().unwrap();
         cluster.pause(master);
@@ -260,7 +265,8 @@ fn timings_that_fail_over_within_three_seconds_lose_the_address_in_a_stall_of_tw
     };
     let measure = |timing: Timing| {
         let found = trade_off(timing);
-        let (heartbeat, promise) = (timing.heartbeat(), timing.shortest_promise());
+        let heartbeat = timing.heartbeat();
+        let promise = timing.shortest_promise();
         println!("heartbeat {heartbeat:?}, shortest promise {promise:?}: {found:?}");
         found
     };

@@ -93,7 +93,8 @@ fn a_release_clears_only_its_own_term_and_only_if_that_is_undone() {
 
 pub(crate) fn release_without_undoing(mut stage: TestCluster) {
     stage.set_hooks(Hooks { has_fence: true, ..FAILING });
-    let (mut record, term) = (held_by(&stage, A), stage.term(A));
+    let mut record = held_by(&stage, A);
+    let term = stage.term(A);
     stage.ask(A, transfer_to_b());
     take_over_to_fence(&mut stage, B, &mut record, term);
     assert!(!record.may_act(&name(B)), "P9 a master that is not undone is fenced");
@@ -108,7 +109,8 @@ fn a_master_that_recorded_nothing_is_fenced() {
 }
 
 pub(crate) fn lose_an_unrecorded_master(mut stage: TestCluster) {
-    let (mut record, term) = (HolderRecord::default(), stage.term(A));
+    let mut record = HolderRecord::default();
+    let term = stage.term(A);
     stage.crash(A);
     take_over_to_fence(&mut stage, B, &mut record, term);
     assert!(is_former(&record, A), "P9 a master that recorded nothing is fenced");
@@ -119,7 +121,8 @@ pub(crate) fn lose_an_unrecorded_master(mut stage: TestCluster) {
 fn a_winner_does_not_fence_itself_and_stays_in_the_record() {
     let mut stage = TestCluster::led_by_a(3);
     stage.set_hooks(Hooks { has_fence: true, ..FAILING });
-    let (mut record, term) = (held_by(&stage, A), stage.term(A));
+    let mut record = held_by(&stage, A);
+    let term = stage.term(A);
     stage.edit_customs(A, Customs { is_suspended: true, ..Customs::PLAIN });
     stage.run_for(SECOND * 3);
     on(&stage, A, |reports| record.take_over_to_fence(reports, term, &Target::Nobody));
@@ -173,7 +176,8 @@ fn an_unrecorded_master_that_is_lost_while_it_stops_is_named_once_another_acts()
 pub(crate) fn lose_a_stopping_master(mut stage: TestCluster) {
     stage.run_for(SECOND);
     stage.set_hooks(slow(SECOND * 60));
-    let (mut record, term) = (HolderRecord::default(), stage.term(A));
+    let mut record = HolderRecord::default();
+    let term = stage.term(A);
     report(&mut stage, A, UndoState::Pending(term));
     stage.client_request(A, transfer_to_b());
     stage.run_for(SECOND);
@@ -196,7 +200,8 @@ fn a_stop_for_maintenance_names_a_silent_master_that_has_not_undone_its_term() {
 
 pub(crate) fn suspend_after_a_silent_master(mut stage: TestCluster) {
     stage.run_for(SECOND);
-    let (record, term) = (HolderRecord::default(), stage.term(A));
+    let record = HolderRecord::default();
+    let term = stage.term(A);
     report(&mut stage, A, UndoState::Pending(term));
     stage.run_for(SECOND);
     stage.crash(A);
@@ -220,7 +225,8 @@ fn a_master_can_confirm_its_own_failed_stop_and_stays_in_the_record() {
 }
 
 pub(crate) fn confirm_the_master(mut stage: TestCluster) {
-    let (mut record, term) = (held_by(&stage, A), stage.term(A));
+    let mut record = held_by(&stage, A);
+    let term = stage.term(A);
     assert!(!on(&stage, A, |reports| record.may_confirm(reports, &name(A))));
     report(&mut stage, A, UndoState::Failed(term));
     assert!(on(&stage, A, |reports| record.may_confirm(reports, &name(A))));
@@ -248,13 +254,15 @@ fn step(
 }
 
 fn hook(ignored_after: Option<u32>) -> FencePolicy {
-    let (timeout, longest_grace) = (SECOND, SECOND);
+    let timeout = SECOND;
+    let longest_grace = SECOND;
     FencePolicy { timeout, ignored_after, longest_grace, last_master: Target::Nobody }
 }
 
 /// The record of a, which has lost mastership to b, is heard again, and reports `state`.
 fn left_by_a(stage: &mut TestCluster, state: fn(Term) -> UndoState) -> HolderRecord {
-    let (record, term) = (held_by(stage, A), stage.term(A));
+    let record = held_by(stage, A);
+    let term = stage.term(A);
     stage.isolate(A);
     stage.await_master(B);
     report(stage, A, state(term));
@@ -299,7 +307,8 @@ pub(crate) fn hear_a_stopping_holder(mut stage: TestCluster) {
 #[test]
 fn a_winner_does_not_wait_for_a_holder_that_has_died() {
     let mut stage = TestCluster::led_by_a(3);
-    let (record, term) = (held_by(&stage, A), stage.term(A));
+    let record = held_by(&stage, A);
+    let term = stage.term(A);
     report(&mut stage, A, UndoState::Pending(term));
     stage.run_for(SECOND);
     stage.crash(A);
@@ -533,7 +542,8 @@ fn a_master_that_shuts_down_releases_its_term_once_its_stop_is_recorded() {
 
 pub(crate) fn shut_a_holder_down(mut stage: TestCluster) {
     make_holders(&mut stage, SECOND);
-    let (mut record, term) = (held_by(&stage, A), stage.term(A));
+    let mut record = held_by(&stage, A);
+    let term = stage.term(A);
     stage.leave(A);
     stage.await_that("a has cleaned up", |stage| !stage.holders().contains(&A));
     stage.run_for(SECOND / 10);

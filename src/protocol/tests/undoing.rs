@@ -61,7 +61,8 @@ fn attachments_are_committed_until_the_end_of_a_long_stop_and_reach_the_successo
 pub(crate) fn attach_during_a_long_stop(mut stage: TestCluster) {
     stage.run_for(SECOND);
     stage.set_hooks(slow(SECOND * 3));
-    let (term, version) = (stage.term(A), stage.disk(A).accepted.position.version);
+    let term = stage.term(A);
+    let version = stage.disk(A).accepted.position.version;
     stage.world.ask(C, transfer_to_b());
     while stage.status(A).stopping_master.is_none() {
         stage.run_for(Duration::from_millis(1));

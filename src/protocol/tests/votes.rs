@@ -50,13 +50,15 @@ fn verdict(record: &Durable, asked: &VoteRequest) -> Result<(), VoteRefusal> {
 
 /// The verdict of a node that also promised something.
 fn promised(promise: &Promise) -> Result<(), VoteRefusal> {
-    let (record, mutation) = (record(), Mutation::default());
+    let record = record();
+    let mutation = Mutation::default();
     poll(&record, &mutation, Some(promise), |_| {}).vote(&configs::name(B), &vote_request())
 }
 
 /// The verdict of a node in a state that `tweak` describes.
 fn bound(tweak: impl Fn(&mut VoteContext<'_>)) -> Result<(), VoteRefusal> {
-    let (record, mutation) = (record(), Mutation::default());
+    let record = record();
+    let mutation = Mutation::default();
     poll(&record, &mutation, None, tweak).vote(&configs::name(B), &vote_request())
 }
 

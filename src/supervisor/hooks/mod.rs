@@ -344,7 +344,8 @@ impl<'a> HookSupervisor<'a> {
         let may_stay = self.may_leave_behind(end);
         let Some(run) = self.run.take() else { return };
         self.last_success = end.is_success().then_some(run.id());
-        let (line, is_free) = (self.line, self.waiting.is_empty());
+        let line = self.line;
+        let is_free = self.waiting.is_empty();
         let (report, output) = run.conclude(|line_of| is_free && line.send(line_of));
         if may_stay {
             self.left_behind.push(output);
@@ -353,7 +354,8 @@ impl<'a> HookSupervisor<'a> {
     }
 
     fn read_output(&mut self) {
-        let (line, is_free) = (self.line, self.waiting.is_empty());
+        let line = self.line;
+        let is_free = self.waiting.is_empty();
         if let Some(run) = &mut self.run {
             run.read_output(|line_of| is_free && line.send(line_of));
         }
@@ -422,7 +424,8 @@ impl<'a> HookSupervisor<'a> {
         let now = crate::now();
         match (order, &mut self.grant) {
             (HookCommand::Arm { until, kill, undo }, None) => {
-                let (until, kill) = (until.into(), kill.into());
+                let until = until.into();
+                let kill = kill.into();
                 let schedule = StopSchedule::new(until, kill, None);
                 self.grant = Some(Grant { schedule, until, kill, undo, stage: Stage::Armed });
                 self.begin_to_beat(now);

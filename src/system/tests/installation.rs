@@ -7,7 +7,8 @@ use quorate_system::installation::{manual_of, with_paths};
 #[test]
 fn the_manual_is_that_of_the_installation_or_else_that_of_the_sources() {
     let place = tempfile::tempdir().unwrap();
-    let (program, sources) = (place.path().join("usr/bin/quorate"), place.path().join("src"));
+    let program = place.path().join("usr/bin/quorate");
+    let sources = place.path().join("src");
     fs::create_dir_all(place.path().join("usr/share/doc/quorate")).unwrap();
     assert_eq!(manual_of(&program, Some(&sources)), "the release archive's contrib/doc");
     for manual in ["src/contrib/doc", "usr/bin/contrib/doc", "usr/share/doc/quorate"] {

@@ -18,7 +18,8 @@ fn a_cached_thread_takes_a_later_job_and_no_job_waits_for_another() {
     let is_reused = (0..100).any(|_| {
         let all_running = Arc::new(Barrier::new(12));
         for _ in 0..12 {
-            let (all_running, sender) = (all_running.clone(), sender.clone());
+            let all_running = all_running.clone();
+            let sender = sender.clone();
             let job = move || {
                 all_running.wait();
                 sender.send(std::thread::current().id()).unwrap();

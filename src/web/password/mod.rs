@@ -31,7 +31,8 @@ pub(crate) fn verify(
     operators: &[Operator],
 ) -> io::Result<bool> {
     let hashes = || operators.iter().filter_map(|operator| operator.password.as_ref());
-    let (parts, mut is_right) = (stored.and_then(PasswordHash::parts), false);
+    let parts = stored.and_then(PasswordHash::parts);
+    let mut is_right = false;
     for usual in [HashScheme::ARGON2ID, HashScheme::PBKDF2] {
         if let Some((scheme, salt, wanted)) =
             parts.as_ref().filter(|(scheme, ..)| scheme.prefix() == usual.prefix())

@@ -71,7 +71,8 @@ impl WebRouter {
     pub(crate) fn upgrade_hash(&self, operator: &Operator, password: &str) {
         let Some(old) = operator.password.clone() else { return };
         let Some((HashScheme::Pbkdf2 { .. }, salt, _)) = old.parts() else { return };
-        let (name, password) = (operator.name.to_string(), password.to_owned());
+        let name = operator.name.to_string();
+        let password = password.to_owned();
         let control = Arc::clone(&self.pages.control);
         self.in_background(format!("upgrade the password hash of {name}"), move |web, sign_in| {
             web.require_argon2()?;
@@ -106,8 +107,9 @@ impl WebRouter {
                 repeated(Level::Info, format!("web: cannot {what} yet: {why}"));
             }
         };
-        let (web, sign_in, theirs) =
-            (Arc::clone(&self.web), Arc::clone(&self.sign_in), finish.clone());
+        let web = Arc::clone(&self.web);
+        let sign_in = Arc::clone(&self.sign_in);
+        let theirs = finish.clone();
         if let Err(error) = spawn("password", move || theirs(&sign_in, work(&web, &sign_in))) {
             finish(&self.sign_in, Err(error.to_string()));
         }
@@ -130,7 +132,8 @@ impl WebInterface {
 
     /// Observers count too. A node that is away may come back with another release.
     pub(crate) fn answer_all_read_argon2(&self) -> WebAnswer {
-        let (config, connections) = (self.driver.committed().config, self.driver.connections());
+        let config = self.driver.committed().config;
+        let connections = self.driver.connections();
         for peer in config.members.all().map(|it| &it.id).filter(|it| *it != self.driver.name()) {
             let connection = connections.get(peer).filter(|it| it.is_calling);
             match connection.and_then(|it| it.peer_info.level) {

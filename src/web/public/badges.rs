@@ -56,9 +56,13 @@ fn of_uptime(ppm: u64) -> (String, &'static str) {
 }
 
 fn badge(label: &str, (value, colour): (String, &str)) -> HttpResponse {
-    let (label_width, value_width) = (width(label), width(&value));
-    let (left, right) = (label_width + 2 * PADDING, value_width + 2 * PADDING);
-    let (label, whole, start) = (escaped(label), left + right, left + PADDING);
+    let label_width = width(label);
+    let value_width = width(&value);
+    let left = label_width + 2 * PADDING;
+    let right = value_width + 2 * PADDING;
+    let label = escaped(label);
+    let whole = left + right;
+    let start = left + PADDING;
     let svg = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{whole}' height='20' role='img'>\
          <title>{label}: {value}</title><rect width='{start}' height='20' rx='3' fill='#444a52'/>\

@@ -23,7 +23,8 @@ struct Entry {
 }
 
 pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
-    let (entries, title) = (entries(status), escaped(&status.title));
+    let entries = entries(status);
+    let title = escaped(&status.title);
     let id: String = match status.name.as_str() {
         "" => status.title.bytes().map(|byte| format!("{byte:02x}")).collect(),
         name => format!("page:{name}"),
@@ -37,7 +38,9 @@ pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
         time(entries.first().map_or(status.now, |entry| entry.at))
     );
     for Entry { id, at, title, text } in entries {
-        let (at, title, text) = (time(at), escaped(&title), escaped(&text));
+        let at = time(at);
+        let title = escaped(&title);
+        let text = escaped(&text);
         xml += &format!(
             "<entry><id>{id}</id><title>{title}</title><updated>{at}</updated>\
              <link href=\"./\"/><content type=\"text\">{text}</content></entry>\n"
@@ -86,7 +89,8 @@ fn entries(status: &PublicStatus) -> Vec<Entry> {
         entries.insert(entries.partition_point(|other| other.at > at), entry);
     };
     for incident in &status.incidents {
-        let (check, since) = (&incident.check, incident.since);
+        let check = &incident.check;
+        let since = incident.since;
         let (began, over) = match incident.state == PublicState::Degraded {
             true => ("became degraded", "is no longer degraded"),
             false => ("went down", "has recovered"),

@@ -113,8 +113,8 @@ impl PublicSite {
     fn answer(&self, path: &str, query: &str) -> HttpResponse {
         child_limits::restore_priority();
         self.renewal.read(0, &|| {
-            let (renew_at, served_until) =
-                (Deadline::after(RENEW_AFTER), Deadline::after(SERVED_FOR));
+            let renew_at = Deadline::after(RENEW_AFTER);
+            let served_until = Deadline::after(SERVED_FOR);
             let snapshot = Arc::new(snapshot(&self.monitor));
             *self.latest() = Latest { snapshot, renew_at, served_until };
             String::new()
@@ -153,7 +153,8 @@ impl PublicSite {
 
 fn snapshot(monitor: &Monitor) -> Snapshot {
     let Some(view) = monitor.view() else { return Snapshot::new() };
-    let (settings, mut facts) = (&view.settings, None);
+    let settings = &view.settings;
+    let mut facts = None;
     let main = ("", &settings.public, settings.checks_on_main_page());
     let others = settings.pages.iter().map(|it| (&*it.name, &it.head, settings.checks_on(it)));
     let pages = others.chain(Some(main).filter(|(.., checks)| !checks.is_empty()));

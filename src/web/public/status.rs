@@ -76,7 +76,8 @@ pub(super) struct PublicFacts<'a> {
 
 impl<'a> PublicFacts<'a> {
     pub(super) fn new(view: &'a MonitorView, history: &'a UptimeHistory) -> Self {
-        let (now, planned) = (view.now.wall, report::planned_work(view));
+        let now = view.now.wall;
+        let planned = report::planned_work(view);
         let from = now.before(Duration::from_secs(DAYS * DAY.as_secs()));
         let mut incidents = view.all_incidents(history);
         incidents.retain(|incident| incident.ended.unwrap_or(now) >= from);
@@ -102,7 +103,9 @@ impl PublicStatus {
         let checks: Vec<_> = checks.iter().filter_map(|check| facts.check(check)).collect();
         let names: BTreeSet<_> = checks.iter().map(|check| check.name.clone()).collect();
         let is_public = |name: &Name| names.contains(name);
-        let (view, from, all) = (facts.view, facts.from, &facts.incidents);
+        let view = facts.view;
+        let from = facts.from;
+        let all = &facts.incidents;
         let those = |is_wanted: fn(&&Incident) -> bool| all.iter().rev().filter(is_wanted);
         let ordered = those(|it| it.recovered.or(it.ended).is_none() && !it.is_warning)
             .chain(those(|it| it.recovered.or(it.ended).is_none() && it.is_warning))
@@ -111,7 +114,8 @@ impl PublicStatus {
         let incidents = ordered.filter_map(|it| {
             let Subject::Check(check, _) = &it.subject else { return None };
             let check = Some(check).filter(|name| is_public(name))?.clone();
-            let (number, (since, ended)) = (it.number, it.unplanned_span()?);
+            let number = it.number;
+            let (since, ended) = it.unplanned_span()?;
             let state = if it.is_warning { PublicState::Degraded } else { PublicState::Down };
             let is_limited = it.is_warning && ended.is_some();
             warnings += usize::from(is_limited);
@@ -199,8 +203,10 @@ impl PublicCheck {
         view: &MonitorView,
         history: &UptimeHistory,
     ) -> Self {
-        let (name, now) = (check.name.clone(), view.now.wall);
-        let (mut state, mut days) = (PublicState::Paused, Vec::new());
+        let name = check.name.clone();
+        let now = view.now.wall;
+        let mut state = PublicState::Paused;
+        let mut days = Vec::new();
         for subject in Subject::all_of(&name, policy) {
             state = state.max(match report::state(view, &subject) {
                 CheckState::Partly if policy.alerts_if_partly => PublicState::Degraded,

@@ -17,7 +17,8 @@ fn key(digit: &str) -> String {
 }
 
 fn document(hash: &str) -> String {
-    let (id, [a, b, c]) = ("a".repeat(32), ["a", "b", "c"].map(key));
+    let id = "a".repeat(32);
+    let [a, b, c] = ["a", "b", "c"].map(key);
     format!(
         "cluster: shop\nid: {id}\nweb: {{port: 9943}}\n\
          nodes: [{{id: alpha, address: \"a.example:9901\", key: {a}, storage: {id}}}]\noperators:\n\
@@ -38,7 +39,8 @@ fn an_argon2id_hash_is_that_of_the_reference_and_waits_for_all_voters() {
     assert!(!verify(stored(VECTOR).as_ref(), "Password", &[]).unwrap());
     let operators = ClusterDocument::committed(&document(VECTOR)).unwrap().operators;
     assert!(!verify(None, "password", &operators).unwrap());
-    let (old, new) = (document("REDACTED-1"), document(VECTOR));
+    let old = document("REDACTED-1");
+    let new = document(VECTOR);
     let [old, new] = [old, new].map(|text| ClusterDocument::committed(&text).unwrap());
     voter_support::check(Some(FeatureLevel::WARNINGS), &old, &new).unwrap_err();
 }
@@ -94,7 +96,8 @@ fn an_edit_is_a_grant_if_it_adds_or_widens_any_access() {
             .unwrap()
             .is_some()
     };
-    let (other, time) = (key("d"), "\"2099-01-01T00:00:00Z\"");
+    let other = key("d");
+    let time = "\"2099-01-01T00:00:00Z\"";
     for (old, new) in [
         ("operate,", "admin,"),
         ("name: otto", "name: eve"),

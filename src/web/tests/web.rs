@@ -32,7 +32,8 @@ fn new_keys() -> Keys {
 }
 
 fn text(keys: &Keys, more: &str) -> String {
-    let (digits, pin) = ("a".repeat(32), keys.pin());
+    let digits = "a".repeat(32);
+    let pin = keys.pin();
     format!(
         "cluster: shop\nid: {digits}\n\
          nodes: [{{id: alpha, address: \"a.example:9901\", key: \"SHA256:{pin}\", storage: {digits}}}]\n\
@@ -46,7 +47,8 @@ fn parsed(text: &str) -> (ClusterConfig, Option<PasswordHash>) {
 }
 
 fn session(kind: CookieKind, renewed_hours: u64) -> WebSession {
-    let (operator, began_ms) = ("anna".to_owned(), 100 * HOUR_MS);
+    let operator = "anna".to_owned();
+    let began_ms = 100 * HOUR_MS;
     WebSession { operator, id: 7, began_ms, renewed_ms: began_ms + renewed_hours * HOUR_MS, kind }
 }
 
@@ -69,7 +71,8 @@ fn a_session_ends_when_it_is_idle_and_at_its_absolute_limit() {
 
 #[test]
 fn a_cookie_counts_only_unchanged_from_a_member_and_with_the_present_password() {
-    let (keys, session) = (new_keys(), session(CookieKind::Brief, 0));
+    let keys = new_keys();
+    let session = session(CookieKind::Brief, 0);
     let text = text(&keys, "");
     let (config, password) = parsed(&text);
     let verified = |cookie: &str, text: &str| {
@@ -90,7 +93,8 @@ fn a_cookie_counts_only_unchanged_from_a_member_and_with_the_present_password() 
 
 #[test]
 fn no_sign_out_is_forgotten_however_many_follow() {
-    let (mut record, anna) = (SignOuts::default(), |began_ms| ("anna".to_owned(), began_ms));
+    let mut record = SignOuts::default();
+    let anna = |began_ms| ("anna".to_owned(), began_ms);
     (1..=100).for_each(|number| record.add(&anna(2 * number), 1000));
     assert!((1..=100).all(|number| record.has(&anna(2 * number))));
     assert!(!record.has(&anna(199)) && !record.has(&("bert".to_owned(), 2)));
@@ -113,7 +117,8 @@ fn failures_are_charged_to_a_client_and_its_network_but_successes_are_not() {
 
 #[test]
 fn only_one_password_is_hashed_at_a_time() {
-    let (throttle, is_hashing) = (&LoginThrottle::default(), &AtomicBool::new(false));
+    let throttle = &LoginThrottle::default();
+    let is_hashing = &AtomicBool::new(false);
     let mut hash = move || {
         let was_alone = !is_hashing.swap(true, SeqCst);
         pause(Duration::from_millis(5));
@@ -259,7 +264,8 @@ fn one_edit_pauses_more_checks_than_the_page_lists_at_first() {
 
 #[test]
 fn an_entry_without_a_name_is_not_mistaken_for_the_one_that_took_its_place() {
-    let (first, second) = ("  - {daily: \"01:00-02:00\"}\n", "  - {daily: \"03:00-04:00\"}\n");
+    let first = "  - {daily: \"01:00-02:00\"}\n";
+    let second = "  - {daily: \"03:00-04:00\"}\n";
     let base = text(&new_keys(), &format!("silences:\n{first}{second}"));
     let removal = json!([{"path": ["silences", 0]}]);
     let now = changed(removal.clone(), &base, &base).unwrap();

@@ -25,7 +25,8 @@ impl World {
 
     pub(crate) fn rename_check(&mut self, index: usize, how: Rename) {
         let old = self.check(index);
-        let (new, fingerprint) = (self.next_name(&old), self.next_fingerprint());
+        let new = self.next_name(&old);
+        let fingerprint = self.next_fingerprint();
         self.edit(|config| {
             move_entry(&mut config.checks, &old, &new);
             redefine(&mut config.definitions.checks, &old, &new, how, fingerprint);
@@ -35,7 +36,8 @@ impl World {
 
     pub(crate) fn rename_contact(&mut self, index: usize, how: Rename) {
         let old = self.config.contacts.keys().nth(index).unwrap().clone();
-        let (new, fingerprint) = (self.next_name(&old), self.next_fingerprint());
+        let new = self.next_name(&old);
+        let fingerprint = self.next_fingerprint();
         self.edit(|config| {
             move_entry(&mut config.contacts, &old, &new);
             redefine(&mut config.definitions.contacts, &old, &new, how, fingerprint);
@@ -45,7 +47,8 @@ impl World {
 
     /// Changes a key of a check, and makes it a beat if it gets a `period`.
     pub(crate) fn change_check(&mut self, index: usize, period: Option<Duration>) {
-        let (name, fingerprint) = (self.check(index), self.next_fingerprint());
+        let name = self.check(index);
+        let fingerprint = self.next_fingerprint();
         self.edit(|config| {
             config.definitions.checks.get_mut(&name).unwrap().fingerprint = fingerprint;
             if let Some(period) = period {

@@ -26,7 +26,8 @@ pub(super) fn run_seed(seed: u64) -> [usize; 4] {
     let checks = if seed.is_multiple_of(LARGE_ONE_IN) { 300 } else { 1 + faults.below(3) };
     let mut world = faults.cluster(checks);
     let mut oracles = Oracles::new(&world);
-    let (node_odds, target_odds) = (3 + faults.below(20), 3 + faults.below(25));
+    let node_odds = 3 + faults.below(20);
+    let target_odds = 3 + faults.below(25);
     for _ in 0..30 + faults.below(50) {
         if faults.below(node_odds) == 0 {
             faults.strike_node(&mut world);

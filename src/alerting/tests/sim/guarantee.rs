@@ -40,7 +40,8 @@ impl Guarantee {
         has_heard: impl Fn(&Name, u64) -> bool,
     ) {
         let routes = world.machines.iter().map(|it| (it.sender.route, it.sender.is_old));
-        let (setting, now) = ((world.providers.clone(), routes.collect()), world.second);
+        let setting = (world.providers.clone(), routes.collect());
+        let now = world.second;
         if setting != self.setting || world.master.is_none() || world.are_commits_refused {
             (self.setting, self.changed) = (setting, now);
         }
@@ -93,7 +94,8 @@ impl Guarantee {
 /// need not now.
 fn speed(world: &World, incident: &Incident, contact: &Name) -> Option<bool> {
     let place = world.config.contacts.keys().position(|name| name == contact)?;
-    let (provider, policy) = (world.providers[place], &world.config.contacts[contact]);
+    let provider = world.providers[place];
+    let policy = &world.config.contacts[contact];
     let notice = Notice { kind: NoticeKind::Down, reminders: 0, incident: incident.clone() };
     let is_silenced = incident.subject.check().is_some_and(|name| world.windows.contains(name));
     let is_owed = incident.ended.is_none()

@@ -34,7 +34,8 @@ pub(super) fn run_seed(seed: u64) -> [usize; 5] {
     let mut run = Run::new(seed);
     match seed % 4 {
         0 => {
-            let (alone, amid_noise) = (Run::new(seed).first_alert(&[]), run.first_alert(&DEVICES));
+            let alone = Run::new(seed).first_alert(&[]);
+            let amid_noise = run.first_alert(&DEVICES);
             assert!(
                 amid_noise <= alone + ONE_MESSAGE,
                 "the delay of a first alert does not depend on other checks"
@@ -149,7 +150,8 @@ impl Run {
     fn lose_uplink(&mut self) {
         self.world.set_uplink();
         self.live(10);
-        let (longest, is_in_lan) = ([10, 400][self.below(2) as usize], self.below(2) == 0);
+        let longest = [10, 400][self.below(2) as usize];
+        let is_in_lan = self.below(2) == 0;
         let seconds = 1 + self.below(longest);
         self.world.targets[ROUTER].is_down = true;
         self.world.providers[0] = if is_in_lan { Provider::Accepts } else { Provider::Unreachable };

@@ -208,9 +208,11 @@ impl Run {
     }
 
     fn check_target(&mut self, index: usize) {
-        let (now, name, is_failing) =
-            (self.world.second, check_name(index), self.is_failing(index));
-        let (world, gateway) = (&self.world, &self.truths[GATEWAY]);
+        let now = self.world.second;
+        let name = check_name(index);
+        let is_failing = self.is_failing(index);
+        let world = &self.world;
+        let gateway = &self.truths[GATEWAY];
         let check = &world.config.checks[&name];
         let is_explained = !check.needs.is_empty()
             && gateway.failing_since.is_some()

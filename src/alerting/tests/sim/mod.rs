@@ -47,7 +47,8 @@ fn seeds() -> Range<u64> {
 
 /// Runs all seeds, and prints the sums of what `run_seed` has `counted`.
 fn sweep<const N: usize>(run_seed: fn(u64) -> [usize; N], counted: [&str; N]) {
-    let (mut totals, mut broken) = ([0; N], Vec::new());
+    let mut totals = [0; N];
+    let mut broken = Vec::new();
     world::SECONDS.set(0);
     for seed in seeds() {
         match catch_unwind(|| run_seed(seed)) {

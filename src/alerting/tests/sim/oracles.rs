@@ -104,7 +104,8 @@ impl Oracles {
             self.disturbed = now;
         }
         for (index, (name, check)) in world.config.checks.iter().enumerate() {
-            let (history, is_down) = (&mut self.targets[index], world.targets[index].is_down);
+            let history = &mut self.targets[index];
+            let is_down = world.targets[index].is_down;
             let is_behind = !check.needs.is_empty() && world.targets[0].is_down;
             let is_unexplained = is_behind && world.machines.iter().any(|it| it.cannot_probe);
             if is_down || is_unexplained || !is_behind && history.unreachable == Some(now - 1) {
@@ -188,7 +189,8 @@ impl Oracles {
         let Arrival { second, attempt, is_answered, is_authorized, ref message, .. } = *arrival;
         assert!(is_authorized, "only committed notices are sent, within the master's lease");
         for notice in message.notices.iter().filter(|_| message.only.is_none()) {
-            let (contact, number) = (&message.contact, notice.incident.number);
+            let contact = &message.contact;
+            let number = notice.incident.number;
             let key = (contact.clone(), number, notice.kind, notice.reminders);
             let earlier = self.notices.get(&key).copied();
             let undisturbed =

@@ -27,7 +27,8 @@ impl Replica {
 
     pub(super) fn confirm(&mut self, committed: &Arc<Record>, now: Now) {
         self.copy = committed.clone();
-        let (master, heartbeat) = ("master".into(), Duration::from_secs(1));
+        let master = "master".into();
+        let heartbeat = Duration::from_secs(1);
         self.confirmation = Some(Confirmation { master, at: now.local, heartbeat });
     }
 

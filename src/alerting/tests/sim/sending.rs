@@ -197,7 +197,8 @@ impl World {
         let Some(place) = place.filter(|_| is_permitted) else {
             return (0, SendOutcome::of_all(Err(failure(SendFailureKind::LeaseEnded))));
         };
-        let (provider, route) = (self.providers[place], self.machines[node].sender.route);
+        let provider = self.providers[place];
+        let route = self.machines[node].sender.route;
         let is_unreachable = provider == Provider::Unreachable && route != Route::Missing;
         let route = if is_unreachable { Route::Dropped } else { route };
         if message.only_connects && matches!(route, Route::Works | Route::Swallowed) {
@@ -212,7 +213,8 @@ impl World {
             (Route::Works, Provider::Dawdles) => DAWDLE,
             (Route::Works | Route::Missing, _) => 1,
         };
-        let (mut accepted, mut requests) = (Vec::new(), 0);
+        let mut accepted = Vec::new();
+        let mut requests = 0;
         let mut request = |notices: &[Notice]| {
             requests += 1;
             let answer = match route {

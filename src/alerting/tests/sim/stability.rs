@@ -78,7 +78,8 @@ impl Run {
                 _ => check.every = Duration::from_secs(2 + below(3) as u64),
             }
         }
-        let (skewed, mut world) = (below(nodes), World::new(nodes, config));
+        let skewed = below(nodes);
+        let mut world = World::new(nodes, config);
         world.run_for(3);
         Self { rng, oracles: StabilityOracles::new(&world), world, skewed }
     }
@@ -112,7 +113,8 @@ impl Run {
     fn strike_node(&mut self) {
         let master = self.world.master.as_ref().map(|it| it.node).filter(|_| self.below(3) == 0);
         let node = master.unwrap_or_else(|| self.below(self.world.machines.len()));
-        let (kind, is_committed) = (self.below(15), self.below(2) == 0);
+        let kind = self.below(15);
+        let is_committed = self.below(2) == 0;
         let skew = (self.below(2 * MONTH_MS) as i64 - MONTH_MS as i64) >> (self.below(3) * 8);
         let world = &mut self.world;
         // A proposal whose master is lost may be committed all the same.
@@ -145,7 +147,8 @@ impl Run {
 
     /// One target, or a host with all of them, fails for some nodes or for all, or recovers.
     fn strike_targets(&mut self) {
-        let (count, nodes) = (self.world.targets.len(), self.world.machines.len());
+        let count = self.world.targets.len();
+        let nodes = self.world.machines.len();
         let struck = match self.below(count + 1) {
             index if index < count => index..index + 1,
             _ => 0..count,
@@ -159,13 +162,15 @@ impl Run {
 
     /// Edits and commands need a master. The next edit waits until the record has the last one.
     fn operate(&mut self) {
-        let (index, kind) = (self.below(self.world.targets.len()), self.below(9));
+        let index = self.below(self.world.targets.len());
+        let kind = self.below(9);
         let how = [Rename::Plain, Rename::Stated][self.below(2)];
         let world = &mut self.world;
         if world.master.is_none() || !world.committed.follows(&world.config) {
             return;
         }
-        let (check, by) = (world.check(index), "anna".to_owned());
+        let check = world.check(index);
+        let by = "anna".to_owned();
         let mut open = world.committed.open_incidents();
         let is_failing = open.any(|incident| incident.subject.check() == Some(&check));
         drop(open);

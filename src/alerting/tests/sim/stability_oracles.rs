@@ -57,8 +57,8 @@ pub(super) struct StabilityOracles {
 
 impl StabilityOracles {
     pub(super) fn new(world: &World) -> Self {
-        let (targets, committed) =
-            (vec![TargetTruth::default(); world.targets.len()], world.committed.clone());
+        let targets = vec![TargetTruth::default(); world.targets.len()];
+        let committed = world.committed.clone();
         Self { targets, committed: [committed].into(), ..Self::default() }
     }
 
@@ -86,7 +86,8 @@ impl StabilityOracles {
     }
 
     fn follow_truth(&mut self, world: &World) {
-        let (now, nodes) = (world.second, world.machines.len());
+        let now = world.second;
+        let nodes = world.machines.len();
         let master = world.master.as_ref().map(|master| &world.machines[master.node]);
         self.wrong_clock_s += u64::from(master.is_some_and(|it| it.clock_ahead != 0));
         for (truth, target) in self.targets.iter_mut().zip(&world.targets) {
@@ -132,7 +133,8 @@ impl StabilityOracles {
         let ended = incident.ended.filter(|_| before.as_ref().is_none_or(|it| it.ended.is_none()));
         ended.into_iter().for_each(|ended| self.check_time(world, ended));
         let Subject::Check(name, _) = &incident.subject else { return };
-        let (truth, began) = (&self.targets[index_of(name)], second_of(incident.since));
+        let truth = &self.targets[index_of(name)];
+        let began = second_of(incident.since);
         if before.is_none() && incident.seen_by.is_empty() && !incident.is_flapping {
             // Its check has become a beat in the second in which its probes failed (M17).
             let was_probed = truth.beat == began && follows_flapping(&world.committed, incident);
@@ -205,7 +207,8 @@ impl StabilityOracles {
         for message in world.arrivals[self.arrivals_seen..].iter().map(|it| &it.message) {
             for notice in &message.notices {
                 let incident = &notice.incident;
-                let (key, name) = (incident.key("c"), incident.first_name_of(&message.contact));
+                let key = incident.key("c");
+                let name = incident.first_name_of(&message.contact);
                 let place = (index_of(&message.contact), incident.number);
                 match self.told.insert(place, (key.clone(), name.clone(), notice.kind)) {
                     None => assert_eq!(notice.kind, NoticeKind::Down, "the beginning comes first"),

@@ -67,7 +67,8 @@ struct Run {
 /// during a warning, and the incidents that were planned and that outlasted their work.
 pub(super) fn run_seed(seed: u64) -> [usize; 5] {
     let mut run = Run::new(seed);
-    let (node_odds, target_odds) = (5 + run.below(60), 3 + run.below(30));
+    let node_odds = 5 + run.below(60);
+    let target_odds = 3 + run.below(30);
     for _ in 0..60 + run.below(120) {
         if run.below(node_odds) == 0 {
             run.strike_node();
@@ -145,7 +146,8 @@ impl Run {
     fn strike_node(&mut self) {
         let master = self.world.master.as_ref().map(|it| it.node).filter(|_| self.below(2) == 0);
         let node = master.unwrap_or_else(|| self.below(self.world.machines.len()));
-        let (kind, is_committed) = (self.below(9), self.below(2) == 0);
+        let kind = self.below(9);
+        let is_committed = self.below(2) == 0;
         let world = &mut self.world;
         // A proposal whose master is lost may be committed all the same.
         let pending = world.master.as_ref().and_then(|master| master.proposal.clone());
@@ -168,8 +170,10 @@ impl Run {
     }
 
     fn strike_target(&mut self) {
-        let (index, kind) = (self.below(self.targets.len()), self.below(10));
-        let (target, windows) = (&mut self.world.targets[index], &mut self.world.windows);
+        let index = self.below(self.targets.len());
+        let kind = self.below(10);
+        let target = &mut self.world.targets[index];
+        let windows = &mut self.world.windows;
         match kind {
             0 => _ = windows.remove(&check_name(index)) || windows.insert(check_name(index)),
             1 => target.slow_for = if target.slow_for.is_empty() { vec![1] } else { Vec::new() },
@@ -202,7 +206,8 @@ impl Run {
     }
 
     fn follow_targets(&mut self) {
-        let (world, now) = (&self.world, self.world.second);
+        let world = &self.world;
+        let now = self.world.second;
         let is_sound = world.machines.iter().all(|it| it.is_connected() && !it.cannot_probe);
         if world.master.is_none() || world.are_commits_refused || !is_sound || now <= self.upgrade {
             self.disturbed = now;
@@ -227,7 +232,8 @@ impl Run {
 
     /// What a stable cluster has seen for long enough is its state, and has its incident.
     fn check_verdict(&self, index: usize) {
-        let (history, state) = (&self.targets[index], self.world.state(index));
+        let history = &self.targets[index];
+        let state = self.world.state(index);
         if self.world.second < history.since.max(self.disturbed) + DETECTED_WITHIN {
             return;
         }
@@ -292,7 +298,8 @@ impl Run {
     }
 
     fn check_commit(&mut self) {
-        let (old, new) = (self.committed.clone(), self.world.committed.clone());
+        let old = self.committed.clone();
+        let new = self.world.committed.clone();
         self.committed = new.clone();
         for incident in new.incidents.iter().filter(|it| it.subject.check().is_some()) {
             let is_failing =
@@ -322,7 +329,8 @@ impl Run {
     }
 
     fn check_beginning(&self, incident: &Incident, index: usize) {
-        let (history, began) = (&self.targets[index], second_of(incident.since.0));
+        let history = &self.targets[index];
+        let began = second_of(incident.since.0);
         let is_fresh = |last: Option<u64>| last.is_some_and(|it| began <= it + FORGOTTEN_AFTER);
         let failed = history.last_of(&[Condition::Unsteady, Condition::Down]);
         let warned = history.last_of(&[Condition::Warning, Condition::Unsteady]);

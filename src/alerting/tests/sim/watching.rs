@@ -86,7 +86,8 @@ impl WatchedWorld {
     pub(crate) fn new(config: MonitorConfig) -> Self {
         let nodes = config.watch.voters.len();
         let watcher = |node| Watcher { roster: Roster::new(node_name(node)), ..Watcher::default() };
-        let (world, watchers) = (World::new(nodes, config), (0..nodes).map(watcher).collect());
+        let world = World::new(nodes, config);
+        let watchers = (0..nodes).map(watcher).collect();
         Self {
             world,
             watchers,
@@ -170,7 +171,8 @@ impl WatchedWorld {
     }
 
     fn observe(&mut self, node: usize) {
-        let (side, nodes) = (self.side_of(node), 0..self.watchers.len());
+        let side = self.side_of(node);
+        let nodes = 0..self.watchers.len();
         side.iter().for_each(|other| self.watchers[node].greeted |= 1 << other);
         let voter = |other: usize| VoterSample {
             name: node_name(other),
@@ -215,7 +217,8 @@ impl WatchedWorld {
         node: usize,
         decide: impl FnOnce(&mut QuorumWatch, &QuorumInputs<'_>) -> T,
     ) -> T {
-        let (World { config, windows, .. }, now) = (&self.world, self.world.now(node));
+        let World { config, windows, .. } = &self.world;
+        let now = self.world.now(node);
         let Watcher { roster, quorum, disk, record, .. } = &mut self.watchers[node];
         let result = decide(quorum, &QuorumInputs { config, record, windows, roster, now });
         if disk != quorum.memory() {
@@ -266,9 +269,11 @@ impl WatchedWorld {
     }
 
     fn note(&mut self, by: Option<usize>, message: &ContactMessage) {
-        let (second, is_repetition) = (self.second, message.is_repetition);
+        let second = self.second;
+        let is_repetition = message.is_repetition;
         for notice in message.notices.iter().filter(|_| message.contact == world::contact_name(0)) {
-            let (kind, incident) = (notice.kind, notice.incident.clone());
+            let kind = notice.kind;
+            let incident = notice.incident.clone();
             self.told.push(Told { second, by, kind, is_repetition, incident });
         }
     }

@@ -104,8 +104,11 @@ impl Run {
 
     fn strike(&mut self) {
         let nodes = self.heard.len();
-        let (node, side, fault) = (self.below(nodes), self.below(3), self.below(14));
-        let (master, world) = (self.world.master_node(), &mut self.world);
+        let node = self.below(nodes);
+        let side = self.below(3);
+        let fault = self.below(14);
+        let master = self.world.master_node();
+        let world = &mut self.world;
         let is_in_sight = master.is_some_and(|it| it != node && world.side_of(it).contains(&node));
         match fault {
             0 | 1 => world.crash(node),
@@ -191,7 +194,8 @@ impl Run {
 
     fn check_new_incidents(&mut self) {
         let Some(master) = &self.world.master else { return };
-        let (world, last) = (&self.world, self.last_incident);
+        let world = &self.world;
+        let last = self.last_incident;
         for incident in master.proposal.iter().flat_map(|it| it.open_incidents()) {
             self.last_incident = self.last_incident.max(incident.number);
             if incident.number <= last || matches!(incident.subject, Subject::Check(..)) {

@@ -212,8 +212,10 @@ impl World {
         if !Arc::ptr_eq(&self.recorded.0, &self.committed) {
             self.recorded = (self.committed.clone(), self.committed.latest_time());
         }
-        let (now, nodes) = (self.machine_time(node), self.machines.len());
-        let (recorded, machine) = (self.recorded.1, &mut self.machines[node]);
+        let now = self.machine_time(node);
+        let nodes = self.machines.len();
+        let recorded = self.recorded.1;
+        let machine = &mut self.machines[node];
         if machine.followed.replace(recorded) != Some(recorded) {
             machine.clock.follow((0..nodes).map(node_name).collect(), recorded);
         }
@@ -227,7 +229,8 @@ impl World {
         change(&mut self.config);
         self.revision += 1;
         for node in 0..self.machines.len() {
-            let (first, machine) = (self.now(node).local, &mut self.machines[node]);
+            let first = self.now(node).local;
+            let machine = &mut self.machines[node];
             for (index, (name, check)) in self.config.checks.iter().enumerate() {
                 if before.checks.get(name) != Some(check)
                     || before.definitions.checks.get(name)
@@ -268,7 +271,8 @@ impl World {
         self.end_mastership();
         self.term += 1;
         self.keep_time(node);
-        let (name, committed) = (self.machines[node].name.clone(), self.committed.clone());
+        let name = self.machines[node].name.clone();
+        let committed = self.committed.clone();
         let mut coordinator = Coordinator::new(self.term, name, committed, self.now(node));
         coordinator.set_voters(self.machines.iter().map(|it| it.name.clone()).collect());
         self.master = Some(Master { node, coordinator, proposal: None });
@@ -326,7 +330,8 @@ impl World {
     fn replicate(&mut self) {
         let master = self.master.as_ref().map(|master| master.node);
         for node in 0..self.machines.len() {
-            let (now, machine) = (self.now(node), &mut self.machines[node]);
+            let now = self.now(node);
+            let machine = &mut self.machines[node];
             if master == Some(node)
                 || master.is_some() && machine.is_connected() && !machine.is_lagging
             {
@@ -339,8 +344,8 @@ impl World {
     }
 
     fn probe(&mut self, node: usize) {
-        let (now, is_gateway_down) =
-            (self.now(node), self.targets.first().is_some_and(|it| it.is_down));
+        let now = self.now(node);
+        let is_gateway_down = self.targets.first().is_some_and(|it| it.is_down);
         let machine = &mut self.machines[node];
         let checks = self.config.checks.values().zip(&mut self.targets);
         for ((check, target), schedule) in checks.zip(&mut machine.schedules) {
@@ -385,7 +390,8 @@ impl World {
             let observation = it.1.as_ref()?.observation().filter(|it| it.probed >= since)?;
             Some((it.0.clone(), observation.clone()))
         });
-        let (sent, observations) = (self.now(from).local, observations.collect());
+        let sent = self.now(from).local;
+        let observations = observations.collect();
         let batch =
             ObservationBatch { revision: self.revision, sent, clock: Some(clock), observations };
         let name = sender.name.clone();
@@ -406,7 +412,8 @@ impl World {
 
     fn lead(&mut self) {
         let Some(mut master) = self.master.take() else { return };
-        let (now, coordinator) = (self.now(master.node), &mut master.coordinator);
+        let now = self.now(master.node);
+        let coordinator = &mut master.coordinator;
         for machine in self.machines.iter().filter(|machine| machine.is_connected()) {
             machine
                 .sender

@@ -40,7 +40,8 @@ impl Diagnosis {
         }
         let mut findings = files::findings(facts);
         findings.extend(facts.machine.iter().cloned());
-        let (mut connectivity, mut outlook) = (None, Vec::new());
+        let mut connectivity = None;
+        let mut outlook = Vec::new();
         match &facts.daemon {
             Daemon::Up(report) => {
                 let status = &report.status;

@@ -137,7 +137,8 @@ impl<'a> JobClient<'a> {
 
     /// Uses one connection to the daemon, through any number of masterships.
     fn serve(&mut self, client: Client) -> Next {
-        let (mut client, mut grant) = (Some(client), None);
+        let mut client = Some(client);
+        let mut grant = None;
         loop {
             let Some(connection) = &mut client else { return Next::Reconnect };
             let next = match self.ask(connection, &mut grant) {
@@ -177,7 +178,8 @@ impl<'a> JobClient<'a> {
     ) -> Result<JobVerdict, Next> {
         let now = quorate_supervisor::now();
         let pause = (now.waited_since(self.began) / 10).clamp(ASK_AGAIN, TRY_AGAIN);
-        let (mut wake, mut is_sent) = (now.after(pause), false);
+        let mut wake = now.after(pause);
+        let mut is_sent = false;
         loop {
             if quorate_supervisor::now().has_surely_reached(wake) {
                 let grace_ms = self.run.grace().map_or(0, as_ms);
@@ -262,7 +264,8 @@ impl<'a> JobClient<'a> {
     /// answer tells whether the slot has started.
     fn miss(&self) -> u8 {
         let request = Request::ChangeJobs { change: JobChange::Missed(self.claim.clone()) };
-        let (slot, wait) = (self.slot(), humantime::format_duration(self.wait));
+        let slot = self.slot();
+        let wait = humantime::format_duration(self.wait);
         let message = match client::ask::<()>(self.run.socket_path, &request, CHANGE_LIMIT) {
             Ok(()) => format!(
                 "no master started the run of {slot} within {wait}; the master has to run the \

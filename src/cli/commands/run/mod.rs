@@ -332,7 +332,8 @@ impl<'a> RunClient<'a> {
 
     /// Connects to the daemon. With `--restart`, waits for one that is not running yet.
     fn connect(&mut self, give_up: Option<Moment>) -> Result<Client, u8> {
-        let (mut has_warned, began) = (false, quorate_supervisor::now());
+        let mut has_warned = false;
+        let began = quorate_supervisor::now();
         loop {
             let trouble = match self.try_connect() {
                 Ok(client) => return Ok(client),
@@ -417,7 +418,8 @@ impl<'a> RunClient<'a> {
 
     /// CMD keeps failing on this node. Lets another node try. Nothing of CMD is running now.
     fn give_away(&mut self) -> Next {
-        let (role, away) = (self.options.role, self.restarts.away());
+        let role = self.options.role;
+        let away = self.restarts.away();
         if role == RunWhile::Master {
             let action = match self.step_down(away) {
                 Ok(()) => format!(

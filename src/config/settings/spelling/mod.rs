@@ -295,7 +295,8 @@ fn kind_by_scheme(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
 
 /// `expect: 200` is a status for `http`, and text for other kinds. `"200"` is text for all.
 fn expectation(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
-    let (kind, at) = (kind(mapping, entries)?, index(entries, "expect")?);
+    let kind = kind(mapping, entries)?;
+    let at = index(entries, "expect")?;
     let node = &mut entries[at].1;
     let text = scalar(node);
     let is_of_statuses = match &*node {
@@ -320,7 +321,8 @@ fn expectation(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
 
 /// An address that `dns` expects is a whole record. As a text, 10.0.0.1 would be found in 10.0.0.12.
 pub(super) fn address_record(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
-    let (place, at) = (index(entries, "dns")?, index(entries, "expect")?);
+    let place = index(entries, "dns")?;
+    let at = index(entries, "expect")?;
     scalar(&entries[at].1).parse::<IpAddr>().ok()?;
     let mut inner = expanded(mapping.get("dns")?.mapping?, &entries[place].1)?;
     let record = index(&inner, "type").map_or_else(|| "A".into(), |it| scalar(&inner[it].1));

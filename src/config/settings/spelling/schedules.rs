@@ -49,8 +49,8 @@ pub fn clock(text: &str) -> Option<String> {
         [("am", 0), ("pm", 12)].iter().find_map(|(it, at)| Some((text.strip_suffix(it)?, *at)));
     let digits = half.map_or(&*text, |(digits, _)| digits);
     let (hours, minutes) = digits.split_once(':').or(half.map(|_| (digits, "00")))?;
-    let (hours, minutes) =
-        (hours.parse::<u8>().ok()?, minutes.strip_suffix(":00").unwrap_or(minutes));
+    let hours = hours.parse::<u8>().ok()?;
+    let minutes = minutes.strip_suffix(":00").unwrap_or(minutes);
     let hours = match half {
         Some((_, start)) => (1..=12).contains(&hours).then_some(hours % 12 + start)?,
         None => hours,

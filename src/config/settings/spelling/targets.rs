@@ -187,7 +187,8 @@ fn has_no_length(rest: &str) -> bool {
 pub fn statuses(text: &str) -> Option<(u16, u16)> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let end = |text: &str, any| text.trim().to_ascii_lowercase().replace("xx", any).parse().ok();
-    let (first, last) = (end(first, "00")?, end(last, "99")?);
+    let first = end(first, "00")?;
+    let last = end(last, "99")?;
     (100 <= first && first <= last && last < 1000).then_some((first, last))
 }
 

@@ -62,7 +62,8 @@ pub struct ChangeError {
 
 /// `now` with `changes`, which were made by somebody who saw `base` with masks.
 pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText, ChangeError> {
-    let (before, masked) = (yaml::read(now, FILE)?, yaml::read(&masks::masked(now), FILE)?);
+    let before = yaml::read(now, FILE)?;
+    let masked = yaml::read(&masks::masked(now), FILE)?;
     let followed = references::follow_removals(&masked, merged(changes, base, now)?);
     let EditedText { text, effects } = followed.map_err(|error| match error {
         YamlEditError::Wrong(problem) => problem.into(),
@@ -95,7 +96,8 @@ pub fn merged(changes: &[PathChange], base: &str, now: &str) -> Result<String, C
     if changes.len() > CHANGES_MAX {
         return Err(ChangeError::new(&[], format!("make at most {CHANGES_MAX} changes at once")));
     }
-    let (seen, present) = (yaml::read(base, FILE)?, yaml::read(now, FILE)?);
+    let seen = yaml::read(base, FILE)?;
+    let present = yaml::read(now, FILE)?;
     let mut text = masks::masked(now);
     let mut passed_bytes = 0;
     for (done, change) in changes.iter().enumerate() {
@@ -129,7 +131,9 @@ pub fn with_access_of(old: &str, now: &str) -> Result<String, YamlEditError> {
         let spans = Spans::scan(text, &tree).ok_or(UNUSUAL)?;
         Ok(spans.key(key).ok_or(UNUSUAL)?.start..spans.value(key).ok_or(UNUSUAL)?.end)
     };
-    let (mut text, before, present) = (old.to_owned(), read(old)?, read(now)?);
+    let mut text = old.to_owned();
+    let before = read(old)?;
+    let present = read(now)?;
     for name in ACCESS_KEYS {
         let key = path_of(&[name]);
         match (before.at(&key), present.at(&key)) {

@@ -81,7 +81,9 @@ pub(super) fn follow_removals(
     before: &YamlNode,
     mut text: String,
 ) -> Result<EditedText, YamlEditError> {
-    let (known, after, mut effects) = (defined(before), read(&text)?, Vec::new());
+    let known = defined(before);
+    let after = read(&text)?;
+    let mut effects = Vec::new();
     let present = defined(&after);
     let mut removed: Names<'_> = known.difference(&present).copied().collect();
     // After a recovery, `on` may name the nodes that are yet to join again.
@@ -216,7 +218,9 @@ fn apply_independent(
         }
     }
     edits.sort_by_key(|(edit, _)| edit.place.start);
-    let (mut after, mut expected, mut unchanged) = (text.to_owned(), tree.clone(), text.len());
+    let mut after = text.to_owned();
+    let mut expected = tree.clone();
+    let mut unchanged = text.len();
     for (edit, change) in edits.into_iter().rev() {
         if edit.place.end <= unchanged {
             unchanged = edit.place.start;
@@ -233,7 +237,8 @@ fn common_group<'a>(before: &YamlNode, after: &'a YamlNode, old: &str) -> Option
     fn text<'a>(entry: &'a YamlNode, key: &str) -> Option<&'a str> {
         named(entry, key).first().map(|it| it.0)
     }
-    let (earlier, present) = (named(before, "checks"), named(after, "checks"));
+    let earlier = named(before, "checks");
+    let present = named(after, "checks");
     let members = earlier.iter().filter(|(_, check)| text(check, "group") == Some(old));
     let mut groups = members.filter_map(|&(name, _)| {
         let same = present.iter().find(|it| it.0 == name || text(it.1, "was") == Some(name))?;

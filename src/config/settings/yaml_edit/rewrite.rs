@@ -23,14 +23,16 @@ pub(in crate::settings) fn rewrite(
     for _ in 0..ROUNDS_MAX {
         let Ok(tree) = yaml::read(&text, file) else { break };
         let Some(spans) = Spans::scan(&text, &tree) else { break };
-        let (mut path, mut edits) = (Vec::new(), Vec::new());
+        let mut path = Vec::new();
+        let mut edits = Vec::new();
         if collect(&spans, &mut path, wanted, &mut edits).is_none() {
             return Err(problem.at(spans.location(&path)));
         }
         if edits.is_empty() {
             return Ok(text);
         }
-        let (mut after, mut done) = (String::with_capacity(text.len()), 0);
+        let mut after = String::with_capacity(text.len());
+        let mut done = 0;
         for Edit { place, text: new } in &edits {
             after.extend([text.get(done..place.start).unwrap_or_default(), new]);
             done = place.end;

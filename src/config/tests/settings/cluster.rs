@@ -192,7 +192,8 @@ fn a_cluster_has_one_to_nine_voters() {
     let head = SHOP.split("nodes:").next().unwrap();
     assert_refused(&format!("{head}nodes: []\n"), "7:8", &["no node here can be master"]);
     let line = |n: usize| {
-        let (pin, storage) = (format!("{n:064x}"), format!("{n:032x}"));
+        let pin = format!("{n:064x}");
+        let storage = format!("{n:032x}");
         format!(
             "  - {{id: n{n}, address: \"h{n}:1\", key: \"SHA256:{pin}\", storage: \"{storage}\"}}\n"
         )

@@ -96,7 +96,8 @@ fn a_user_without_a_node_asks_the_daemon_of_the_system_unless_told_otherwise() {
     assert_place(&places.socket, system, without);
     assert_place(&places.config, "/etc/quorate/node.yaml", without);
     assert_place(&places.state_dir, "/var/lib/quorate", without);
-    let (own, origin) = ("/tmp/quorate-1000/quorate.sock", "default without $XDG_RUNTIME_DIR");
+    let own = "/tmp/quorate-1000/quorate.sock";
+    let origin = "default without $XDG_RUNTIME_DIR";
     assert_place(&asks(&[], &[own, system]).socket, own, origin);
     assert_place(&asks(&[], &[]).socket, own, origin);
     assert_place(&asks(&[("QUORATE_SOCKET", "/q")], &[system]).socket, "/q", "$QUORATE_SOCKET");

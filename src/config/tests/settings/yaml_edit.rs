@@ -11,7 +11,8 @@ fn id(name: &str) -> NodeId {
 }
 
 fn desk(role: MemberRole, priority: u32) -> Member {
-    let (pin, storage) = (Pin([0xdd; 32]), StorageId([0xdd; 16]));
+    let pin = Pin([0xdd; 32]);
+    let storage = StorageId([0xdd; 16]);
     Member {
         id: id("desk"),
         address: "desk:9901".into(),

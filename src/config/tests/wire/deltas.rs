@@ -45,8 +45,10 @@ fn bytes_without_a_base_too_few_and_too_many_are_refused() {
 
 #[test]
 fn any_sequence_of_messages_arrives_as_it_was_sent() {
-    let (mut sender, mut receiver) = (DeltaBase::default(), DeltaBase::default());
-    let (mut any, mut compact) = (Any::from_seed(2), 0);
+    let mut sender = DeltaBase::default();
+    let mut receiver = DeltaBase::default();
+    let mut any = Any::from_seed(2);
+    let mut compact = 0;
     let mut last = any.heartbeat_ack();
     for _ in 0..5_000 {
         let other = any.heartbeat_ack();

@@ -26,8 +26,9 @@ fn framed(class: Class, payload: &[u8]) -> Vec<u8> {
 #[test]
 fn frames_are_found_however_the_bytes_arrive() {
     let bytes = [framed(Class::Hello, b"hi"), framed(Class::Message, b"there")].concat();
-    let (mut source, mut frames, mut found) =
-        (Trickle(&bytes, false), Frames::default(), Vec::new());
+    let mut source = Trickle(&bytes, false);
+    let mut frames = Frames::default();
+    let mut found = Vec::new();
     let end = loop {
         match frames.read(&mut source) {
             Ok(Some(frame)) => found.push(frame),
@@ -137,7 +138,8 @@ fn a_hello_of_the_first_release_which_names_one_version_only_is_read() {
 #[test]
 fn words_of_a_hello_that_nobody_could_repeat_are_left_out() {
     for word in ["", "a b", "a\u{1b}[2J", "\u{202e}ab", &"x".repeat(261)] {
-        let (release, address) = (Some(word.to_owned()), Some(word.to_owned()));
+        let release = Some(word.to_owned());
+        let address = Some(word.to_owned());
         let read = Hello::decode(&Hello { release, address, ..hello() }.encode()).unwrap();
         assert_eq!((read.release, read.address), (None, None), "{word:?}");
     }

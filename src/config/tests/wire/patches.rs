@@ -27,7 +27,8 @@ fn a_patch_restores_the_message_and_its_size_follows_the_change() {
         let mut text = lines(&mut rng, 4000);
         let base = document(&text.concat());
         for _ in 0..changes {
-            let (at, added) = (usize::try_from(rng.bits() % 3900).unwrap(), rng.bits() % 5);
+            let at = usize::try_from(rng.bits() % 3900).unwrap();
+            let added = rng.bits() % 5;
             text.splice(at..at + 2, lines(&mut rng, added));
         }
         let patch = encode(&offer(&text), Some(&base));

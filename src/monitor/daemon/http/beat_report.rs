@@ -89,7 +89,8 @@ impl Fields {
 
     /// `Content-Type` is ignored: curl declares any body a form.
     fn of_body(body: &str) -> Self {
-        let (body, mut fields) = (body.trim_start_matches('\u{feff}').trim(), Self::default());
+        let body = body.trim_start_matches('\u{feff}').trim();
+        let mut fields = Self::default();
         if body.starts_with("--") && body.contains("form-data;") {
             // RFC 7578, section 4.2.
             for part in body.split(" name=\"").skip(1) {

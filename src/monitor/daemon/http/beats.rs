@@ -54,8 +54,8 @@ impl MonitoringRoutes {
         let decoded = coding.and_then(|it| coding::decoded_start(it, body, DECODED_BYTES_MAX));
         let body = String::from_utf8_lossy(decoded.as_deref().unwrap_or(body));
         let (suffix, appended_query) = ending.split_once('?').unwrap_or((&ending, ""));
-        let (suffix, query) =
-            (suffix.trim_matches('/'), format!("{}&{appended_query}", request.query));
+        let suffix = suffix.trim_matches('/');
+        let query = format!("{}&{appended_query}", request.query);
         let command = match beat_report::command(check.name.clone(), suffix, &query, &body) {
             Ok(command) => command,
             Err(words) => return HttpResponse::line(400, words),

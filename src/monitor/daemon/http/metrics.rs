@@ -16,7 +16,8 @@ pub(super) type LabelledResult<'a> = (Vec<(&'a str, &'a str)>, &'a ProbeResult);
 
 pub(super) fn write(view: &MonitorView, text: &mut PrometheusText) {
     let targets: Vec<String> = view.settings.checks.iter().map(|check| check.target()).collect();
-    let (mut results, mut errors) = (Vec::new(), 0_u64);
+    let mut results = Vec::new();
+    let mut errors = 0_u64;
     text.family("quorate_check_info", Gauge, "What a check probes; always 1.");
     for (check, target) in view.settings.checks.iter().zip(&targets) {
         let labels = [("check", &*check.name), ("target", target)];
@@ -79,7 +80,8 @@ fn write_states(view: &MonitorView, text: &mut PrometheusText) {
     if view.master.is_none() {
         return;
     }
-    let (states, whole) = (&view.record.states, |time: WallTime| time.0 / 1000);
+    let states = &view.record.states;
+    let whole = |time: WallTime| time.0 / 1000;
     let since = |subject: &Subject| Some(whole(states.get(subject)?.since));
     family("quorate_check_since_timestamp_seconds", "When its state last changed.", &since);
     let beat = |subject: &Subject| states.get(subject)?.beat.map(whole);

@@ -50,9 +50,11 @@ fn room(field: &Field<'_>) -> Result<String, ConfigError> {
 impl ChatProvider for Matrix {
     fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
         let server = HttpReceiver { token: Some(self.token.clone()), ..self.server.clone() };
-        let (room, id) = (Syntax::Url.escape(&self.room), message.id());
+        let room = Syntax::Url.escape(&self.room);
+        let id = message.id();
         let path = format!("/_matrix/client/v3/rooms/{room}/send/m.room.message/{id}");
-        let (mut users, mut mentions) = (message.mentions().unwrap_or_default(), json!({}));
+        let mut users = message.mentions().unwrap_or_default();
+        let mut mentions = json!({});
         if users.contains(&"@room") {
             mentions["room"] = true.into();
         }

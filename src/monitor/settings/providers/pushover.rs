@@ -43,7 +43,8 @@ impl ChatProvider for Pushover {
     fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
         let mut head = message.head(&self.server)?.at("/1/messages.json");
         head.retry_min_ms = Some(RETRY_MIN_MS);
-        let (token, user) = (message.reveal(&self.token)?, message.reveal(&self.user)?);
+        let token = message.reveal(&self.token)?;
+        let user = message.reveal(&self.user)?;
         let (title, text) = message.titled(TEXT_BYTES_MAX);
         let priority = message.urgency().priority(self.priority, [0, 0]);
         let mut body = match message.urgency() {

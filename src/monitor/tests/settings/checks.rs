@@ -211,12 +211,15 @@ fn a_silence_follows_the_clocks_of_its_zone() {
         ("monthly: 1 01:00-02:00 Pacific/Auckland", "01-30 00:00", "01-31 12:00", "01-31 13:00"),
         (once, "01-01 00:00", "05-01 10:00", "05-02 10:00"),
     ] {
-        let (windows, from, until) = (windows(keys), utc(from), utc(until));
+        let windows = windows(keys);
+        let from = utc(from);
+        let until = utc(until);
         assert_eq!(windows.next("a", utc(now)), Some((from, until)), "{keys} at {now}");
         let counts = [WallTime(from.0 - 1), from, until].map(|at| windows.active(at).len());
         assert_eq!(counts, [0, 6, 0], "two checks, three voters and the cluster");
     }
-    let (one, now) = (windows("daily: 00:00-24:00, checks: [b]"), utc("01-01 00:00"));
+    let one = windows("daily: 00:00-24:00, checks: [b]");
+    let now = utc("01-01 00:00");
     assert_eq!((one.active(now), one.next("a", now)), (["b".into()].into(), None));
     let unknown = windows("daily: 00:00-24:00 Europe/Berln");
     assert!(unknown.active(now).is_empty() && unknown.problems()[0].contains("Europe/Berln"));
@@ -247,7 +250,8 @@ fn a_misspelt_zone_is_refused_unless_the_document_has_it_already() {
         return;
     }
     let with = |zone| format!("{SHOP}silences: [{{daily: 01:00-02:00 {zone}}}]");
-    let (right, wrong) = (with("Europe/Berlin"), with("Europe/Berli"));
+    let right = with("Europe/Berlin");
+    let wrong = with("Europe/Berli");
     let refusal = check_zones(&right, &wrong).unwrap_err();
     let place = format!("cluster.yaml:{}:", wrong.lines().count());
     assert!(refusal.contains(&place) && refusal.contains("`Europe/Berli`"), "{refusal}");
@@ -267,7 +271,8 @@ fn windows_and_keys_that_an_older_voter_cannot_read_wait_for_its_upgrade() {
         let lines = format!("checks: [{{name: a, ping: a, {check}}}]\nsilences: [{{{window}}}]");
         check_level(Some(FeatureLevel::SERVICES), SHOP, &format!("{SHOP}{lines}"))
     };
-    let (group, short) = ("group: web", "weekly: Fri 23:00-01:00");
+    let group = "group: web";
+    let short = "weekly: Fri 23:00-01:00";
     edit(group, short).unwrap();
     for window in [
         "weekly: Fri 18:00-Mon 08:00",
@@ -400,7 +405,8 @@ fn an_edit_cannot_take_mastership_from_a_small_voter_by_adding_what_it_lacks() {
     let small = [NodeId::new("alpha").unwrap()];
     let witness = SHOP.replacen("role: voter", "role: witness", 1);
     for lines in ["checks: [{name: db, tcp: \"db:1\"}]\n", "web: {}\n"] {
-        let (with, as_witness) = (format!("{SHOP}{lines}"), format!("{witness}{lines}"));
+        let with = format!("{SHOP}{lines}");
+        let as_witness = format!("{witness}{lines}");
         let refusal = check_builds(&small, SHOP, &with).unwrap_err();
         assert!(refusal.contains("node set alpha role=witness"), "{refusal}");
         check_builds(&[], SHOP, &with).unwrap();

@@ -144,7 +144,8 @@ fn the_checks_of_other_tools_and_whole_files_are_no_fragment() {
 #[test]
 fn a_new_entry_gets_no_secret_of_another_entry() {
     let own = "checks:\n- {name: old, http: 'http://a', bearer: hunter2}\n";
-    let (committed, shown) = (format!("{SHOP}{own}"), masks::masked(own));
+    let committed = format!("{SHOP}{own}");
+    let shown = masks::masked(own);
     assert_eq!(fragment::merge(&committed, &shown, "f").unwrap().text, committed);
     let with_more = format!("{shown}- {{name: new, ping: b}}\n");
     assert_eq!(fragment::merge(&committed, &with_more, "f").unwrap().checks, ["new"]);

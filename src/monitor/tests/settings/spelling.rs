@@ -355,7 +355,8 @@ fn what_is_valid_but_hardly_meant_is_refused_only_when_it_is_new() {
         )
     };
     // In January of 2027.
-    let (plain, now_ms) = (document("name: b", 2030), 1_800_000_000_000);
+    let plain = document("name: b", 2030);
+    let now_ms = 1_800_000_000_000;
     for (check, year, doubt) in [
         ("name: shop", 2030, "the checks `Shop` and `shop` differ only in case"),
         ("name: b, group: web", 2030, "the groups `Web` and `web` differ only in case"),

@@ -240,7 +240,8 @@ impl Driver {
     /// # Errors
     /// Why nothing was changed, or may not have been, for people.
     pub(crate) fn confirm_fenced(&self, node: &NodeId, author: &str) -> Result<(), String> {
-        let (mut status, deadline) = (self.status(), Deadline::after(TAKE_OVER_WITHIN));
+        let mut status = self.status();
+        let deadline = Deadline::after(TAKE_OVER_WITHIN);
         while self.is_taking_over(status.term) {
             if deadline.has_passed() {
                 return Err(format!(

@@ -299,7 +299,8 @@ impl Copied {
 /// Whether both have the same encoding; the body and charter of a clone share the original's
 /// memory.
 fn is_same(one: &Append, other: &Append) -> bool {
-    let (a, b) = (&one.document, &other.document);
+    let a = &one.document;
+    let b = &other.document;
     one.term == other.term
         && (a.position, a.revision, a.hash) == (b.position, b.revision, b.hash)
         && Arc::ptr_eq(&a.body, &b.body)

@@ -111,7 +111,8 @@ enum RecordedRoute {
 
 impl RecordedAddress {
     fn of_route(service: &str, route: RecordedRoute) -> Self {
-        let (service, ip) = (service.to_owned(), Ipv6Addr::UNSPECIFIED.into());
+        let service = service.to_owned();
+        let ip = Ipv6Addr::UNSPECIFIED.into();
         Self { service, ip, is_permanent: false, interface: None, route: Some(route) }
     }
 }
@@ -265,7 +266,8 @@ impl Addresses {
         for (service, address) in
             service.iter().flat_map(|it| it.addresses.iter().map(move |a| (it, a)))
         {
-            let (has_lifetime, announce) = (service.has_lifetime, service.announce);
+            let has_lifetime = service.has_lifetime;
+            let announce = service.announce;
             match self.entries.iter_mut().find(|it| it.service == name && it.address == *address) {
                 Some(entry) => {
                     (entry.is_configured, entry.has_lifetime) = (true, has_lifetime);
@@ -550,7 +552,8 @@ impl Addresses {
     pub(super) fn place_all(&mut self) {
         for index in 0..self.entries.len() {
             let entry = &self.entries[index];
-            let (refusal, place) = (self.refusal(entry), self.place(entry));
+            let refusal = self.refusal(entry);
+            let place = self.place(entry);
             let entry = &mut self.entries[index];
             (entry.refusal, entry.place) = (refusal, place);
         }
@@ -603,7 +606,8 @@ impl Addresses {
 
     /// The followers of a pair of routers may use the address of the master as their gateway.
     fn gateway_refusal(&self, entry: &Entry) -> Option<String> {
-        let (ip, link) = (entry.address.ip, entry.address.link());
+        let ip = entry.address.ip;
+        let link = entry.address.link();
         let is_meant = |it: &&Gateway| {
             let interface = it.index.and_then(|index| self.view.numbered(index));
             it.ip == ip && link.zip(interface).is_none_or(|(name, it)| it.name == name)
@@ -652,7 +656,8 @@ impl Addresses {
         reset_connections(&addresses);
         for (index, address) in going.into_iter().zip(addresses) {
             let outcome = self.unassign(&address);
-            let (entry, ip) = (&mut self.entries[index], address.ip);
+            let entry = &mut self.entries[index];
+            let ip = address.ip;
             match outcome {
                 Ok(()) => (entry.held, entry.error, entry.is_lost) = (None, None, true),
                 Err(error) => entry.fail(format!("cannot remove {ip}: {error}"), now),
@@ -669,7 +674,8 @@ impl Addresses {
     }
 
     fn sync_address(&mut self, index: usize, lifetime: Lifetime) {
-        let (entry, now) = (&self.entries[index], clock::now());
+        let entry = &self.entries[index];
+        let now = clock::now();
         let seconds = entry.has_lifetime.then(|| lifetime.seconds(now));
         let expires = seconds.map(|seconds| now.after(SECOND * seconds));
         let present = entry.held.as_ref().filter(|held| held.is_present);
@@ -681,7 +687,8 @@ impl Addresses {
         let Ok(interface) = &entry.place else { return };
         let ServiceAddress { ip, length, label, .. } = entry.address.clone();
         let assigned = AssignedAddress::new(ip, length, *interface);
-        let (is_new, was_held) = (present.is_none(), entry.held.is_some());
+        let is_new = present.is_none();
+        let was_held = entry.held.is_some();
         // A renewal cannot give a lifetime to a route that has none.
         let was_permanent = entry.held.as_ref().is_some_and(|held| held.expires.is_none());
         let outcome = if was_permanent
@@ -708,7 +715,8 @@ impl Addresses {
         match &mut entry.held {
             Some(held) if !is_new => held.expires = expires,
             held => {
-                let (announcements, next_announcement) = (0, Some(now));
+                let announcements = 0;
+                let next_announcement = Some(now);
                 *held = Some(Held {
                     assigned,
                     is_present: true,

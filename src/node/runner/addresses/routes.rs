@@ -349,7 +349,8 @@ impl Addresses {
     }
 
     fn sync_route(&mut self, index: usize, lifetime: Lifetime) {
-        let (entry, now) = (&mut self.routes[index], clock::now());
+        let entry = &mut self.routes[index];
+        let now = clock::now();
         let Ok(route) = entry.place else { return };
         let has_lifetime = entry.has_lifetime && route.destination.is_ipv6();
         let seconds = has_lifetime.then(|| lifetime.seconds(now));

@@ -101,7 +101,8 @@ pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
     }
     let mut warnings = Vec::new();
     if is_umbrella(name) {
-        let (parts, started) = (parts(name)?, related(name, &["ineed", "iwant"])?);
+        let parts = parts(name)?;
+        let started = related(name, &["ineed", "iwant"])?;
         let others = started.iter().filter(|it| !parts.contains(it)).map(String::as_str);
         if parts.is_empty() {
             return Err(has_no_parts(name, &others.collect::<Vec<_>>()));

@@ -245,7 +245,8 @@ impl Family {
 
     /// The parts that start with the unit, directly or through other parts.
     fn started_parts(&self) -> Vec<&Member> {
-        let (mut found, mut next) = (vec![self.unit()], 0);
+        let mut found = vec![self.unit()];
+        let mut next = 0;
         while let Some(&starter) = found.get(next) {
             for name in starter.list(&STARTS) {
                 let is_new = found.iter().all(|it| it.name != name);

@@ -60,7 +60,8 @@ pub(super) fn take(
     let undialable = undialable(formers);
     if !undialable.is_empty() && found.iter().all(|(_, it)| matches!(it, Found::Silent(_))) {
         let names: Vec<&str> = undialable.iter().map(|id| id.as_str()).collect();
-        let (names, seconds) = (names.join(", "), CALLS_WITHIN.as_secs());
+        let names = names.join(", ");
+        let seconds = CALLS_WITHIN.as_secs();
         logger::write_now(&format!("{names} cannot be dialed: waiting {seconds} s for a call"));
         let voters: Vec<Member> = found.iter().map(|(voter, _)| voter.clone()).collect();
         match await_call(keys, &settings.listen, &voters) {
@@ -90,9 +91,11 @@ fn await_call(keys: &Keys, listen: &str, voters: &[Member]) -> io::Result<Option
     let trust = Arc::new(PinnedKeys::default());
     trust.set(voters.iter());
     let config = Arc::new(Listening::new(keys, &trust).map_err(io::Error::other)?);
-    let (deadline, (sender, callers)) = (Deadline::after(CALLS_WITHIN), unbounded());
+    let deadline = Deadline::after(CALLS_WITHIN);
+    let (sender, callers) = unbounded();
     while let Some((socket, source)) = sockets.accept_by(deadline)? {
-        let (config, sender) = (Arc::clone(&config), sender.clone());
+        let config = Arc::clone(&config);
+        let sender = sender.clone();
         spawn("handshake", move || {
             let deadline = Deadline::after(HANDSHAKE_LIMIT);
             let session = Session::called(Arc::new(socket), &config, deadline);

@@ -49,7 +49,8 @@ pub(crate) fn serve(test_dir: &TestDir, driver: Arc<Driver>) -> Arc<ControlSocke
         writing: Arc::default(),
         has_guard: false,
     };
-    let (fitness, state) = (Arc::new(fitness), test_dir.state_path());
+    let fitness = Arc::new(fitness);
+    let state = test_dir.state_path();
     let peers = PeerRequests::new(&driver);
     let control = Arc::new(Control::new(driver, fitness, peers, clock::now(), state, doctor_facts));
     let theirs = Arc::clone(&socket);
@@ -209,7 +210,8 @@ fn a_follower_that_stands_still_is_kept_and_told_how_much_it_missed() {
     let newest = driver.events().last().unwrap().seq;
     let long = Deadline::after(FRAME_WITHIN + Duration::from_secs(1));
     assert!(!wait(&stream, Interest::Ending, long).unwrap(), "it was cut off");
-    let (mut seen, mut lost) = (first.seq, 0);
+    let mut seen = first.seq;
+    let mut lost = 0;
     while seen < newest {
         let Some(Response::Event(event)) = answers(&mut stream).next() else { panic!("no event") };
         assert_eq!(event.seq, seen + event.lost.max(1), "{event:?}");

@@ -255,7 +255,9 @@ fn once_told_to_end_nothing_goes_on_in_that_term() {
 /// R83
 #[test]
 fn in_a_planned_end_each_holder_gets_its_own_time_and_hooks_follow_slow_programs() {
-    let (term, timing, second) = (Term(1), Timing::DEFAULT, Duration::from_secs(1));
+    let term = Term(1);
+    let timing = Timing::DEFAULT;
+    let second = Duration::from_secs(1);
     let at = |seconds| Moment::default().after(second * seconds);
     let mut holders = Connected::default();
     let times = [None, Some(StopTime::Program(second * 60)), Some(StopTime::Hooks(second * 30))];
@@ -286,7 +288,8 @@ fn in_a_planned_end_each_holder_gets_its_own_time_and_hooks_follow_slow_programs
 /// R88
 #[test]
 fn the_watchdog_follows_the_lease_during_a_planned_end() {
-    let (term, timing) = (Term(1), Timing::DEFAULT);
+    let term = Term(1);
+    let timing = Timing::DEFAULT;
     let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
     let mut holders = Connected::default();
     holders.start(LeaseSpan { term, until: at(3), kill: at(4) });

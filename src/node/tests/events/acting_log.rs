@@ -176,7 +176,8 @@ fn the_log_of_a_driver_encloses_the_time_in_which_it_may_act() {
         let line = lines.iter().find(|line| line.contains(&word)).unwrap();
         line.split(' ').next().unwrap().parse::<u64>().unwrap()
     };
-    let (begun, ended) = (stamp("begin"), stamp("end"));
+    let begun = stamp("begin");
+    let ended = stamp("end");
     assert!((before..=acting.boot_ns).contains(&begun), "{lines:?}");
     assert!((acting.boot_ns..=after).contains(&ended), "{lines:?}");
 }

@@ -43,7 +43,8 @@ fn follower() -> Snapshot {
 }
 
 fn seen(snapshot: Snapshot) -> ProbeSnapshot {
-    let (core_age, core_late) = (Duration::from_millis(3), Duration::ZERO);
+    let core_age = Duration::from_millis(3);
+    let core_late = Duration::ZERO;
     ProbeSnapshot { snapshot: Arc::new(snapshot), acting: None, core_age, core_late }
 }
 

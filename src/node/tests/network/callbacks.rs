@@ -7,7 +7,8 @@ use super::*;
 
 /// alpha, and bravo in that role, which alpha looks for at that address.
 fn one_sided(role: MemberRole, address: &str) -> (Station, Station) {
-    let (alpha, mut bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let mut bravo = Station::new("bravo");
     (bravo.member.role, bravo.member.address) = (role, address.into());
     alpha.knows(&[&bravo]);
     bravo.knows(&[&alpha]);

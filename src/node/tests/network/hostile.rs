@@ -152,7 +152,8 @@ fn a_caller_without_a_key_is_refused() {
 /// F109, H22
 #[test]
 fn strangers_that_hold_sockets_do_not_keep_a_peer_out() {
-    let (alpha, bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let bravo = Station::new("bravo");
     let strangers: Vec<_> = (0..300).map(|_| call(&alpha)).collect();
     alpha.knows(&[&bravo]);
     bravo.knows(&[&alpha]);
@@ -204,7 +205,8 @@ pub(super) fn alpha_and_the_key_of_bravo() -> (Station, Station) {
 
 /// The same with bravo in that role.
 pub(super) fn alpha_and_the_key_of(role: MemberRole) -> (Station, Station) {
-    let (alpha, mut bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let mut bravo = Station::new("bravo");
     bravo.member.role = role;
     bravo.network.stop(Duration::ZERO);
     alpha.knows(&[&bravo]);

@@ -87,7 +87,8 @@ fn a_link_or_directory_in_place_of_a_key_is_refused() {
 
 #[test]
 fn a_certificate_of_another_key_is_refused() {
-    let (saved, other) = (Saved::new(), Saved::new());
+    let saved = Saved::new();
+    let other = Saved::new();
     fs::copy(other.certificate(), saved.certificate()).unwrap();
     assert!(matches!(saved.refusal(), KeyError::Mismatch(_)));
 }

@@ -9,7 +9,8 @@ use super::*;
 
 /// Alpha, and one that watches it; alpha has no thread for it.
 fn alpha_and_an_observer(name: &str) -> (Station, Station) {
-    let (alpha, mut watcher) = (Station::new("alpha"), Station::new(name));
+    let alpha = Station::new("alpha");
+    let mut watcher = Station::new(name);
     watcher.member.role = MemberRole::Observer;
     meet(&alpha, &watcher);
     (alpha, watcher)
@@ -157,7 +158,8 @@ fn a_new_masters_document_reaches_every_observer() {
         let document = document(&"#".repeat(100_000));
         Message::Append(Append { term: Term(term), document })
     };
-    let (first, second) = (of_term(1), of_term(2));
+    let first = of_term(1);
+    let second = of_term(2);
     crowd.iter().for_each(|one| alpha.send(one, first.clone()));
     for one in &crowd {
         wait_until("the document", || one.inbox.received("alpha").last() == Some(&first));

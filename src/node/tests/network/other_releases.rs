@@ -58,7 +58,8 @@ fn a_member_without_a_common_version_is_refused_by_name_and_told_once() {
 
 #[test]
 fn a_member_that_moved_is_called_where_it_says_it_listens() {
-    let (alpha, mut bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let mut bravo = Station::new("bravo");
     let real = bravo.member.address.clone();
     let nowhere = unused_address();
     bravo.member.address = nowhere.as_str().into();
@@ -79,7 +80,8 @@ fn a_member_that_moved_is_called_where_it_says_it_listens() {
 
 #[test]
 fn a_member_that_says_a_wrong_address_is_still_called_at_the_documents() {
-    let (alpha, mut bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let mut bravo = Station::new("bravo");
     bravo.member.address = bravo.network.local_addr().to_string().as_str().into();
     let nowhere = unused_address();
     bravo.moves_to(&nowhere);

@@ -23,15 +23,17 @@ struct Meter {
 
 /// alpha and bravo, with a meter on the link from alpha to bravo.
 fn metered(role: MemberRole) -> (Station, Station, Arc<Meter>) {
-    let (alpha, bravo) = (Station::new("alpha"), Station::new("bravo"));
+    let alpha = Station::new("alpha");
+    let bravo = Station::new("bravo");
     let meter = Arc::new(Meter { passed: 0.into(), limit: usize::MAX.into() });
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     sockopt::set_socket_recv_buffer_size(&listener, 8 << 10).unwrap();
     let address = listener.local_addr().unwrap().to_string().into();
-    let (target, counted) = (bravo.network.local_addr(), Arc::clone(&meter));
+    let target = bravo.network.local_addr();
+    let counted = Arc::clone(&meter);
     let relay = spawn("meter", move || {
-        let (mut near, mut far) =
-            (listener.accept().unwrap().0, TcpStream::connect(target).unwrap());
+        let mut near = listener.accept().unwrap().0;
+        let mut far = TcpStream::connect(target).unwrap();
         let [mut from, mut to] = [&far, &near].map(|socket| socket.try_clone().unwrap());
         spawn("back", move || std::io::copy(&mut from, &mut to)).unwrap();
         let mut bytes = [0; 2048];
@@ -71,8 +73,8 @@ fn a_peer_gets_only_what_it_lacks() {
         let recorded = with_named(&large(), "count", &2).unwrap();
         let edited = document(&format!("# first\n{}# last\n", large().body));
         for document in [recorded.clone(), recorded, edited] {
-            let (before, count) =
-                (meter.passed.load(Ordering::SeqCst), bravo.inbox.received("alpha").len());
+            let before = meter.passed.load(Ordering::SeqCst);
+            let count = bravo.inbox.received("alpha").len();
             alpha.network.note_accepted(&document);
             let offer = Message::Offer(Offer { document });
             alpha.send(&bravo, offer.clone());
@@ -86,7 +88,8 @@ fn a_peer_gets_only_what_it_lacks() {
 #[test]
 fn the_bases_of_patches_keep_no_parsed_document_in_memory() {
     let (alpha, bravo, _) = metered(MemberRole::Voter);
-    let (mut document, whole) = (large(), Arc::new(()));
+    let mut document = large();
+    let whole = Arc::new(());
     Arc::make_mut(&mut document.config).whole.0 = Some(whole.clone());
     alpha.network.note_accepted(&document);
     alpha.send(&bravo, Message::Offer(Offer { document }));

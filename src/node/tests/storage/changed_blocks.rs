@@ -78,7 +78,8 @@ fn a_process_writes_both_files_whole_before_it_skips_a_block() {
 #[test]
 fn no_damage_of_the_spare_file_reaches_the_state() {
     let test_dir = TestDir::new();
-    let (mut store, spare) = (test_dir.store(large()), test_dir.state_path().join("unfinished"));
+    let mut store = test_dir.store(large());
+    let spare = test_dir.state_path().join("unfinished");
     write_commit(&mut store, 100);
     for at in (0..2 * TEXT_BYTES).step_by(BLOCK - 1) {
         let mut bytes = fs::read(&spare).unwrap();
@@ -120,7 +121,8 @@ fn a_record_that_barely_fits_its_file_is_complete() {
 fn an_attachment_that_grows_by_a_block_fits_the_reserved_space() {
     use std::os::unix::fs::MetadataExt;
     for length in (1..BLOCK).step_by(500) {
-        let (test_dir, [_, last]) = (TestDir::new(), commit(&large(), length));
+        let test_dir = TestDir::new();
+        let [_, last] = commit(&large(), length);
         let mut store = test_dir.store(last.clone());
         store.probe().unwrap();
         store.probe().unwrap();

@@ -175,7 +175,9 @@ fn only_what_is_known_at_both_times_tells_places_apart() {
 #[test]
 fn only_the_disks_that_vote_are_remembered_and_never_by_less_than_before() {
     let disk_metadata = DiskMetadata::default();
-    let (bravo, disk, other) = (node("bravo"), StorageId([1; 16]), StorageId([2; 16]));
+    let bravo = node("bravo");
+    let disk = StorageId([1; 16]);
+    let other = StorageId([2; 16]);
     disk_metadata.note_sequence(&bravo, disk, 5);
     assert_eq!(disk_metadata.seen(&bravo), None, "it has no vote");
     disk_metadata.set_voters([(bravo.clone(), disk)].into());

@@ -43,7 +43,8 @@ impl Editing {
     ) {
         let asked = self.moment();
         let base = seen.filter(|seen| seen.revision == revision).map(|seen| text(seen).1);
-        let (over, tag) = ((revision, base), text(document).1);
+        let over = (revision, base);
+        let tag = text(document).1;
         let edit = Edit { asked, answered: asked, over, tag, outcome: Outcome::Unknown };
         self.edits.insert(request, edit);
     }

@@ -52,7 +52,8 @@ impl World {
     /// Whether `init --from` goes on: no voter of the document shows that another cluster does.
     /// Says, too, whether one would have shown it that could not be reached.
     pub(crate) fn may_be_founded(&self, node: usize, document: &Document) -> (bool, bool) {
-        let (ours, hash) = (&self.identity(node), document.hash);
+        let ours = &self.identity(node);
+        let hash = document.hash;
         let votes = document.config.members.voter(&ours.node, ours.storage).is_some();
         let mut found = (true, false);
         for voter in document.config.members.voters().filter(|voter| voter.id != ours.node) {

@@ -137,10 +137,8 @@ impl JobWorld {
             for (job, per_s, repeats) in JOBS {
                 let slot = Slot::containing(self.clock(node), Duration::from_secs(per_s));
                 if slot.from == self.clock(node) {
-                    let (claim, give_up) = (
-                        Claim { job: job.into(), slot, repeats, first_pass: None },
-                        self.second + WAIT_S,
-                    );
+                    let claim = Claim { job: job.into(), slot, repeats, first_pass: None };
+                    let give_up = self.second + WAIT_S;
                     self.clients.push(Client { node, claim, give_up, id: None, runs_until: None });
                 }
             }
@@ -263,7 +261,8 @@ fn run_seed(seed: u64) -> JobWorld {
 /// R125, R126, R127, R128, R129
 #[test]
 fn a_slot_starts_at_most_once_and_the_record_explains_each_that_does_not() {
-    let (mut seen, mut repeated) = (BTreeSet::new(), 0);
+    let mut seen = BTreeSet::new();
+    let mut repeated = 0;
     for seed in 1..=SEEDS {
         let world = catch_unwind(|| run_seed(seed)).unwrap_or_else(|_| panic!("seed {seed}"));
         seen.extend(world.outcomes.values().map(|outcome| outcome.word()));

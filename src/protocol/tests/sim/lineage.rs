@@ -193,7 +193,8 @@ impl Lineage {
 
     /// Whether two generations may act at once, since somebody was told what that means.
     fn may_act_beside(&self, one: usize, other: usize) -> bool {
-        let (old, mut at) = (one.min(other), one.max(other));
+        let old = one.min(other);
+        let mut at = one.max(other);
         if old == 0 && self.was_founded_twice {
             return at > 0 || self.is_apart;
         }

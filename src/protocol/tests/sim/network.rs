@@ -139,7 +139,8 @@ impl Network {
 
     /// When a message sent now arrives: never, once or twice.
     pub(crate) fn carry(&mut self, now: TrueTime, from: usize, to: usize) -> [Option<TrueTime>; 2] {
-        let (weather, is_cut) = (self.weather, self.is_cut(from, to));
+        let weather = self.weather;
+        let is_cut = self.is_cut(from, to);
         let link = self.link(from, to);
         let draw = &mut link.draw;
         let lost = is_cut || now < link.opens || draw.percent(weather.loss);

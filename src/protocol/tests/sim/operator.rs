@@ -300,7 +300,8 @@ impl World {
         if let Some(operators) = self.operators.as_mut().filter(|_| is_apart) {
             operators.lineage.part();
         }
-        let (cluster, generation) = (document.config.cluster, document.config.generation);
+        let cluster = document.config.cluster;
+        let generation = document.config.generation;
         let identity = Identity { cluster, generation, ..self.identity(node) };
         self.begin_with(node, Durable::founding(identity, document));
         self.counters.add(Count::NodesFoundedLater);
@@ -316,7 +317,8 @@ impl World {
             is_there.then(|| (generation_at(machine), machine.disk.record().term))
         };
         let known: Vec<_> = (0..self.plan.size).filter_map(known).collect();
-        let (first, last) = (operators.lineage.first_came_to(), operators.lineage.came_to());
+        let first = operators.lineage.first_came_to();
+        let last = operators.lineage.came_to();
         let knows_first = known.iter().any(|one| one.0 == 0 && Some(one.1) >= first);
         let knows_last = known.iter().any(|one| Some(one.1) >= last);
         first.is_some() && !knows_first || last.is_some() && !knows_last
@@ -360,7 +362,8 @@ impl World {
         if document.position.term == Term(0) && self.has_lost_terms() {
             return;
         }
-        let (cluster, generation) = (document.config.cluster, document.config.generation);
+        let cluster = document.config.cluster;
+        let generation = document.config.generation;
         let identity = Identity { cluster, generation, ..ours };
         self.begin_with(node, Durable::founding(identity, document));
         self.counters.add(Count::MachinesJoined);
@@ -394,7 +397,8 @@ impl World {
         seats[configs::index(&name)] = Seat { role, disk: configs::disk(storage) };
         self.edits += 1;
         let settings = configs::settings(&committed);
-        let (cluster, generation) = (committed.config.cluster, committed.config.generation);
+        let cluster = committed.config.cluster;
+        let generation = committed.config.generation;
         if let Some(document) = configs::seated(&seats, settings, self.edits) {
             let document = configs::of_cluster(document, cluster, generation);
             self.ask(editor, ClientRequest::Propose { revision: committed.revision, document });

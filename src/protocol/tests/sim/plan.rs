@@ -145,7 +145,8 @@ impl Plan {
     /// Draws a plan.
     pub(crate) fn draw(draw: &mut Draw) -> Self {
         let lot = draw.below(HARSH_ONE_IN);
-        let (churns, is_harsh) = (lot.is_multiple_of(CHURNS_ONE_IN), lot == 0);
+        let churns = lot.is_multiple_of(CHURNS_ONE_IN);
+        let is_harsh = lot == 0;
         let has_copies = lot == COPIED_LOT;
         let is_operated = has_copies || lot % OPERATED_ONE_IN == OPERATED_ONE_IN / 2 + 1;
         // Most runs are brief, so that there can be many; who votes changes in none of these.
@@ -334,7 +335,8 @@ fn any_settings(timing: Timing, adapts: bool, draw: &mut Draw) -> Vec<Settings> 
         settings.push(Settings::plain(timing, failback));
     }
     for Settings { timing, .. } in settings.iter_mut().take(3).filter(|_| adapts) {
-        let (promise, stagger) = (timing.dead_after(), timing.stagger());
+        let promise = timing.dead_after();
+        let stagger = timing.stagger();
         let quick = Timing::new(promise / 10, promise, timing.stop() / 2, DRIFT_PPM, stagger);
         *timing = quick.and_then(|quick| quick.adapting(promise)).expect("it has more room");
     }

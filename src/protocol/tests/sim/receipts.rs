@@ -89,7 +89,8 @@ mod tests {
     #[test]
     fn giving_up_a_term_frees_it_and_those_before_and_no_later_one() {
         let mut receipts = Receipts::default();
-        let (came, promise) = (TrueTime(1), Duration::from_secs(1));
+        let came = TrueTime(1);
+        let promise = Duration::from_secs(1);
         for term in 3..6 {
             let receipt = Receipt { came, promise, is_after_release: false, is_freed: false };
             receipts.put((Term(term), 1), receipt);

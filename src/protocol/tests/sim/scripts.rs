@@ -105,7 +105,8 @@ impl Script {
     /// Plays the scene, perhaps with something missing. What went wrong, if anything.
     pub(crate) fn play(&self, missing: Option<Missing>) -> Result<(), String> {
         let play = || {
-            let (roles, settings) = (self.cast.roles(), self.cast.settings());
+            let roles = self.cast.roles();
+            let settings = self.cast.settings();
             let mut stage = match self.cast {
                 Cast::Copied => TestCluster::with_spare_machine(missing, &roles, settings),
                 _ => TestCluster::lacking(missing, &roles, settings),

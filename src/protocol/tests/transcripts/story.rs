@@ -75,7 +75,8 @@ pub(super) struct Story {
 impl Story {
     /// Something is done by `who`, or to the cluster.
     pub(super) fn deed(&mut self, at: Duration, who: &str, words: &str) {
-        let (who, words) = (who.to_owned(), words.to_owned());
+        let who = who.to_owned();
+        let words = words.to_owned();
         self.entries.push(Entry::Deed { at, who, words });
     }
 

@@ -122,7 +122,8 @@ impl World {
         let is_checked = self.missing != Some(Missing::InstanceCheck);
         let checks = self.checks(to);
         let Some(session) = checks.sessions.get_mut(&peer) else { return Admission::Refused };
-        let (storage, hello) = (session.storage, session.hello.take());
+        let storage = session.storage;
+        let hello = session.hello.take();
         let is_the_one = || checks.lives.is_the_one(&name(peer), instance(by.process));
         if hello.is_some() && is_checked && !is_the_one() {
             checks.sessions.remove(&peer);
@@ -143,7 +144,8 @@ impl World {
         if !self.lives(by.process) || !self.machines[to].is_awake() || is_cut || is_early {
             return Admission::Refused;
         }
-        let (theirs, ours) = (self.hello(caller, callee), self.hello(to, peer));
+        let theirs = self.hello(caller, callee);
+        let ours = self.hello(to, peer);
         let is_taken_there = self.check_hello(caller, &ours).is_some();
         let verdict = self.check_hello(to, &theirs).filter(|_| is_taken_there);
         let Some(verdict) = verdict else {
@@ -165,7 +167,8 @@ impl World {
         } else {
             self.now
         };
-        let (storage, hello) = (theirs.storage, Some(theirs.sequence));
+        let storage = theirs.storage;
+        let hello = Some(theirs.sequence);
         let session = Session { process: by.process, storage, from, hello };
         self.checks(to).sessions.insert(peer, session);
         self.admit(to, by, peer)
@@ -184,7 +187,8 @@ impl World {
     fn check_hello(&mut self, at: usize, theirs: &Hello) -> Option<HelloVerdict> {
         if self.missing != Some(Missing::RollbackCheck) {
             let ours = self.machines[at].disk.record();
-            let (storage, written) = (ours.identity.storage, ours.sequence);
+            let storage = ours.identity.storage;
+            let written = ours.sequence;
             let is_old = theirs.seen.is_some_and(|seen| seen.0 == storage && seen.1 > written);
             if is_old && self.is_at_home(at) {
                 self.silence(at, Count::RollbacksNoticed);
@@ -201,7 +205,8 @@ impl World {
         let timeout = (running.committed().config.timing.dead_after() * 2).max(ALONE_MIN);
         let now = self.now.since(TrueTime::default());
         let lives = &mut self.checks(at).lives;
-        let (peer, instance) = (name(theirs.peer), instance(theirs.process));
+        let peer = name(theirs.peer);
+        let instance = instance(theirs.process);
         let verdict = lives.check_instance(&peer, instance, String::new(), now, timeout);
         let HelloVerdict::Doubled { is_news, .. } = verdict else { return Some(verdict) };
         if is_news {

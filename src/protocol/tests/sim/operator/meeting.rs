@@ -140,7 +140,8 @@ impl World {
 
     /// What the daemon of a recovered cluster does now; it looks again soon.
     pub(crate) fn look_around(&mut self, node: usize) {
-        let (life, has_ended) = (self.machines[node].life, self.watch_of(node).has_ended);
+        let life = self.machines[node].life;
+        let has_ended = self.watch_of(node).has_ended;
         let pause = if has_ended { NOTICE_EVERY } else { PAUSE_MIN };
         self.queue.put(self.now.after(pause), Due::Watch { node, life });
         if !self.machines[node].is_awake() {
@@ -217,8 +218,10 @@ impl World {
     }
 
     fn ask_former_voters(&mut self, node: usize) {
-        let (ours, completion) = (self.generation(node), self.completion(node));
-        let (mut verdicts, mut has_lost) = (Vec::new(), false);
+        let ours = self.generation(node);
+        let completion = self.completion(node);
+        let mut verdicts = Vec::new();
+        let mut has_lost = false;
         for (there, former) in self.former_voters(node) {
             if self.generation(there) == former {
                 let is_complete = completion == Completion::Complete;
@@ -248,7 +251,8 @@ impl World {
 
     /// Whether the cluster of `node` ends beside another recovery, to which `other` belongs.
     fn ends_beside(&self, node: usize, other: usize) -> bool {
-        let (ours, theirs) = (self.generation(node), self.generation(other));
+        let ours = self.generation(node);
+        let theirs = self.generation(other);
         let is_ancestor =
             self.former(node, theirs).is_some() && self.missing != Some(Missing::AncestorCheck);
         let is_rival = ours != theirs && !is_ancestor && self.is_at_home(other);
@@ -277,9 +281,11 @@ impl World {
         change: impl FnOnce(&mut Exclusions) -> T,
     ) -> T {
         let exclusions = &mut self.watch_of(node).exclusions;
-        let (was_out, had_yielded) = (exclusions.is_out(), exclusions.yielded_to().is_some());
+        let was_out = exclusions.is_out();
+        let had_yielded = exclusions.yielded_to().is_some();
         let outcome = change(exclusions);
-        let (is_out, yielded_to) = (exclusions.is_out(), exclusions.yielded_to());
+        let is_out = exclusions.is_out();
+        let yielded_to = exclusions.yielded_to();
         if is_out && !was_out {
             self.counters.add(Count::OldNodesStayedOut);
             self.feed(node, Input::Withdraw { reason: "stays out".to_owned() });
@@ -405,7 +411,8 @@ impl World {
             }
             found
         };
-        let (forth, back) = (contacts(one, other), contacts(other, one));
+        let forth = contacts(one, other);
+        let back = contacts(other, one);
         self.generation(one) == self.generation(other)
             || forth.contains(&true)
             || back.contains(&true)
@@ -415,7 +422,8 @@ impl World {
     /// Whether `old` durably stays out for the cluster of `ended`, a member whose daemon knows better.
     fn waits_in_vain(&self, old: usize, ended: usize) -> bool {
         let watches = &self.staff().watches;
-        let (exclusions, theirs) = (&watches[old].exclusions, Some(tag(self.generation(ended))));
+        let exclusions = &watches[old].exclusions;
+        let theirs = Some(tag(self.generation(ended)));
         let is_out =
             exclusions.yielded_to() == theirs || exclusions.met_members().contains(&theirs);
         let is_told = || self.former_voters(ended).contains(&(old, self.generation(old)));

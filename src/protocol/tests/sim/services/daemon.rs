@@ -236,7 +236,8 @@ impl Daemon {
 
     /// `quorate fence-confirm`.
     pub(super) fn confirm(&mut self, node: &NodeId, files: &mut DaemonFiles, bus: &mut Bus) {
-        let (status, mut record) = (self.status(bus), self.record().clone());
+        let status = self.status(bus);
+        let mut record = self.record().clone();
         let reports = HolderReports::of(&status);
         if record.may_confirm(&reports, node) {
             bus.count("a confirmation");
@@ -277,7 +278,8 @@ impl Daemon {
                 self.await_write(latency, bus);
             }
             for envelope in effects.mail {
-                let (from, message) = (configs::name(self.index), envelope.message);
+                let from = configs::name(self.index);
+                let message = envelope.message;
                 if let Message::Release(release) = &message {
                     self.released = Some(release.term);
                 }
@@ -417,9 +419,11 @@ impl Daemon {
         bus: &mut Bus,
     ) -> Option<Duration> {
         let reports = self.reports(status);
-        let (term, ending) = (status.term, self.node.unrecorded_end(bus.moment()));
+        let term = status.term;
+        let ending = self.node.unrecorded_end(bus.moment());
         ending.or(self.node.held_lease().map(|it| it.0)).filter(|it| *it == term)?;
-        let (mut record, won) = (self.record().clone(), self.won.as_mut()?);
+        let mut record = self.record().clone();
+        let won = self.won.as_mut()?;
         let mut step = None;
         if ending.is_some() {
             record.end_term(&reports, won.inherited);
@@ -526,7 +530,8 @@ impl Daemon {
             (Some(DaemonOrder::AnnounceGrace(_) | DaemonOrder::EndLease { .. }), None) => {}
             (Some(DaemonOrder::Report(report)), _) => {
                 let states = report.services.values().map(|it| (it.state, &it.obstacle));
-                let (states, RunnerReport { phase, undo, .. }) = (Vec::from_iter(states), &report);
+                let states = Vec::from_iter(states);
+                let RunnerReport { phase, undo, .. } = &report;
                 bus.trace(self.index, format_args!("runner is {phase:?}, {undo:?}, {states:?}"));
                 let undo = UndoReport { state: report.undo.into(), has_fence: files.has_fence };
                 if report.needs_cleanup {
@@ -611,7 +616,8 @@ impl Daemon {
             let Some(session) = self.session.as_mut().filter(|it| it.holder == Some(holder)) else {
                 continue;
             };
-            let (term, limits) = (term.0, |until| Limits { until, kill });
+            let term = term.0;
+            let limits = |until| Limits { until, kill };
             let input = Box::new(match update {
                 LeaseUpdate::Granted(span) => {
                     RunnerInput::Granted { term, limits: limits(span.until) }

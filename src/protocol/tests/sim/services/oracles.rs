@@ -180,7 +180,8 @@ fn never_twice(
     for other in
         hosts.iter().filter(|it| it.index != node && it.steps.holds(resource) && !is_stray(it))
     {
-        let (plan, name) = (&scenario.plan, configs::name(other.index));
+        let plan = &scenario.plan;
+        let name = configs::name(other.index);
         let holder = witnessed[other.index];
         if !holder.has_lost_lease() || plan.has_fence || resource == Resource::Command {
             return Err(format!("never twice: {resource:?} is still on {name}"));

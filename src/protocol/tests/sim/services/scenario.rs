@@ -198,7 +198,8 @@ impl Scenario {
     fn fail_stops(&mut self, master: usize, hosts: &mut [Host], bus: &mut Bus) {
         bus.count("a stop that fails by itself");
         (self.is_disturbed, self.last_fault) = (true, bus.now);
-        let (is_everywhere, lasting) = (bus.draw.one_in(2), bus.draw.between(TURN, seconds(60)));
+        let is_everywhere = bus.draw.one_in(2);
+        let lasting = bus.draw.between(TURN, seconds(60));
         for node in (0..NODES).filter(|node| is_everywhere || *node == master) {
             hosts[node].steps.resources.is_busy = true;
             self.repair_in(lasting, Repair::Busy(node), bus);
@@ -234,7 +235,8 @@ impl Scenario {
 
     /// Something that may cost a lease, or a record.
     fn strike(&mut self, host: &mut Host, bus: &mut Bus) {
-        let (choice, lasting) = (bus.draw.below(10), bus.draw.between(seconds(1), seconds(25)));
+        let choice = bus.draw.below(10);
+        let lasting = bus.draw.between(seconds(1), seconds(25));
         bus.trace(host.index, format_args!("fault {choice}"));
         (self.is_disturbed, self.last_fault, self.stopped_by_hand) = (true, bus.now, None);
         self.stray.take_if(|(node, _)| *node == host.index && !host.steps.holds(Resource::Unit));

@@ -189,7 +189,8 @@ impl Small {
         }
         let view = View { now: self.now, machines: &self.machines, history: &self.history };
         self.broken = first_broken_of_all(&view, fact).map(|(oracle, detail)| {
-            let (promise, sentence) = (oracle.promise, oracle.sentence);
+            let promise = oracle.promise;
+            let sentence = oracle.sentence;
             Broken { at: self.now, promise, sentence, detail }
         });
         self.history.absorb(self.now, fact);
@@ -244,7 +245,8 @@ impl Small {
                 }
             }
             Due::Deliver { from, to, message } => {
-                let (from, message) = (configs::name(from), (*message).clone());
+                let from = configs::name(from);
+                let message = (*message).clone();
                 self.feed(to, Input::Received { from, message });
             }
             Due::Written { node } => self.written(node),
