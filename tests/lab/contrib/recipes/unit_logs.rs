@@ -21,6 +21,7 @@ fn start_journal(machine: &Machine) {
 #[test]
 fn the_command_that_the_status_advises_shows_the_complaint_of_a_unit_or_a_program() {
     let Some(machine) = Machine::alone("systemd") else { return };
+    start_journal(&machine);
     machine.must("ip link set lo up");
     let line = machine.must("quorate init --name alpha --advertise 127.0.0.1:9901 --cluster shop");
     machine.write("etc/quorate/cluster.yaml", &line);
@@ -31,7 +32,6 @@ fn the_command_that_the_status_advises_shows_the_complaint_of_a_unit_or_a_progra
     machine.write("etc/systemd/system/app.service", unit);
     machine.write("etc/quorate/services/dns.yaml", "run: {unit: app}\n");
     machine.write("etc/quorate/services/web.yaml", "run: {command: [/usr/local/bin/app, web]}\n");
-    start_journal(&machine);
     machine.must("systemctl start quorate quorate-services");
     for (name, why) in
         [("dns", "unit app did not start"), ("web", "/usr/local/bin/app exited with code 1")]
