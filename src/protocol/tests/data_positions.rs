@@ -244,16 +244,18 @@ fn the_position_of_a_busy_master_is_rarely_stored() {
 /// Promises: P8
 /// R98
 #[test]
-fn a_write_for_a_lagging_node_does_not_delay_the_one_in_the_next_term() {
-    let mut cluster = with_stale_replica(LIMITED);
-    cluster.replica(B).is_stalled = false;
-    cluster.await_that("it has caught up", |cluster| cluster.status(A).blockers.is_empty());
-    assert!(is_led_by(&cluster.ask(A, transfer_to(B)), B));
-    cluster.run_for(SECOND);
-    cluster.replica(A).is_stalled = true;
-    cluster.run_for(SECOND * 15);
-    let stored = cluster.replica(C).stored.0.clone().unwrap();
-    assert!(stored.value > cluster.replica(A).position + 100, "{stored:?}");
+fn a_new_epoch_is_stored_although_no_replica_lags() {
+    const EPOCH: u64 = 1 << 44;
+    let mut cluster = busy(LIMITED);
+    cluster.run_for(SECOND * 10);
+    // The second one falls into the pause after any write for a node that seemed to lag.
+    for epoch in 1..=2 {
+        cluster.database().offset += EPOCH;
+        cluster.run_for(SECOND * 6);
+        for node in [A, B, C] {
+            assert_eq!(cluster.replica(node).stored.0.as_ref().unwrap().value / EPOCH, epoch);
+        }
+    }
 }
 
 /// `DATA_SEEDS=N` runs more than the default.

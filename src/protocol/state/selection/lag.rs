@@ -16,10 +16,13 @@ use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
 use crate::state::vote;
 
-/// The least time between two writes that a lagging node causes in one term.
+/// The least time between two writes that a lagging node causes.
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(60);
 /// The interval at which a position that merely grows is written.
 const WRITE_INTERVAL: Duration = Duration::from_secs(900);
+/// A greater step is a promotion, not writes: the recipes keep their epoch or timeline in the high
+/// bits. It is written at once, because a replica may restart from a snapshot of the earlier epoch.
+const GROWTH_MAX: u64 = 1 << 40;
 
 /// The last known position of the last master. Empty without `max_lag_on_failover`.
 #[derive(Clone, Hash, Debug, Default)]
@@ -171,9 +174,11 @@ impl NodeState {
         }
         let Some(known) = known else { return };
         let has_passed = |at: Moment, pause| now.waited_since(at) >= pause;
-        let is_new_term = stored.as_ref().is_none_or(|stored| stored.term != known.term);
+        let is_new_history = stored.as_ref().is_none_or(|stored| {
+            stored.term != known.term || vote::is_older(Some(stored.value), known.value, GROWTH_MAX)
+        });
         let is_due = self.is_leaving
-            || is_new_term
+            || is_new_history
             || has_passed(stored_at.unwrap_or(self.started), WRITE_INTERVAL);
         let is_urgent = !is_due
             && urgently_stored_at.is_none_or(|at| has_passed(at, URGENT_WRITE_PAUSE))
@@ -185,9 +190,6 @@ impl NodeState {
             last_master.stored_at = Some(now);
             if is_urgent {
                 last_master.urgently_stored_at = Some(now);
-            } else if is_new_term {
-                // The position of a database jumps at its promotion, which follows the election.
-                last_master.urgently_stored_at = None;
             }
         }
     }

@@ -60,6 +60,8 @@ pub(crate) struct Database {
     pub(crate) chance: Option<Draw>,
     /// Whether a master has to have every confirmed write.
     pub(crate) is_lossless: bool,
+    /// What is added to the position of each write.
+    pub(crate) offset: u64,
     writer: Option<Term>,
 }
 
@@ -73,6 +75,7 @@ impl World {
             confirmed: 0,
             chance: None,
             is_lossless: true,
+            offset: 0,
             writer: None,
         });
         self.queue.put(self.now, Due::Data(DataEvent::Write));
@@ -153,14 +156,14 @@ impl World {
         self.queue.put(self.now.after(WRITE_INTERVAL), Due::Data(DataEvent::Write));
         let acting = self.acting().and_then(|node| Some((node, self.machines[node].acting()?)));
         let (Some(database), Some((master, term))) = (&mut self.database, acting) else { return };
-        let Database { replicas, confirmed, chance, is_lossless, writer } = database;
+        let Database { replicas, confirmed, chance, is_lossless, offset, writer } = database;
         let own = replicas[master].position;
         if writer.replace(term) != Some(term) && own < *confirmed && *is_lossless {
             let detail =
                 format!("{} is at {own:x}, {confirmed:x} was confirmed", configs::name(master));
             return self.fail("P8", "a master has every confirmed write", detail);
         }
-        let position = (term.0 << COUNT_BITS) + own % (1 << COUNT_BITS) + 1;
+        let position = *offset + (term.0 << COUNT_BITS) + own % (1 << COUNT_BITS) + 1;
         let mut copies = 0;
         for (node, replica) in replicas.iter_mut().enumerate() {
             replica.is_stalled ^= chance.as_mut().is_some_and(|draw| draw.one_in(40));
