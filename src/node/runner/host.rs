@@ -101,6 +101,7 @@ impl Host {
             health: probes::verdict(&hosted.health),
             checks: hosted.checks.as_ref().map(RunningChecks::verdict),
             refusal: hosted.checks.as_ref().and_then(RunningChecks::refusal),
+            is_unconfirmed: hosted.checks.as_ref().is_some_and(RunningChecks::is_unconfirmed),
             running_units: hosted.units.as_ref().map(ProbeThread::latest),
         }
     }

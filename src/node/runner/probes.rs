@@ -163,7 +163,7 @@ impl ProbeThread<Vec<String>> {
 #[derive(Default)]
 pub(super) struct RunningChecks {
     ordinary: Vec<ProbeThread<ProbeState>>,
-    /// Those with `on_fail: down`. No start waits for them, and their failure restarts nothing.
+    /// Those with `on_fail: down`. They only decide how the service is reported.
     reporting: Vec<ProbeThread<ProbeState>>,
 }
 
@@ -188,6 +188,11 @@ impl RunningChecks {
             limit @ ProbeState::Inconclusive(_) => combine(ordinary, limit),
             ProbeState::Unknown | ProbeState::Passes | ProbeState::Fails(_) => ordinary,
         }
+    }
+
+    /// Whether a probe with `on_fail: down` has neither passed nor failed yet.
+    pub(super) fn is_unconfirmed(&self) -> bool {
+        verdict(&self.reporting) == ProbeState::Unknown
     }
 
     /// The first failure of a probe with `on_fail: down`.

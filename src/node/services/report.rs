@@ -96,6 +96,9 @@ impl RecordView<'_> {
             (Some(_), Some(it)) if it.state == ServiceState::Running && it.refusal.is_some() => {
                 (ServiceState::Failed, it.refusal.clone())
             }
+            (Some(_), Some(it)) if it.state == ServiceState::Running && it.is_unconfirmed => {
+                (ServiceState::Starting, None)
+            }
             (Some(master), Some(it)) => (it.state, failure_of(master, name, it)),
         };
         let all: Vec<_> = self.record.nodes.keys().filter_map(|node| self.on(node, name)).collect();

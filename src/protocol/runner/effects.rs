@@ -114,6 +114,8 @@ pub struct ServiceObservation {
     pub checks: Option<ProbeState>,
     /// The failure of a check with `on_fail: down`, which is only reported.
     pub refusal: Option<String>,
+    /// Whether such a check has no verdict yet.
+    pub is_unconfirmed: bool,
     /// The watched units that are not known to be stopped. None unless they are being watched.
     pub running_units: Option<Vec<String>>,
 }

@@ -169,6 +169,9 @@ pub struct LocalService {
     /// Why the running service does not serve its clients, by a check with `on_fail: down`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
+    /// Whether such a check has no verdict yet.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_unconfirmed: bool,
     /// Why it failed when this node last ran it, unless it has worked here since (R177).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<String>,

@@ -639,6 +639,7 @@ impl ServiceRun {
             obstacle: hindrance.or(ineligible),
             mistake: self.mistake.clone(),
             refusal: self.observed.refusal.clone(),
+            is_unconfirmed: self.observed.is_unconfirmed,
             probe_limit: match (&self.observed.health, &self.observed.checks) {
                 (ProbeState::Inconclusive(health), Some(ProbeState::Inconclusive(check))) => {
                     Some(format!("check {check}; health {health}"))

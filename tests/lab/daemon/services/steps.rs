@@ -115,7 +115,7 @@ fn a_check_with_on_fail_down_reports_an_outage_and_restarts_nothing() {
     let mut scene = ServiceCluster::new();
     let closed = scene.file("closed");
     let master = scene.start(&format!(
-        "{ONE}grace: 0\ncheck: {{command: [/bin/sh, -c, 'test ! -e {}'], every: 100ms, \
+        "{ONE}grace: 1h\ncheck: {{command: [/bin/sh, -c, 'test ! -e {}'], every: 100ms, \
          timeout: 1m, on_fail: down}}",
         closed.display()
     ));
@@ -125,9 +125,17 @@ fn a_check_with_on_fail_down_reports_an_outage_and_restarts_nothing() {
     let report = scene.until(follower, "it is down", |it| it.outage().is_some());
     assert!(report.reason.unwrap().contains("exit code 1"));
     assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
+    assert_eq!(scene.take_steps(master, 0), [""; 0]);
+
+    let former = scene.name(master).to_owned();
+    scene.cluster.crash(&former);
+    let report = scene.until(follower, "the steps run on the next master", |it| {
+        let next = it.node.as_deref().filter(|node| *node != former);
+        next.and_then(|node| it.on(node)?.state) == Some(ServiceState::Running)
+    });
+    assert_eq!(report.state, ServiceState::Starting, "a failover alone is no recovery");
     fs::remove_file(&closed).unwrap();
     scene.until(follower, "it runs", |it| it.state == ServiceState::Running);
-    assert_eq!(scene.take_steps(master, 0), [""; 0]);
 }
 
 #[test]
