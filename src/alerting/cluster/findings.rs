@@ -23,6 +23,8 @@ use crate::time::Now;
 const ABSENCE_MIN: Duration = Duration::from_secs(6);
 /// After this absence a finding begins anew.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+/// A voter that returns gets this time to refute what was assumed during its silence.
+const RETURN_WITHIN: Duration = Duration::from_secs(10);
 /// A longer pause between two samples means that this process did not run.
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
@@ -179,7 +181,9 @@ pub(crate) fn update_incidents(
 /// The incident about a lost voter or a service covers whatever else is wrong with it.
 fn is_covered(record: &Record, roster: &Roster, sample: &FindingSample) -> bool {
     if let Some(node) = &sample.cause.node {
-        if roster.is_silent(node) && !matches!(sample.subject, Subject::Node(_)) {
+        if roster.was_silent_within(node, RETURN_WITHIN)
+            && !matches!(sample.subject, Subject::Node(_))
+        {
             return true;
         }
         if record.has_open_incident(&Subject::Node(node.clone())) {

@@ -64,6 +64,8 @@ pub struct KnownVoter {
     pub link: VoterLink,
     pub(crate) is_excused: bool,
     pub(crate) last_heard: Option<LocalTime>,
+    /// The time of the last sample in which it was silent.
+    pub(crate) last_silent: Option<LocalTime>,
     /// When this node first listed it.
     pub(crate) listed: LocalTime,
     announced_stop: Option<LocalTime>,
@@ -170,7 +172,9 @@ impl Roster {
     fn updated_voter(&self, sample: VoterSample, now: LocalTime) -> KnownVoter {
         let old = self.voter(&sample.name);
         let heard = sample.silent_for.map(|span| now.before(span));
+        let is_silent = sample.link == VoterLink::Silent;
         KnownVoter {
+            last_silent: if is_silent { Some(now) } else { old.and_then(|old| old.last_silent) },
             last_heard: heard.max(old.and_then(|old| old.last_heard)),
             listed: old.map_or(now, |old| old.listed),
             announced_stop: old.and_then(|old| old.announced_stop),
@@ -235,6 +239,12 @@ impl Roster {
     /// Whether `name` is another voter that neither this node nor a peer reaches.
     pub(crate) fn is_silent(&self, name: &str) -> bool {
         self.voter(name).is_some_and(KnownVoter::is_silent)
+    }
+
+    /// Whether that voter is silent, or has been within `span` before the last sample.
+    pub(crate) fn was_silent_within(&self, name: &str, span: Duration) -> bool {
+        let last_silent = self.voter(name).and_then(|it| it.last_silent);
+        last_silent.zip(self.observed).is_some_and(|(silent, now)| now.since(silent) < span)
     }
 
     pub(crate) fn voter(&self, name: &str) -> Option<&KnownVoter> {

@@ -109,6 +109,27 @@ fn a_finding_that_lasts_is_one_incident_through_failovers_and_the_silence_of_its
     assert_eq!(world.news(20), ["finding hook-broken on n2 up"]);
 }
 
+/// M25
+#[test]
+fn what_was_assumed_about_a_silent_voter_is_told_only_if_it_outlasts_the_return() {
+    for is_refuted in [true, false] {
+        let mut world = settled(config(3, 0));
+        world.watchers[2].side = 1;
+        world.watchers[0].findings = finding(Subject::Finding("not-undone on n2".into()));
+        assert_eq!(world.news(60), ["node n2 down"]);
+        world.watchers[2].side = 0;
+        let mut news = world.news(7);
+        let mut expected = vec!["node n2 up"];
+        if is_refuted {
+            world.watchers[0].findings.clear();
+        } else {
+            expected.push("finding not-undone on n2 down");
+        }
+        news.extend(world.news(30));
+        assert_eq!(news, expected);
+    }
+}
+
 #[test]
 fn a_finding_with_a_delay_of_its_own_is_no_incident_before_that() {
     let mut world = settled(config(3, 0));
