@@ -84,20 +84,23 @@ pub(super) fn follow_removals(
     let known = defined(before);
     let after = read(&text)?;
     let mut effects = Vec::new();
-    let present = defined(&after);
-    let mut removed: Names<'_> = known.difference(&present).copied().collect();
-    // After a recovery, `on` may name the nodes that are yet to join again.
-    let is_recovered = after.at(&path_of(&["forced"])).is_some();
-    removed.retain(|it| it.0 != Referent::Node || !is_recovered && it.1 != "each");
+    let removed = removed_names(&known, &after);
     if removed.is_empty() {
         return Ok(EditedText { text, effects });
     }
-    for &(referent, old) in removed.iter().filter(|it| it.0 == Referent::Group) {
-        let new = common_group(before, &after, old).filter(|it| !known.contains(&(referent, it)));
-        let Some(new) = new else { continue };
-        let renamed = rename(&text, &known, (referent, old), new)?;
-        if std::mem::replace(&mut text, renamed) != text {
+    for &(referent, old) in &removed {
+        if referent != Referent::Group {
+            continue;
+        }
+        // A group counts as renamed if all its checks have moved to one new group.
+        let Some(new) = common_group(before, &after, old) else { continue };
+        if known.contains(&(Referent::Group, new)) {
+            continue;
+        }
+        let renamed = rename(&text, &known, (Referent::Group, old), new)?;
+        if renamed != text {
             effects.push(format!("the maintenance windows of the group `{old}` now name `{new}`"));
+            text = renamed;
         }
     }
     let mut tree = read(&text)?;
@@ -112,6 +115,19 @@ pub(super) fn follow_removals(
         }
         (text, tree) = apply_independent(&text, &tree, &changes)?;
     }
+}
+
+/// The `known` names to which the tree `after` may no longer refer.
+fn removed_names<'a>(known: &Names<'a>, after: &'a YamlNode) -> Names<'a> {
+    let mut removed: Names<'a> = known.difference(&defined(after)).copied().collect();
+    // In `on`, this word is a keyword.
+    removed.remove(&(Referent::Node, "each"));
+    // After a recovery, `on` may name the nodes that are yet to join again.
+    let is_recovered = after.at(&path_of(&["forced"])).is_some();
+    if is_recovered {
+        removed.retain(|(referent, _)| *referent != Referent::Node);
+    }
+    removed
 }
 
 /// The references of a document from which something was removed.
@@ -130,28 +146,38 @@ impl<'a> Removal<'a> {
 
     /// Without its last name, `on` would mean all nodes, and `notify` other contacts or none.
     fn refuse_last_of_list(&self) -> Result<(), YamlEditError> {
-        let mut last = self.dangling.iter().filter(|it| self.is_last_of_list(it)).peekable();
-        let Some(&&Mention { referent, name, .. }) = last.peek() else { return Ok(()) };
-        let owners = self.owners(last.filter(|it| it.name == name));
-        let (result, hint) = match referent == Referent::Node {
-            true => ("no node would probe", "first name another node in `on` there"),
-            false => ("no contact would be left for", "first set `notify` there to other contacts"),
+        let last: Vec<_> = self.dangling.iter().filter(|it| self.is_last_of_list(it)).collect();
+        let Some(refused) = last.first() else { return Ok(()) };
+        let name = refused.name;
+        let owners = self.owners(last.iter().copied().filter(|it| it.name == name));
+        let (result, hint) = if refused.referent == Referent::Node {
+            ("no node would probe", "first name another node in `on` there")
+        } else {
+            ("no contact would be left for", "first set `notify` there to other contacts")
         };
         let message = format!("`{name}` is still in use: {result} {owners}");
         Err(YamlEditError::Wrong(ConfigError::new(FILE, message).hint(hint)))
     }
 
+    /// Whether `mention` is in a `notify` or an `on` that selects nothing after the removal.
     fn is_last_of_list(&self, mention: &Mention<'_>) -> bool {
         if !matches!(mention.keys, [_, "notify" | "on"]) || mention.sign == "-" {
             return false;
         }
-        let others = || {
-            self.kept.iter().filter(|it| it.keys == mention.keys && it.owner() == mention.owner())
-        };
-        let mut defaults =
-            self.kept.iter().filter(|it| it.keys == ["notify"] && mention.sign == "+");
-        others().all(|it| it.sign == "-")
-            && defaults.all(|default| others().any(|it| it.name == default.name))
+        let rest_of_list: Vec<_> = self
+            .kept
+            .iter()
+            .filter(|it| it.keys == mention.keys && it.owner() == mention.owner())
+            .collect();
+        if rest_of_list.iter().any(|it| it.sign != "-") {
+            return false;
+        }
+        if mention.sign != "+" {
+            return true;
+        }
+        // A list with `+` still selects the default contacts, unless its rest excludes them all.
+        let mut defaults = self.kept.iter().filter(|it| it.keys == ["notify"]);
+        defaults.all(|default| rest_of_list.iter().any(|excluded| excluded.name == default.name))
     }
 
     /// A window that names nothing covers everything.
@@ -189,11 +215,13 @@ impl<'a> Removal<'a> {
     }
 
     fn changes(&self) -> Result<Vec<TextChange>, YamlEditError> {
-        let removal = |it: &Mention<'_>| {
-            let path = if self.empties_window(it) { it.owner() } else { &it.path };
-            TextChange::at(self.tree, path.to_vec(), None)?.ok_or(UNUSUAL)
-        };
-        self.dangling.iter().map(removal).collect()
+        let mut changes = Vec::new();
+        for mention in &self.dangling {
+            let path = if self.empties_window(mention) { mention.owner() } else { &mention.path };
+            let removal = TextChange::at(self.tree, path.to_vec(), None)?;
+            changes.push(removal.ok_or(UNUSUAL)?);
+        }
+        Ok(changes)
     }
 }
 
@@ -221,6 +249,7 @@ fn apply_independent(
     let mut after = text.to_owned();
     let mut expected = tree.clone();
     let mut unchanged = text.len();
+    // From the end, so that offsets stay valid. An edit that overlaps waits for the next pass.
     for (edit, change) in edits.into_iter().rev() {
         if edit.place.end <= unchanged {
             unchanged = edit.place.start;
@@ -228,24 +257,36 @@ fn apply_independent(
             change.apply_to(&mut expected);
         }
     }
-    let actual = read(&after).ok().filter(|it| ordered(it.clone()) == ordered(expected));
-    Ok((after, actual.ok_or(UNUSUAL)?))
+    let Ok(actual) = read(&after) else { return Err(UNUSUAL) };
+    if ordered(actual.clone()) != ordered(expected) {
+        return Err(UNUSUAL);
+    }
+    Ok((after, actual))
 }
 
 /// The group that all checks of the group `old` have afterwards, if it is the same.
 fn common_group<'a>(before: &YamlNode, after: &'a YamlNode, old: &str) -> Option<&'a str> {
-    fn text<'a>(entry: &'a YamlNode, key: &str) -> Option<&'a str> {
-        named(entry, key).first().map(|it| it.0)
-    }
-    let earlier = named(before, "checks");
     let present = named(after, "checks");
-    let members = earlier.iter().filter(|(_, check)| text(check, "group") == Some(old));
-    let mut groups = members.filter_map(|&(name, _)| {
-        let same = present.iter().find(|it| it.0 == name || text(it.1, "was") == Some(name))?;
-        Some(text(same.1, "group"))
-    });
-    let first = groups.next()?;
-    if groups.all(|group| group == first) { first } else { None }
+    let mut common = None;
+    for (old_name, old_check) in named(before, "checks") {
+        if text_of(old_check, "group") != Some(old) {
+            continue;
+        }
+        let same_check = present
+            .iter()
+            .find(|(name, check)| *name == old_name || text_of(check, "was") == Some(old_name));
+        let Some(&(_, check)) = same_check else { continue };
+        let group = text_of(check, "group")?;
+        if common.is_some_and(|common| common != group) {
+            return None;
+        }
+        common = Some(group);
+    }
+    common
+}
+
+fn text_of<'a>(entry: &'a YamlNode, key: &str) -> Option<&'a str> {
+    named(entry, key).first().map(|(text, _)| *text)
 }
 
 fn rename(
@@ -286,7 +327,7 @@ fn mentions<'a>(
             let has_sign = keys.contains(&"notify")
                 && text.starts_with(['+', '-'])
                 && !known.contains(&(referent, text));
-            let (sign, name) = text.split_at(has_sign.into());
+            let (sign, name) = if has_sign { text.split_at(1) } else { ("", text) };
             found.push(Mention { referent, keys, path: path.to_vec(), sign, name });
         });
     }
