@@ -81,7 +81,9 @@ impl Conversion {
         mut drafted: Drafted,
         notify: &[(&str, &str)],
     ) -> Option<String> {
-        if let (Ok(entry), []) = (&mut drafted, notify) {
+        if notify.is_empty()
+            && let Ok(entry) = &mut drafted
+        {
             entry.set("notify", YamlValue::List(Vec::new()));
             entry.note("it alerted nobody, so `notify: []` keeps default contacts from it too");
         }
@@ -115,18 +117,12 @@ impl Conversion {
         let mut names = Vec::new();
         let mut drafted = within(drafted, self.checks.len(), CHECKS_MAX);
         for (sign, id) in notify {
-            let by_name = || self.contacts.iter().find(|it| it.name == *id);
-            match (self.contacts.iter().find(|it| it.id == *id).or_else(by_name), &mut drafted) {
-                (Some(contact), _) => {
-                    let name = format!("{sign}{}", contact.name);
-                    names.retain(|other| *other != name);
-                    names.push(name);
-                }
-                (None, Ok(entry)) => {
-                    let known = self.contact_names.iter().find(|it| it[0] == *id);
-                    entry.lose(&format!("its contact `{}`", known.map_or(*id, |it| &it[1])));
-                }
-                (None, Err(_)) => {}
+            if let Some(contact) = self.find_contact(id) {
+                let name = format!("{sign}{}", contact.name);
+                names.retain(|other| *other != name);
+                names.push(name);
+            } else if let Ok(entry) = &mut drafted {
+                entry.lose(&format!("its contact `{}`", self.original_contact_name(id)));
             }
         }
         if let Ok(entry) = &mut drafted {
@@ -143,19 +139,33 @@ impl Conversion {
         Some(name)
     }
 
+    fn find_contact(&self, id_or_name: &str) -> Option<&Accepted> {
+        let by_id = self.contacts.iter().find(|it| it.id == id_or_name);
+        by_id.or_else(|| self.contacts.iter().find(|it| it.name == id_or_name))
+    }
+
+    /// The name of a contact in the other tool, or `id` if that tool has no such contact.
+    fn original_contact_name<'a>(&'a self, id: &'a str) -> &'a str {
+        match self.contact_names.iter().find(|[known_id, _]| known_id == id) {
+            Some([_, name]) => name,
+            None => id,
+        }
+    }
+
     /// Adds the top-level keys of `settings`, and returns whether each has a value now.
     pub(super) fn settings(&mut self, settings: &EntryDraft) -> bool {
         let mut has_all = true;
         for (key, value) in &settings.entries {
-            let line = |value: &YamlValue| format!("{key}: {}\n", value.to_yaml());
-            let objection = |value| parse(&line(&value)).err().map(|it| it.message);
+            let objection = |value| parse(&setting_line(key, &value)).err().map(|it| it.message);
             let Some(why) = objection(value.clone()) else {
-                self.settings += &line(value);
+                self.settings += &setting_line(key, value);
                 continue;
             };
             if let Some(rest) = lists::thinned(key, value, &objection) {
-                self.settings += &line(&rest.value);
-                rest.lost.iter().for_each(|item| self.lose(item));
+                self.settings += &setting_line(key, &rest.value);
+                for item in &rest.lost {
+                    self.lose(item);
+                }
             } else {
                 self.lose(&format!("{key} ({why})"));
                 has_all = false;
@@ -170,10 +180,10 @@ impl Conversion {
         if checks.is_empty() {
             return;
         }
-        let is_same = |(entry, _): &&mut (EntryDraft, Vec<String>)| {
-            drafted.as_ref().is_ok_and(|it| it.entries == entry.entries)
-        };
-        if let Some((_, others)) = self.silences.iter_mut().find(is_same) {
+        if let Ok(new) = &drafted
+            && let Some((_, others)) =
+                self.silences.iter_mut().find(|(window, _)| window.entries == new.entries)
+        {
             for check in checks {
                 if !others.contains(check) {
                     others.push(check.clone());
@@ -192,7 +202,9 @@ impl Conversion {
     pub(super) fn page(&mut self, title: &str, entry: EntryDraft) {
         match within(validated("page", entry), self.pages.len(), PAGES_MAX) {
             Ok(entry) => {
-                entry.notes.iter().for_each(|note| self.notes.add("status page", title, note));
+                for note in &entry.notes {
+                    self.notes.add("status page", title, note);
+                }
                 self.pages.push(entry);
             }
             Err(why) => self.leave_out("status page", title, &why),
@@ -203,6 +215,7 @@ impl Conversion {
         self.checks.iter().map(|it| it.name.clone()).collect()
     }
 
+    /// Gives a check or a contact a unique name, or notes why it is left out.
     fn accept(
         &mut self,
         noun: &'static str,
@@ -211,33 +224,48 @@ impl Conversion {
         drafted: Drafted,
     ) -> Option<(String, EntryDraft)> {
         let base = one_line(wanted.trim(), NAME_BYTES_MAX - " 1000".len());
-        let base = Some(base.trim()).filter(|base| !base.is_empty()).unwrap_or("unnamed");
+        let base = match base.trim() {
+            "" => "unnamed",
+            trimmed => trimmed,
+        };
         let (name, number) = self.unique(noun, base);
-        let entry = drafted.and_then(|mut entry| {
-            entry.entries.insert(0, ("name".to_owned(), YamlValue::Word(name.clone())));
-            let entry = validated(noun, entry)?;
-            let bytes = self.bytes + section("", &mut std::iter::once(&entry)).len();
-            (bytes <= ENTRIES_BYTES_MAX).then_some(()).ok_or("cluster.yaml would be too large")?;
-            self.bytes = bytes;
-            Ok(entry)
-        });
-        let mut entry = entry.map_err(|why| self.leave_out(noun, base, &why)).ok()?;
-        self.names.insert(format!("{noun} {name}").to_lowercase(), 1);
-        self.names.insert(format!("{noun} {base}").to_lowercase(), number);
+        let mut entry = match self.validate_and_reserve(noun, &name, drafted) {
+            Ok(entry) => entry,
+            Err(why) => {
+                self.leave_out(noun, base, &why);
+                return None;
+            }
+        };
+        self.names.insert(name_key(noun, &name), 1);
+        self.names.insert(name_key(noun, base), number);
         if name != wanted.trim() {
             entry.note("renamed, because its name was taken or not valid");
         }
-        entry.notes.iter().for_each(|note| self.notes.add(noun, &name, note));
+        for note in &entry.notes {
+            self.notes.add(noun, &name, note);
+        }
         self.note_unread(noun, &name, source);
         Some((name, entry))
     }
 
+    /// Validates the entry under `name`, and reserves its room in cluster.yaml.
+    fn validate_and_reserve(&mut self, noun: &str, name: &str, drafted: Drafted) -> Drafted {
+        let mut entry = drafted?;
+        entry.entries.insert(0, ("name".to_owned(), YamlValue::Word(name.to_owned())));
+        let entry = validated(noun, entry)?;
+        let bytes = self.bytes + section("", &mut std::iter::once(&entry)).len();
+        if bytes > ENTRIES_BYTES_MAX {
+            return Err("cluster.yaml would be too large".to_owned());
+        }
+        self.bytes = bytes;
+        Ok(entry)
+    }
+
     /// A name that is not taken, and the number at its end.
     fn unique(&self, noun: &str, base: &str) -> (String, usize) {
-        let last = |name: &str| self.names.get(&format!("{noun} {name}").to_lowercase()).copied();
         let mut name = base.to_owned();
-        let mut number = last(base).unwrap_or(1);
-        while last(&name).is_some() {
+        let mut number = self.names.get(&name_key(noun, base)).copied().unwrap_or(1);
+        while self.names.contains_key(&name_key(noun, &name)) {
             number += 1;
             name = format!("{base} {number}");
         }
@@ -265,10 +293,8 @@ impl Conversion {
             0 => String::new(),
             paused => format!(", {paused} paused for what the comments name"),
         };
-        let checks = self.checks.len();
-        let contacts = self.contacts.len();
-        let checks = count(checks, "check");
-        let contacts = count(contacts, "contact");
+        let checks = count(self.checks.len(), "check");
+        let contacts = count(self.contacts.len(), "contact");
         let left_out = self.left_out;
         format!("Imported from {tool}: {checks} and {contacts}; {left_out} left out{paused}.")
     }
@@ -281,10 +307,10 @@ impl Conversion {
             return Err("it has no check or contact that can be converted".to_owned());
         }
         for (key, list) in &EntryDraft::default().list("notify", &self.notify).entries {
-            text += &format!("{key}: {}\n", list.to_yaml());
+            text += &setting_line(key, list);
         }
         if let Some(name) = &self.uplink {
-            text += &format!("uplink: {}\n", YamlValue::Word(name.clone()).to_yaml());
+            text += &setting_line("uplink", &YamlValue::Word(name.clone()));
         }
         let mut silences = Vec::new();
         for (window, checks) in &self.silences {
@@ -299,6 +325,14 @@ impl Conversion {
             .map_err(|it| format!("it does not fit into a cluster.yaml: {}", it.message))?;
         Ok(text)
     }
+}
+
+fn name_key(noun: &str, name: &str) -> String {
+    format!("{noun} {name}").to_lowercase()
+}
+
+fn setting_line(key: &str, value: &YamlValue) -> String {
+    format!("{key}: {}\n", value.to_yaml())
 }
 
 fn section(key: &str, entries: &mut dyn Iterator<Item = &EntryDraft>) -> String {
@@ -317,40 +351,61 @@ fn section(key: &str, entries: &mut dyn Iterator<Item = &EntryDraft>) -> String 
 
 /// `entry` without the list items and options that the parser refuses. Its name and kind cannot be
 /// left out, nor what a check expects: it would be up when it should not.
-fn validated(what: &str, mut entry: EntryDraft) -> Drafted {
-    let lines = |entry: &EntryDraft| section(&format!("{what}s"), &mut std::iter::once(entry));
-    while let Err(problem) = parse(&lines(&entry)) {
+fn validated(noun: &str, mut entry: EntryDraft) -> Drafted {
+    while let Err(problem) = parse_entry(noun, &entry) {
         // Each key has one line, and the first of them is line 2.
         let index = problem.line.unwrap_or(0).saturating_sub(2);
-        let objection = |value| {
-            let mut other = EntryDraft { entries: entry.entries.clone(), notes: Vec::new() };
-            other.entries[index].1 = value;
-            parse(&lines(&other)).err().filter(|it| it.line == problem.line).map(|it| it.message)
-        };
-        let refused = entry.entries.get(index);
-        if let Some(rest) = refused.and_then(|(key, value)| lists::thinned(key, value, &objection))
-        {
+        if let Some(rest) = without_refused_items(noun, &entry, index, &problem) {
             entry.entries[index].1 = rest.value;
             for item in &rest.lost {
-                match what == "check" && !is_among(&rest.key, ALTERNATIVES) {
-                    true => entry.lose_evidence(item),
-                    false => entry.lose(item),
-                };
+                if noun == "check" && !is_among(&rest.key, ALTERNATIVES) {
+                    entry.lose_evidence(item);
+                } else {
+                    entry.lose(item);
+                }
             }
             continue;
         }
-        let is_needed = |(key, _): &(String, YamlValue)| key == "expect" || key == "invert";
-        if index < 2 || entry.entries.get(index).is_none_or(is_needed) {
+        if !is_optional(&entry, index) {
             return Err(problem.message);
         }
         let (key, _) = entry.entries.remove(index);
         let lost = format!("{key} ({})", problem.message);
-        match what == "check" && !is_among(&key, HARMLESS) {
-            true => entry.lose_evidence(&lost),
-            false => entry.lose(&lost),
-        };
+        if noun == "check" && !is_among(&key, HARMLESS) {
+            entry.lose_evidence(&lost);
+        } else {
+            entry.lose(&lost);
+        }
     }
     Ok(entry)
+}
+
+/// The value at `index` without the list items that cause an error on the line of `problem`.
+fn without_refused_items(
+    noun: &str,
+    entry: &EntryDraft,
+    index: usize,
+    problem: &ConfigError,
+) -> Option<lists::Thinned> {
+    let (key, value) = entry.entries.get(index)?;
+    lists::thinned(key, value, &|candidate| {
+        let mut trial = EntryDraft { entries: entry.entries.clone(), notes: Vec::new() };
+        trial.entries[index].1 = candidate;
+        match parse_entry(noun, &trial) {
+            Err(error) if error.line == problem.line => Some(error.message),
+            Ok(()) | Err(_) => None,
+        }
+    })
+}
+
+/// Whether the key at `index` may be left out. The first two keys are the name and the kind.
+fn is_optional(entry: &EntryDraft, index: usize) -> bool {
+    let Some((key, _)) = entry.entries.get(index) else { return false };
+    index >= 2 && key != "expect" && key != "invert"
+}
+
+fn parse_entry(noun: &str, entry: &EntryDraft) -> Result<(), ConfigError> {
+    parse(&section(&format!("{noun}s"), &mut std::iter::once(entry)))
 }
 
 /// Parses `lines` as part of the smallest valid document.

@@ -30,75 +30,107 @@ pub(super) fn window(row: &Foreign, server_zone: &str) -> Result<Option<EntryDra
     if zone.is_empty() {
         return Err("it is in the server's time zone, which the file does not name".to_owned());
     }
-    let strategy = row.text("strategy");
     let from = unix_s(row.text("start_date"), zone)?;
     let until = unix_s(row.text("end_date"), zone)?;
     let now = clock::read().wall_ns / 1_000_000_000;
-    let mut window = match (strategy, from, until) {
-        (_, _, Some(until)) if until < now => Ok(None),
-        ("single", Some(from), Some(until)) => {
-            let mut window = EntryDraft::default();
-            window.text("from", &clock::wall_text_of_seconds(from * 1000));
-            window.text("until", &clock::wall_text_of_seconds(until * 1000));
-            Ok(Some(window))
-        }
-        (_, _, None) if from < Some(now) => recurring(row, zone).map(Some).ok_or_else(|| {
-            "it is not a daily, weekly or monthly window of at most a day".to_owned()
-        }),
-        _ => Err("a recurring window cannot begin or end on a date".to_owned()),
-    }?;
-    // `getTimezone` in server/uptime-kuma-server.js prefers the variable to the setting.
-    if let Some(window) = &mut window
-        && row.has("timezone")
-        && row.text("timezone") != zone
+    if until.is_some_and(|until| until < now) {
+        return Ok(None);
+    }
+    let has_begun = from.is_none_or(|from| from < now);
+    let mut window = if row.text("strategy") == "single"
+        && let Some(from) = from
+        && let Some(until) = until
     {
+        single(from, until)
+    } else if has_begun && until.is_none() {
+        recurring(row, zone)
+            .ok_or("it is not a daily, weekly or monthly window of at most a day")?
+    } else {
+        return Err("a recurring window cannot begin or end on a date".to_owned());
+    };
+    // `getTimezone` in server/uptime-kuma-server.js prefers the variable to the setting.
+    if row.has("timezone") && row.text("timezone") != zone {
         window.note(&format!("it is in {zone}; change that if uptime-kuma runs with another TZ"));
     }
-    Ok(window)
+    Ok(Some(window))
+}
+
+fn single(from_s: u64, until_s: u64) -> EntryDraft {
+    let mut window = EntryDraft::default();
+    window.text("from", &clock::wall_text_of_seconds(from_s * 1000));
+    window.text("until", &clock::wall_text_of_seconds(until_s * 1000));
+    window
 }
 
 fn recurring(row: &Foreign, zone: &str) -> Option<EntryDraft> {
-    let times = || {
-        let start = draft::minutes(row.text("start_time"))?;
-        let end = draft::minutes(row.text("end_time"))?;
-        Some([start, (end + DAY_MINUTES).checked_sub(start)? % DAY_MINUTES])
-    };
-    let (times, dates, weekdays) = match row.text("strategy") {
-        "recurring-interval" if row.number("interval_day") == Some(1) => {
-            (times()?, "*".into(), "*".into())
-        }
-        "recurring-weekday" => (times()?, "*".into(), row.texts("weekdays").join(",")),
-        "recurring-day-of-month" => {
-            // It ignores the days before the last.
-            let mut dates = row.texts("days_of_month");
-            dates.retain(|date| *date == "lastDay1" || !date.starts_with("lastDay"));
-            (times()?, dates.join(",").replace("lastDay1", "L"), "*".into())
-        }
-        "cron" => {
-            let [minute, hour, dates, "*", weekdays] =
-                Vec::from_iter(row.text("cron").split_whitespace())[..]
-            else {
-                return None;
-            };
-            let start = draft::minutes(&format!("{hour}:{minute}"))?;
-            ([start, row.number("duration")? / 60], dates.to_owned(), weekdays.to_owned())
-        }
-        _ => return None,
-    };
-    (1..=DAY_MINUTES).contains(&times[1]).then_some(())?;
-    let (key, days) = match (&*dates, &*weekdays) {
-        ("*", "*") => ("daily", String::new()),
+    let Recurrence { start_minute, length_minutes, dates, weekdays } = Recurrence::of(row)?;
+    if !(1..=DAY_MINUTES).contains(&length_minutes) {
+        return None;
+    }
+    let (key, days) = match (dates.as_str(), weekdays.as_str()) {
+        ("*", "*" | "0-7") => ("daily", String::new()),
         (dates, "*") => ("monthly", dates.replace('L', "last")),
-        ("*", "0-7") => ("daily", String::new()),
-        ("*", weekdays) => {
-            let named = |days: String, (number, name): (usize, &&str)| {
-                days.replace(&number.to_string(), name)
-            };
-            ("weekly", WEEKDAYS.iter().enumerate().fold(weekdays.to_owned(), named))
-        }
+        ("*", weekdays) => ("weekly", with_weekday_names(weekdays)),
         _ => return None,
     };
-    Some(draft::window(key, &days, times, zone))
+    Some(draft::window(key, &days, [start_minute, length_minutes], zone))
+}
+
+/// The schedule of a recurring maintenance. Its days are in the notation of cron.
+struct Recurrence {
+    start_minute: u64,
+    length_minutes: u64,
+    dates: String,
+    weekdays: String,
+}
+
+impl Recurrence {
+    fn of(row: &Foreign) -> Option<Self> {
+        match row.text("strategy") {
+            "recurring-interval" if row.number("interval_day") == Some(1) => Self::daily(row),
+            "recurring-weekday" => {
+                let daily = Self::daily(row)?;
+                Some(Self { weekdays: row.texts("weekdays").join(","), ..daily })
+            }
+            "recurring-day-of-month" => {
+                // uptime-kuma ignores the days before the last.
+                let mut dates = row.texts("days_of_month");
+                dates.retain(|date| *date == "lastDay1" || !date.starts_with("lastDay"));
+                let daily = Self::daily(row)?;
+                Some(Self { dates: dates.join(",").replace("lastDay1", "L"), ..daily })
+            }
+            "cron" => Self::of_cron(row),
+            _ => None,
+        }
+    }
+
+    fn daily(row: &Foreign) -> Option<Self> {
+        let start_minute = draft::minutes(row.text("start_time"))?;
+        let end_minute = draft::minutes(row.text("end_time"))?;
+        // The end may be on the next day.
+        let length_minutes = (end_minute + DAY_MINUTES).checked_sub(start_minute)? % DAY_MINUTES;
+        Some(Self { start_minute, length_minutes, dates: "*".into(), weekdays: "*".into() })
+    }
+
+    fn of_cron(row: &Foreign) -> Option<Self> {
+        let fields: Vec<&str> = row.text("cron").split_whitespace().collect();
+        let [minute, hour, dates, "*", weekdays] = fields[..] else { return None };
+        Some(Self {
+            start_minute: draft::minutes(&format!("{hour}:{minute}"))?,
+            length_minutes: row.number("duration")? / 60,
+            dates: dates.to_owned(),
+            weekdays: weekdays.to_owned(),
+        })
+    }
+}
+
+/// Turns `1-3,5` into `Mon-Wed,Fri`.
+fn with_weekday_names(weekdays: &str) -> String {
+    let mut text = weekdays.to_owned();
+    for (number, name) in WEEKDAYS.iter().enumerate() {
+        text = text.replace(&number.to_string(), name);
+    }
+    text
 }
 
 /// The time of a date such as `2027-03-01 22:00` in `zone`; none for an empty one.
@@ -112,7 +144,8 @@ fn unix_s(date: &str, zone: &str) -> Result<Option<u64>, String> {
     let local = as_utc.and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
     let local = local.ok_or_else(|| format!("`{date}` is not a date and a time"))?.as_secs();
     // The offset at the first guess is wrong if daylight saving time begins or ends in between.
-    let guess =
-        |near| local.saturating_add_signed(-i64::from(time_zone::offset_at(Some(&zone), near).0));
-    Ok(Some(guess(guess(local))))
+    let (first_offset_s, _) = time_zone::offset_at(Some(&zone), local);
+    let first_guess = local.saturating_add_signed(-i64::from(first_offset_s));
+    let (offset_s, _) = time_zone::offset_at(Some(&zone), first_guess);
+    Ok(Some(local.saturating_add_signed(-i64::from(offset_s))))
 }
