@@ -10,6 +10,7 @@ use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::settings::{spelling, time};
 use quorate_protocol::time::as_ms;
 use quorate_system::{clock, time_zone};
+use tz::TimeZone;
 
 use super::meant;
 use crate::settings::review;
@@ -18,6 +19,19 @@ use crate::settings::silences::SILENCE;
 /// The flags that are keys of a recurring window.
 const RECURRING: [&str; 3] = ["daily", "weekly", "monthly"];
 const DAY_MS: u64 = 86_400_000;
+
+/// The beginning or the end of a window.
+struct Date {
+    /// The value for cluster.yaml.
+    text: String,
+    unix_ms: u64,
+}
+
+impl Date {
+    fn at(unix_ms: u64) -> Self {
+        Self { text: clock::wall_text_of_seconds(unix_ms), unix_ms }
+    }
+}
 
 /// Whether the command line is about a window, and not about a silence from now.
 pub(super) fn is_scheduled(args: &Args) -> bool {
@@ -28,12 +42,11 @@ pub(super) fn is_scheduled(args: &Args) -> bool {
 pub(super) fn span(args: &mut Args) -> Result<Option<Duration>, UsageError> {
     let now_ms = clock::wall_ms();
     let until = args.text("until")?;
-    match end(args, until, now_ms)? {
-        Some((text, end_ms)) if end_ms <= now_ms => {
-            Err(args.error(format!("--until {text} is in the past")))
-        }
-        end => Ok(end.map(|(_, end_ms)| Duration::from_millis(end_ms - now_ms))),
+    let Some(end) = end(args, until, now_ms)? else { return Ok(None) };
+    if end.unix_ms <= now_ms {
+        return Err(args.error(format!("--until {} is in the past", end.text)));
     }
+    Ok(Some(Duration::from_millis(end.unix_ms - now_ms)))
 }
 
 /// The command for a window of `check`, of `group`, or else of everything. The parser of
@@ -41,80 +54,85 @@ pub(super) fn span(args: &mut Args) -> Result<Option<Duration>, UsageError> {
 pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String>) -> Parsed {
     let mut keys = Vec::new();
     for flag in RECURRING {
-        keys.extend(args.text(flag)?.map(|text| (flag.to_owned(), YamlValue::Text(text))));
+        if let Some(text) = args.text(flag)? {
+            keys.push((flag.to_owned(), YamlValue::Text(text)));
+        }
     }
-    if !keys.is_empty() && (args.has("for") || args.has("until") && !args.has("from")) {
+    let is_recurring = !keys.is_empty();
+    if is_recurring && has_separate_end(args) {
         return Err(args.error("use either --for or a schedule, which includes its end"));
     }
     let [from, until] = in_one_zone([args.text("from")?, args.text("until")?]);
-    if let Some((from, from_ms)) = date_of(args, "from", from, clock::wall_ms())? {
-        let until = end(args, until, from_ms)?
+    if let Some(from) = date_of(args, "from", from, clock::wall_ms())? {
+        let until = end(args, until, from.unix_ms)?
             .ok_or_else(|| args.error("--from needs --until or --for"))?;
-        keys.push(("from".to_owned(), YamlValue::Text(from)));
-        keys.push(("until".to_owned(), YamlValue::Text(until.0)));
+        keys.push(("from".to_owned(), YamlValue::Text(from.text)));
+        keys.push(("until".to_owned(), YamlValue::Text(until.text)));
     }
     let edit = if args.has("end") { YamlEdit::RemoveEqual } else { YamlEdit::PutEntry };
     let flags = ChangeFlags::parse(args)?;
     action(move |paths, console| {
-        let word = |name: String, names| YamlValue::Word(meant(&paths.socket, &name, names));
         if let Some(name) = check {
-            keys.push((
-                "checks".to_owned(),
-                YamlValue::List(vec![word(name, review::check_names)]),
-            ));
+            let check = YamlValue::Word(meant(&paths.socket, &name, review::check_names));
+            keys.push(("checks".to_owned(), YamlValue::List(vec![check])));
         }
-        keys.extend(group.map(|name| ("group".to_owned(), word(name, review::group_names))));
+        if let Some(name) = group {
+            let group = YamlValue::Word(meant(&paths.socket, &name, review::group_names));
+            keys.push(("group".to_owned(), group));
+        }
         let window = spelling::of_entry(&SILENCE, YamlValue::Table(keys));
-        change::edit(
-            &paths.socket,
-            &Change::Entries(vec![edit("silences", window)]),
-            flags,
-            console,
-        )
+        let change = Change::Entries(vec![edit("silences", window)]);
+        change::edit(&paths.socket, &change, flags, console)
     })
 }
 
+/// Whether an end is given that is not part of a pair of `--from` and `--until`.
+fn has_separate_end(args: &Args) -> bool {
+    args.has("for") || (args.has("until") && !args.has("from"))
+}
+
 /// The end of what begins at `from_ms`, by `--until` or `--for`.
-fn end(
-    args: &mut Args,
-    until: Option<String>,
-    from_ms: u64,
-) -> Result<Option<(String, u64)>, UsageError> {
-    match (date_of(args, "until", until, from_ms)?, args.span()?) {
-        (Some(_), Some(_)) => Err(args.error("use either --until or --for")),
-        (until, span) => Ok(until.or(span.map(|span| {
-            let end_ms = from_ms + as_ms(span).max(1);
-            (clock::wall_text_of_seconds(end_ms), end_ms)
-        }))),
+fn end(args: &mut Args, until: Option<String>, from_ms: u64) -> Result<Option<Date>, UsageError> {
+    let until = date_of(args, "until", until, from_ms)?;
+    let Some(span) = args.span()? else { return Ok(until) };
+    if until.is_some() {
+        return Err(args.error("use either --until or --for"));
     }
+    Ok(Some(Date::at(from_ms + as_ms(span).max(1))))
 }
 
 /// A zone that only one of the `dates` names applies to both.
 pub(crate) fn in_one_zone(mut dates: [Option<String>; 2]) -> [Option<String>; 2] {
-    let zone_of = |text: &str| {
-        let (_, name) = text.trim().rsplit_once(' ')?;
-        time_zone::named(spelling::zone(name).as_deref().unwrap_or(name)).map(|_| name.to_owned())
-    };
-    let Some(zone) = dates.iter().flatten().find_map(|it| zone_of(it)) else { return dates };
+    let Some(zone) = dates.iter().flatten().find_map(|it| zone_name(it)) else { return dates };
     for text in dates.iter_mut().flatten() {
         let is_now = text.trim().eq_ignore_ascii_case("now");
-        if !is_now && zone_of(text).is_none() && with_offset(text).is_none() {
+        if !is_now && zone_name(text).is_none() && with_offset(text).is_none() {
             *text = format!("{text} {zone}");
         }
     }
     dates
 }
 
-/// The value of `flag` for cluster.yaml, and in milliseconds since 1970.
+/// The last word of `date`, if it names a time zone.
+fn zone_name(date: &str) -> Option<String> {
+    let (_, name) = date.trim().rsplit_once(' ')?;
+    if find_zone(name).is_some() { Some(name.to_owned()) } else { None }
+}
+
+fn find_zone(name: &str) -> Option<TimeZone> {
+    time_zone::named(spelling::zone(name).as_deref().unwrap_or(name))
+}
+
+/// Parses `text`, the value of `flag`.
 fn date_of(
     args: &Args,
     flag: &str,
     text: Option<String>,
     after_ms: u64,
-) -> Result<Option<(String, u64)>, UsageError> {
+) -> Result<Option<Date>, UsageError> {
     let Some(text) = text else { return Ok(None) };
-    if let Some(ms) = with_offset(&text) {
-        return Ok(Some((text, ms)));
+    if let Some(unix_ms) = with_offset(&text) {
+        return Ok(Some(Date { text, unix_ms }));
     }
     let ms = local_date(&text, clock::wall_ms(), after_ms).ok_or_else(|| {
         args.error(format!(
@@ -122,7 +140,7 @@ fn date_of(
              22:00', and then a zone such as Europe/Berlin unless it is this machine's"
         ))
     })?;
-    Ok(Some((clock::wall_text_of_seconds(ms), ms)))
+    Ok(Some(Date::at(ms)))
 }
 
 fn with_offset(text: &str) -> Option<u64> {
@@ -137,25 +155,62 @@ pub(crate) fn local_date(text: &str, now_ms: u64, after_ms: u64) -> Option<u64> 
     if text.eq_ignore_ascii_case("now") {
         return Some(now_ms);
     }
-    let named = text.rsplit_once(' ').and_then(|(local, name)| {
-        Some((local, Some(time_zone::named(spelling::zone(name).as_deref().unwrap_or(name))?)))
-    });
-    let (local, zone) = named.unwrap_or_else(|| (text, time_zone::of_process()));
-    let ahead = |ms: u64| i64::from(time_zone::offset_at(zone.as_ref(), ms / 1000).0) * 1000;
-    let in_zone = |local: &str| {
-        let as_if_utc = with_offset(&format!("{local}Z"))?;
-        let offset = ahead(as_if_utc.checked_add_signed(-ahead(as_if_utc))?);
-        as_if_utc.checked_add_signed(-offset).filter(|ms| ahead(*ms) == offset)
-    };
-    let on_day = |ms: u64, days: u64, time: &str| {
-        let day = clock::wall_text_of_seconds(ms.checked_add_signed(ahead(ms))? + days * DAY_MS);
-        in_zone(&format!("{} {time}", day.get(..10)?))
-    };
+    let (local, zone) = split_zone(text);
     match local.to_lowercase().split_once(' ') {
-        Some(("today", time)) => on_day(now_ms, 0, time),
-        Some(("tomorrow", time)) => on_day(now_ms, 1, time),
-        _ => in_zone(local).or_else(|| {
-            on_day(after_ms, 0, local).filter(|ms| *ms > after_ms).or(on_day(after_ms, 1, local))
-        }),
+        Some(("today", time)) => zone.time_on_day(time, now_ms, 0),
+        Some(("tomorrow", time)) => zone.time_on_day(time, now_ms, 1),
+        _ => zone.date_and_time(local).or_else(|| zone.next_time(local, after_ms)),
+    }
+}
+
+/// `text` without the zone at its end, and that zone. The default is the zone of this process.
+fn split_zone(text: &str) -> (&str, LocalZone) {
+    if let Some((local, name)) = text.rsplit_once(' ')
+        && let Some(zone) = find_zone(name)
+    {
+        return (local, LocalZone(Some(zone)));
+    }
+    (text, LocalZone(time_zone::of_process()))
+}
+
+/// Converts local times to milliseconds since 1970. Without a zone, they are in UTC.
+struct LocalZone(Option<TimeZone>);
+
+impl LocalZone {
+    /// The first occurrence of the `time` of day after `after_ms`.
+    fn next_time(&self, time: &str, after_ms: u64) -> Option<u64> {
+        if let Some(same_day_ms) = self.time_on_day(time, after_ms, 0)
+            && same_day_ms > after_ms
+        {
+            return Some(same_day_ms);
+        }
+        self.time_on_day(time, after_ms, 1)
+    }
+
+    /// The `time` of the day that is `days_later` than the local day of `unix_ms`.
+    fn time_on_day(&self, time: &str, unix_ms: u64, days_later: u64) -> Option<u64> {
+        let local_ms = unix_ms.checked_add_signed(self.offset_ms(unix_ms))?;
+        let timestamp = clock::wall_text_of_seconds(local_ms + days_later * DAY_MS);
+        let date = timestamp.get(.."YYYY-MM-DD".len())?;
+        self.date_and_time(&format!("{date} {time}"))
+    }
+
+    fn date_and_time(&self, local: &str) -> Option<u64> {
+        let as_if_utc = with_offset(&format!("{local}Z"))?;
+        // The offset depends on the result, so it is looked up at an estimate.
+        let estimate = as_if_utc.checked_add_signed(-self.offset_ms(as_if_utc))?;
+        let offset_ms = self.offset_ms(estimate);
+        let unix_ms = as_if_utc.checked_add_signed(-offset_ms)?;
+        if self.offset_ms(unix_ms) != offset_ms {
+            // Daylight saving time skips this time.
+            return None;
+        }
+        Some(unix_ms)
+    }
+
+    /// How far the zone is ahead of UTC at `unix_ms`.
+    fn offset_ms(&self, unix_ms: u64) -> i64 {
+        let (offset_s, _) = time_zone::offset_at(self.0.as_ref(), unix_ms / 1000);
+        i64::from(offset_s) * 1000
     }
 }
