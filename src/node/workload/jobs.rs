@@ -34,7 +34,8 @@ const OLD_VOTER: &str = "a voter runs a release that would drop the record of jo
 #[derive(Debug)]
 pub(crate) struct LocalJobs {
     table: Mutex<Table>,
-    changes: (Sender<()>, Receiver<()>),
+    change_sender: Sender<()>,
+    changes: Receiver<()>,
 }
 
 #[derive(Debug, Default)]
@@ -53,22 +54,46 @@ enum Entry {
     Ended(RunEnd),
 }
 
+impl Table {
+    fn add_claim(&mut self, claim: &Claim, term: Term) -> RunId {
+        self.count += 1;
+        let id = (term.0, self.count);
+        self.entries.insert(id, Entry::Wanted(claim.clone()));
+        id
+    }
+
+    fn ended_runs(&self) -> Vec<RunId> {
+        let ended = self.entries.iter().filter(|(_, entry)| entry.end().is_some());
+        ended.map(|(id, _)| *id).collect()
+    }
+}
+
+impl Entry {
+    fn end(&self) -> Option<&RunEnd> {
+        match self {
+            Self::Ended(end) => Some(end),
+            Self::Wanted(_) | Self::Proposed(_) | Self::Started => None,
+        }
+    }
+}
+
 impl Default for LocalJobs {
     fn default() -> Self {
-        Self { table: Mutex::default(), changes: bounded(1) }
+        let (change_sender, changes) = bounded(1);
+        Self { table: Mutex::default(), change_sender, changes }
     }
 }
 
 impl LocalJobs {
     /// Holds one message if there may be something to commit.
     pub(crate) fn changes(&self) -> &Receiver<()> {
-        &self.changes.1
+        &self.changes
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Table) -> T) -> T {
         let result = change(&mut lock(&self.table));
         // One slot: the next pass sees all changes so far.
-        self.changes.0.try_send(()).ok();
+        self.change_sender.try_send(()).ok();
         result
     }
 
@@ -78,21 +103,40 @@ impl LocalJobs {
         // Read under the lock, so that a claim which came after a planned end began is not started.
         let acting = driver.acting().term_at(clock::now());
         let node = driver.name().as_str().into();
-        let end =
-            |entry: &Entry| if let Entry::Ended(end) = entry { Some(end.clone()) } else { None };
-        record.settle(&entries.iter().map(|(id, entry)| (*id, end(entry))).collect());
+        let ends = entries.iter().map(|(id, entry)| (*id, entry.end().cloned())).collect();
+        record.settle(&ends);
         for (id, entry) in entries {
-            if let Entry::Wanted(claim) | Entry::Proposed(claim) = entry {
-                let claim = claim.clone();
-                // A planned end waits for a claim that was proposed before it began.
-                if acting == Some(Term(id.0)) || matches!(entry, Entry::Proposed(_)) {
-                    record.claim(&claim, *id, &node, wall_now());
-                }
-                let is_proposed = record.run(*id).is_some();
-                *entry = if is_proposed { Entry::Proposed(claim) } else { Entry::Wanted(claim) };
+            let claim = match entry {
+                Entry::Wanted(claim) | Entry::Proposed(claim) => claim.clone(),
+                Entry::Started | Entry::Ended(_) => continue,
+            };
+            let (term, _) = *id;
+            // A planned end waits for a claim that was proposed before it began.
+            if acting == Some(Term(term)) || matches!(entry, Entry::Proposed(_)) {
+                record.claim(&claim, *id, &node, wall_now());
             }
+            let is_proposed = record.run(*id).is_some();
+            *entry = if is_proposed { Entry::Proposed(claim) } else { Entry::Wanted(claim) };
         }
         record
+    }
+
+    /// The verdict on the proposed claim `id`, if the `committed` record has started or skipped it.
+    fn resolve_proposal(&self, id: RunId, committed: &JobRecord) -> Option<JobVerdict> {
+        let run = committed.run(id)?;
+        let mut table = lock(&self.table);
+        let entry = table.entries.get_mut(&id)?;
+        if !matches!(entry, Entry::Proposed(_)) {
+            return None;
+        }
+        match run.failure() {
+            None => {
+                *entry = Entry::Started;
+                Some(JobVerdict::Start)
+            }
+            Some(why) if run.outcome == JobOutcome::Skipped => Some(JobVerdict::Refused(why)),
+            Some(_) => None,
+        }
     }
 }
 
@@ -120,21 +164,14 @@ impl JobSession {
             return JobVerdict::Refused(why);
         }
         let record = self.record.read(&driver.committed(), JOB_RECORD);
-        if let Some((id, run)) = self.id.and_then(|id| Some((id, record.run(id)?))) {
-            let table = &mut *lock(&self.local.table);
-            match (table.entries.get_mut(&id), run.failure()) {
-                (Some(entry @ Entry::Proposed(_)), None) => {
-                    *entry = Entry::Started;
-                    return JobVerdict::Start;
-                }
-                (Some(Entry::Proposed(_)), Some(why)) if run.outcome == JobOutcome::Skipped => {
-                    return JobVerdict::Refused(why);
-                }
-                (Some(_) | None, _) => {}
-            }
+        if let Some(id) = self.id
+            && let Some(verdict) = self.local.resolve_proposal(id, record)
+        {
+            return verdict;
         }
-        match (record.state_of(claim, wall_now()), granted) {
-            (SlotState::Closed, _) => record.displacing(claim).map_or(JobVerdict::Done, |slot| {
+        match record.state_of(claim, wall_now()) {
+            SlotState::Closed => {
+                let Some(slot) = record.displacing(claim) else { return JobVerdict::Done };
                 JobVerdict::Refused(format!(
                     "not started: it has a run with another --per, for the time from {} to {}. \
                      Give all nodes the same --per; quorate job forget {} lets it start sooner",
@@ -142,28 +179,26 @@ impl JobSession {
                     time(slot.until),
                     claim.job
                 ))
-            }),
-            (SlotState::Running, _) if driver.status().master.is_some() => JobVerdict::Running,
-            (SlotState::Open, Some(_)) if !driver.voters_keep_records() => {
-                JobVerdict::Refused(OLD_VOTER.to_owned())
             }
-            (SlotState::Open, Some(term)) if self.id.is_none() => {
-                self.id = Some(self.local.change(|table| {
-                    table.count += 1;
-                    let id = (term.0, table.count);
-                    table.entries.insert(id, Entry::Wanted(claim.clone()));
-                    id
-                }));
+            SlotState::Running if driver.status().master.is_some() => JobVerdict::Running,
+            SlotState::Running => JobVerdict::Wait,
+            SlotState::Open => {
+                let Some(term) = granted else { return JobVerdict::Wait };
+                if !driver.voters_keep_records() {
+                    return JobVerdict::Refused(OLD_VOTER.to_owned());
+                }
+                if self.id.is_none() {
+                    self.id = Some(self.local.change(|table| table.add_claim(claim, term)));
+                }
                 JobVerdict::Wait
             }
-            (SlotState::Open | SlotState::Running, _) => JobVerdict::Wait,
-            (SlotState::Behind(floor), _) => JobVerdict::Refused(format!(
+            SlotState::Behind(floor) => JobVerdict::Refused(format!(
                 "its record has reached {}, far ahead of this node's clock: correct the clock, or \
                  run quorate job forget {} if another node's clock was wrong",
                 time(floor),
                 claim.job
             )),
-            (SlotState::NoRoom, _) => JobVerdict::Refused(format!(
+            SlotState::NoRoom => JobVerdict::Refused(format!(
                 "the cluster has {JOBS_MAX} jobs already: remove one with quorate job forget"
             )),
         }
@@ -177,10 +212,8 @@ impl JobSession {
                 *entry = Entry::Ended(end.bounded());
             }
         });
-        match is_running(self.record.read(&driver.committed(), JOB_RECORD), id) {
-            true => JobVerdict::Wait,
-            false => JobVerdict::Done,
-        }
+        let record = self.record.read(&driver.committed(), JOB_RECORD);
+        if is_running(record, id) { JobVerdict::Wait } else { JobVerdict::Done }
     }
 
     /// Whether this connection has a run, or has asked for one.
@@ -192,7 +225,10 @@ impl JobSession {
     /// if not, its claim is left to the next master.
     pub(super) fn delays_planned_end(&mut self) -> bool {
         let entries = &mut lock(&self.local.table).entries;
-        if let Some(id) = self.id.take_if(|id| matches!(entries.get(id), Some(Entry::Wanted(_)))) {
+        if let Some(id) = self.id
+            && let Some(Entry::Wanted(_)) = entries.get(&id)
+        {
+            self.id = None;
             entries.remove(&id);
         }
         self.id.is_some()
@@ -222,13 +258,13 @@ impl JobUpkeep {
     /// pass, if neither the document nor the local jobs change.
     pub(crate) fn poll(&mut self, driver: &Driver, local: &LocalJobs) -> Duration {
         // A run ends after its start is committed, so a record that is read later has that start.
-        let ended: Vec<RunId> = {
-            let entries = &lock(&local.table).entries;
-            entries.iter().filter(|it| matches!(it.1, Entry::Ended(_))).map(|it| *it.0).collect()
-        };
+        let ended = lock(&local.table).ended_runs();
         let record = self.record.read(&driver.committed(), JOB_RECORD);
-        let logged = self.logged.replace(record.changes).unwrap_or(record.changes);
-        record.changed_since(logged).into_iter().for_each(|(name, run)| log(driver, name, run));
+        let logged = self.logged.unwrap_or(record.changes);
+        self.logged = Some(record.changes);
+        for (name, run) in record.changed_since(logged) {
+            log(driver, name, run);
+        }
         lock(&local.table).entries.retain(|id, _| !ended.contains(id) || is_running(record, *id));
         let is_master = driver.snapshot().lease_holder.as_ref() == Some(driver.name());
         if !is_master || local.apply(driver, record.clone()) == *record {
@@ -236,7 +272,8 @@ impl JobUpkeep {
         }
         let outcome = driver.update_record(JOB_RECORD, |old: Option<JobRecord>| {
             let old = old.unwrap_or_default();
-            Some(local.apply(driver, old.clone())).filter(|new| *new != old)
+            let new = local.apply(driver, old.clone());
+            if new == old { None } else { Some(new) }
         });
         if let Err(error) = outcome {
             let is_lasting = matches!(error, RecordUpdateError::TooLarge(_));
@@ -259,19 +296,32 @@ pub(crate) fn commit(
     let mut verdict = Ok(());
     driver.update_record(JOB_RECORD, |old: Option<JobRecord>| {
         let mut record = old.unwrap_or_default();
-        verdict = match change {
-            _ if !driver.voters_keep_records() => Err(OLD_VOTER.to_owned()),
-            JobChange::Missed(claim) if record.has_started(&claim.job, claim.slot) => {
-                Err(SLOT_STARTED.to_owned())
-            }
-            JobChange::Missed(claim) => {
-                jobs::check_name(&claim.job).map(|()| record.miss(claim, node, wall_now()))
-            }
-            JobChange::Forget(name) => record.forget(name),
-        };
-        verdict.is_ok().then_some(record)
+        verdict = apply_change(driver, &mut record, node, change);
+        if verdict.is_ok() { Some(record) } else { None }
     })?;
     Ok(verdict)
+}
+
+fn apply_change(
+    driver: &Driver,
+    record: &mut JobRecord,
+    node: &Name,
+    change: &JobChange,
+) -> Result<(), String> {
+    if !driver.voters_keep_records() {
+        return Err(OLD_VOTER.to_owned());
+    }
+    match change {
+        JobChange::Missed(claim) => {
+            if record.has_started(&claim.job, claim.slot) {
+                return Err(SLOT_STARTED.to_owned());
+            }
+            jobs::check_name(&claim.job)?;
+            record.miss(claim, node, wall_now());
+            Ok(())
+        }
+        JobChange::Forget(name) => record.forget(name),
+    }
 }
 
 fn is_running(record: &JobRecord, id: RunId) -> bool {
@@ -282,11 +332,8 @@ fn log(driver: &Driver, name: &str, run: &JobRun) {
     let code = match run.outcome {
         JobOutcome::Running | JobOutcome::Succeeded => {
             let what = if run.outcome == JobOutcome::Running { "started" } else { "succeeded" };
-            return log::info!(
-                "job {name}: the run of {} {what} on {}",
-                time(run.slot.from),
-                run.node
-            );
+            log::info!("job {name}: the run of {} {what} on {}", time(run.slot.from), run.node);
+            return;
         }
         JobOutcome::Failed => Code::JobFailed,
         JobOutcome::Interrupted => Code::JobInterrupted,

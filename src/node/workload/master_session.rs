@@ -12,7 +12,7 @@ use log::Level;
 use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::jobs::JobStep;
-use quorate_config::wire::run_session::{GrantReport, SpanReport};
+use quorate_config::wire::run_session::{GrantReport, KeptRun, SpanReport};
 use quorate_protocol::durable::Identity;
 use quorate_protocol::types::{Moment, Term};
 use quorate_system::cgroup::{Cgroup, PopulatedCgroup};
@@ -30,21 +30,20 @@ use crate::workload::connection::{Limited, send};
 use crate::workload::jobs::JobSession;
 use crate::workload::process_search;
 use crate::workload::reaper::{Reaper, TrackedRun};
-use crate::workload::run_record::ClientId;
-use crate::workload::run_record::RecordedRun;
+use crate::workload::run_record::{ClientId, RecordedRun};
 use crate::workload::survivors::Survivors;
 
 /// The interval between checks of a program whose processes cannot be seen.
-const LONG: Duration = Duration::from_secs(1);
+const UNSEEN_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// How long an address with the fixed lifetime of two seconds may outlive the service runner.
 const ADDRESS_OUTLIVES: Duration = Duration::from_millis(3100);
 /// The interval between checks of control groups, which cost some milliseconds.
-const GROUPS_AGAIN: Duration = Duration::from_millis(100);
-/// The warning when such a program begins to act.
+const GROUPS_CHECK_EVERY: Duration = Duration::from_millis(100);
+/// The warning when a program whose processes cannot be seen begins to act.
 const UNSEEN: &str = "cannot see the processes of a `quorate run`: if its supervisors are killed, \
                       the rest can be found only by its control group";
 
-/// A place among the holders, released when dropped.
+/// The session of one client, which is among the lease holders until the session is dropped.
 #[derive(Debug)]
 pub(crate) struct MasterSession {
     driver: Arc<Driver>,
@@ -77,8 +76,26 @@ enum SessionEnd {
     Overdue,
 }
 
+impl SessionEnd {
+    /// A client that is only late can still report its end.
+    fn incoming(self) -> Incoming {
+        match self {
+            Self::Overdue => Incoming::Open,
+            Self::Closed | Self::NotReading => Incoming::Ended,
+        }
+    }
+}
+
+/// Whether further messages can be read from the client.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Incoming {
+    Open,
+    /// The stream has ended, or its last message was invalid.
+    Ended,
+}
+
 impl MasterSession {
-    /// A place, if there is room for one more.
+    /// Opens a session, if there is room for one more lease holder.
     pub(crate) fn of(
         driver: &Arc<Driver>,
         survivors: &Arc<Survivors>,
@@ -92,11 +109,14 @@ impl MasterSession {
                 return None;
             }
         };
-        let (client, unseen) = match gathers.then(|| PidFd::peer_of(stream)) {
-            Some(Ok(client)) => (Some(client), None),
-            Some(Err(why)) => (None, Some(why)),
-            None => (None, None),
-        };
+        let mut client = None;
+        let mut unseen = None;
+        if gathers {
+            match PidFd::peer_of(stream) {
+                Ok(peer) => client = Some(peer),
+                Err(why) => unseen = Some(why),
+            }
+        }
         let client_id = client.as_ref().map(PidFd::id);
         survivors.record().add_client(client_id);
         let Some(id) = driver.join(&mailbox) else {
@@ -152,22 +172,28 @@ impl MasterSession {
             if end.is_some_and(|end| clock::now().has_surely_reached(end)) {
                 return Ok(SessionEnd::Overdue);
             }
-            let machine = self.survivors.processes();
-            if self
-                .tracked_run
-                .as_mut()
-                .is_some_and(|tracked_run| tracked_run.observe(machine, clock::now()))
-            {
-                self.record();
-            }
+            self.observe_processes();
             let next_poll = self.tracked_run.as_ref().and_then(TrackedRun::next_poll);
             let left = [end, next_poll].into_iter().flatten().map(left_until).min();
             // The clocks may differ; the one that is behind is read again soon.
             let wake = left.map(|left| Deadline::after(left.max(process_search::CHECK_EVERY)));
-            let woken = wait_with_waker(stream, Interest::Reading, self.mailbox.waker(), wake);
-            if woken.map_err(ControlFrameError::Stream)?.socket && !self.receive(stream)? {
-                return Ok(SessionEnd::Closed);
+            let woken = wait_with_waker(stream, Interest::Reading, self.mailbox.waker(), wake)
+                .map_err(ControlFrameError::Stream)?;
+            if !woken.socket {
+                continue;
             }
+            match self.receive(stream)? {
+                Incoming::Open => {}
+                Incoming::Ended => return Ok(SessionEnd::Closed),
+            }
+        }
+    }
+
+    fn observe_processes(&mut self) {
+        let Some(tracked_run) = &mut self.tracked_run else { return };
+        let has_observed = tracked_run.observe(self.survivors.processes(), clock::now());
+        if has_observed {
+            self.record();
         }
     }
 
@@ -177,13 +203,16 @@ impl MasterSession {
         lease_update: LeaseUpdate,
     ) -> Result<(), ControlFrameError> {
         let response = self.response(lease_update);
-        self.is_stopping |= matches!(response, Response::Stop { .. });
+        if matches!(response, Response::Stop { .. }) {
+            self.is_stopping = true;
+        }
         self.due = match lease_update {
             LeaseUpdate::Stop { kill, .. } | LeaseUpdate::Drain { kill, .. } => {
                 self.driver.due(self.id).map(|due| KillDeadline { kill, ..due })
             }
             LeaseUpdate::Granted(span) => {
-                (self.acts_in, self.is_stopping) = (Some(span.term), false);
+                self.acts_in = Some(span.term);
+                self.is_stopping = false;
                 self.record();
                 if let Some(why) = &self.unseen {
                     repeated(Level::Warn, format!("{UNSEEN} ({why})"));
@@ -197,20 +226,28 @@ impl MasterSession {
 
     /// Updates the record for the next daemon.
     fn record(&self) {
-        let run = self.tracked_run.as_ref().zip(self.acts_in).map(|(tracked_run, term)| {
-            RecordedRun { is_service_runner: self.is_service_runner, ..tracked_run.record(term) }
-        });
+        let run = if let Some(tracked_run) = &self.tracked_run
+            && let Some(term) = self.acts_in
+        {
+            Some(RecordedRun {
+                is_service_runner: self.is_service_runner,
+                ..tracked_run.record(term)
+            })
+        } else {
+            None
+        };
         self.survivors.record().put(self.id, run);
-        self.survivors.set_uncontained(self.id, self.acts_in.and_then(|_| self.uncontained()));
+        let uncontained = if self.acts_in.is_some() { self.uncontained() } else { None };
+        self.survivors.set_uncontained(self.id, uncontained);
     }
 
     /// The program, if this daemon knows of no control group that contains it.
     fn uncontained(&self) -> Option<String> {
-        let unseen = |why| format!("a program that this daemon cannot see ({why})");
-        match &self.tracked_run {
-            Some(tracked_run) => tracked_run.uncontained(),
-            None => self.unseen.as_ref().map(unseen),
+        if let Some(tracked_run) = &self.tracked_run {
+            return tracked_run.uncontained();
         }
+        let why = self.unseen.as_ref()?;
+        Some(format!("a program that this daemon cannot see ({why})"))
     }
 
     /// Handles a client that acted and did not report its end.
@@ -218,10 +255,11 @@ impl MasterSession {
         let lost = clock::now();
         let Some(tracked_run) = self.tracked_run.take() else {
             if end != SessionEnd::Closed {
-                self.wait_for(stream, end, due);
+                self.await_unseen_program(stream, end, due);
             }
             self.end_groups(due);
-            return self.await_addresses(lost);
+            self.await_addresses(lost);
+            return;
         };
         self.driver.disconnected(self.id);
         if end == SessionEnd::NotReading {
@@ -229,10 +267,12 @@ impl MasterSession {
             stream.shutdown(Shutdown::Both).ok();
         }
         let mut reaper = Reaper::new(&tracked_run, due, &self.identity());
-        let mut is_reading = end == SessionEnd::Overdue;
+        let mut incoming = end.incoming();
         while !reaper.kill_and_check() {
-            is_reading = is_reading && self.receive_for(stream, reaper.pause());
-            if !is_reading {
+            if incoming == Incoming::Open {
+                incoming = self.receive_for(stream, reaper.pause());
+            }
+            if incoming == Incoming::Ended {
                 // Nothing will wake this; it only lets some time pass.
                 wait_for_waker(self.mailbox.waker(), Deadline::after(reaper.pause())).ok();
             }
@@ -270,24 +310,26 @@ impl MasterSession {
 
     fn identity(&self) -> Identity {
         let status = self.driver.status();
-        let cluster = status.cluster;
-        let generation = status.generation;
-        let storage = status.storage;
-        Identity { cluster, generation, node: status.node.clone(), storage }
+        Identity {
+            cluster: status.cluster,
+            generation: status.generation,
+            node: status.node.clone(),
+            storage: status.storage,
+        }
     }
 
-    /// Receives messages for `span`; false when no more can come.
-    fn receive_for(&mut self, stream: &UnixStream, span: Duration) -> bool {
+    /// Receives a message, if one arrives within `span`.
+    fn receive_for(&mut self, stream: &UnixStream, span: Duration) -> Incoming {
         match wait(stream, Interest::Reading, Deadline::after(span)) {
-            Ok(true) => matches!(self.receive(stream), Ok(true)),
-            Ok(false) => true,
-            Err(_) => false,
+            Ok(true) => self.receive(stream).unwrap_or(Incoming::Ended),
+            Ok(false) => Incoming::Open,
+            Err(_) => Incoming::Ended,
         }
     }
 
     /// A program whose processes cannot be seen counts as alive until it reports its end or
     /// disconnects.
-    fn wait_for(&mut self, stream: &UnixStream, end: SessionEnd, due: KillDeadline) {
+    fn await_unseen_program(&mut self, stream: &UnixStream, end: SessionEnd, due: KillDeadline) {
         let message = format!(
             "a `quorate run` of term {} has not reported its end, and this daemon cannot see its \
              processes (in a container?): kill them by hand",
@@ -295,11 +337,16 @@ impl MasterSession {
         );
         log::error!("{message}; this node will not vote until they have exited");
         self.survivors.report(self.id, Some(message));
-        let mut is_reading = end == SessionEnd::Overdue;
+        let mut incoming = end.incoming();
         while self.driver.due(self.id).is_some() {
-            let what = if is_reading { Interest::Reading } else { Interest::Ending };
-            match wait(stream, what, Deadline::after(LONG)) {
-                Ok(true) if is_reading => is_reading = matches!(self.receive(stream), Ok(true)),
+            let what = match incoming {
+                Incoming::Open => Interest::Reading,
+                Incoming::Ended => Interest::Ending,
+            };
+            match wait(stream, what, Deadline::after(UNSEEN_CHECK_EVERY)) {
+                Ok(true) if incoming == Incoming::Open => {
+                    incoming = self.receive(stream).unwrap_or(Incoming::Ended);
+                }
                 Ok(true) | Err(_) => return,
                 Ok(false) => {}
             }
@@ -314,8 +361,8 @@ impl MasterSession {
         while self.driver.due(self.id).is_some() {
             let mut groups = Cgroup::populated(&owner);
             groups.retain(PopulatedCgroup::is_left_behind);
-            let kill = |found: &PopulatedCgroup| found.group.kill().err();
-            let refused = groups.iter().filter_map(kill).next_back();
+            // The first failure ends this pass.
+            let refused = groups.iter().rev().find_map(|found| found.group.kill().err());
             let now = clock::now();
             if groups.is_empty() && now.has_surely_reached(due.kill.after(due.kill_time)) {
                 return;
@@ -335,46 +382,54 @@ impl MasterSession {
                 );
                 self.survivors.report(self.id, Some(message));
             }
-            wait_for_waker(self.mailbox.waker(), Deadline::after(GROUPS_AGAIN)).ok();
+            wait_for_waker(self.mailbox.waker(), Deadline::after(GROUPS_CHECK_EVERY)).ok();
         }
     }
 
-    /// Receives one message; false at the end of the stream, or if it is invalid.
-    fn receive(&mut self, stream: &UnixStream) -> Result<bool, ControlFrameError> {
+    /// Receives and handles one message.
+    fn receive(&mut self, stream: &UnixStream) -> Result<Incoming, ControlFrameError> {
         match Self::read(stream) {
-            Ok(Request::Gone { term }) => {
-                self.driver.gone(self.id, Term(term));
-                self.due = self.due.filter(|due| due.term.0 != term);
-                if self.acts_in.take_if(|acts_in| acts_in.0 == term).is_some() {
-                    self.job.release();
-                }
-                self.record();
-                Ok(true)
-            }
-            Ok(Request::Job { step }) => self.answer_job(stream, step).map(|()| true),
-            Ok(Request::Kept(run)) => {
-                let grace = run.grace_ms.map(Duration::from_millis);
-                // A job has announced its grace with its claim.
-                if !self.job.has_claim() {
-                    let kind =
-                        if run.is_service_runner { StopTime::Services } else { StopTime::Program };
-                    self.driver.set_stop_time(self.id, grace.map(kind));
-                }
-                self.survivors.programs().set(self.id, run.restarted.as_deref());
-                self.is_service_runner = run.is_service_runner;
-                if run.is_service_runner {
-                    self.survivors.programs().remove(self.id);
-                }
-                // A runner without steps has no processes to observe.
-                if !run.is_service_runner || grace.is_some() {
-                    self.tracked_run.iter_mut().for_each(TrackedRun::find_supervisor);
-                }
-                self.record();
-                Ok(true)
-            }
-            Ok(_) | Err(ControlFrameError::Closed) => Ok(false),
-            Err(error) => Err(error),
+            Ok(Request::Gone { term }) => self.handle_gone(Term(term)),
+            Ok(Request::Job { step }) => self.answer_job(stream, step)?,
+            Ok(Request::Kept(run)) => self.handle_kept(&run),
+            Ok(_) | Err(ControlFrameError::Closed) => return Ok(Incoming::Ended),
+            Err(error) => return Err(error),
         }
+        Ok(Incoming::Open)
+    }
+
+    /// All processes of the client that acted in `term` have ended.
+    fn handle_gone(&mut self, term: Term) {
+        self.driver.gone(self.id, term);
+        if self.due.is_some_and(|due| due.term == term) {
+            self.due = None;
+        }
+        if self.acts_in == Some(term) {
+            self.acts_in = None;
+            self.job.release();
+        }
+        self.record();
+    }
+
+    /// The client has started a supervisor for its program.
+    fn handle_kept(&mut self, run: &KeptRun) {
+        let grace = run.grace_ms.map(Duration::from_millis);
+        // A job has announced its grace with its claim.
+        if !self.job.has_claim() {
+            let kind = if run.is_service_runner { StopTime::Services } else { StopTime::Program };
+            self.driver.set_stop_time(self.id, grace.map(kind));
+        }
+        self.survivors.programs().set(self.id, run.restarted.as_deref());
+        self.is_service_runner = run.is_service_runner;
+        if run.is_service_runner {
+            self.survivors.programs().remove(self.id);
+        }
+        // A runner without steps has no processes to observe.
+        let has_processes = !run.is_service_runner || grace.is_some();
+        if has_processes && let Some(tracked_run) = &mut self.tracked_run {
+            tracked_run.find_supervisor();
+        }
+        self.record();
     }
 
     fn answer_job(&mut self, stream: &UnixStream, step: JobStep) -> Result<(), ControlFrameError> {
