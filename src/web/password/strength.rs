@@ -47,12 +47,11 @@ pub(crate) fn weakness(password: &str, names: &[&str]) -> Option<String> {
         return Some(format!("a password has {CHARS_MIN} to {CHARS_MAX} characters"));
     }
     let text = folded(&password);
-    let has_period = |period: usize| text.len() >= 2 * period && text.starts_with(&text[period..]);
     let names = names.iter().flat_map(|name| name.split(is_separator).chain([*name]));
     let words: Vec<_> = WORDS.split(' ').chain(names).map(folded).collect();
     let why = if BTreeSet::from_iter(&text).len() < DISTINCT_CHARS_MIN {
         "it has too few different characters"
-    } else if (1..CHARS_MIN).any(has_period) {
+    } else if (1..CHARS_MIN).any(|period| has_period(&text, period)) {
         "it repeats one short part"
     } else if fewest_pieces(&text, &words) < PIECES_MIN {
         "it is mostly common words, sequences, rows of keys, or your name or the cluster's"
@@ -71,52 +70,105 @@ fn folded(text: &str) -> Vec<char> {
     text.to_lowercase().chars().filter(|it| !is_separator(*it)).collect()
 }
 
+/// Whether `text` only repeats its first `period` characters, and has them at least twice.
+fn has_period(text: &[char], period: usize) -> bool {
+    text.len() >= 2 * period && text.starts_with(&text[period..])
+}
+
 fn fewest_pieces(text: &[char], words: &[Vec<char>]) -> usize {
     // For each length, the fewest pieces that make up that much of the text.
     let mut fewest: Vec<usize> = (0..=text.len()).collect();
     for start in 0..text.len() {
-        let rest = &text[start..];
-        let repeated = (0..start).map(|earlier| {
-            text[earlier..].iter().zip(rest).take_while(|(one, other)| one == other).count()
-        });
-        let mirrored = text[..start].iter().rev().zip(rest).take_while(|(a, b)| a == b).count();
-        let longest = repeated.chain([mirrored, run(rest, 1)]).max().unwrap_or(0);
-        // Two sequences in turns, as in `a1b2c3`.
-        let interleaved = 2 * PATTERN_CHARS_MIN..=run(rest, 2);
-        let words = words.iter().filter(|word| starts_with_variant_of(rest, word)).map(Vec::len);
-        let is_year = matches!(rest, ['1', '9', '0'..='9', '0'..='9', ..])
-            || matches!(rest, ['2', '0', '0'..='9', '0'..='9', ..]);
-        let patterns = (PATTERN_CHARS_MIN..=longest).chain(interleaved);
-        for length in patterns.chain(words).chain(is_year.then_some(4)).chain([1]) {
+        for length in piece_lengths(text, start, words) {
             fewest[start + length] = fewest[start + length].min(fewest[start] + 1);
         }
     }
     fewest[text.len()]
 }
 
+/// The lengths of all pieces that can begin at `start`.
+fn piece_lengths(text: &[char], start: usize, words: &[Vec<char>]) -> Vec<usize> {
+    let rest = &text[start..];
+    let mut lengths = vec![1];
+    let longest_pattern = repetition_length(text, start).max(sequence_length(rest, 1));
+    lengths.extend(PATTERN_CHARS_MIN..=longest_pattern);
+    // Two sequences in turns, as in `a1b2c3`.
+    lengths.extend(2 * PATTERN_CHARS_MIN..=sequence_length(rest, 2));
+    for word in words {
+        if starts_with_variant_of(rest, word) {
+            lengths.push(word.len());
+        }
+    }
+    if starts_with_year(rest) {
+        lengths.push(4);
+    }
+    lengths
+}
+
+/// How many characters from `start` on mirror those before them, or repeat an earlier part.
+fn repetition_length(text: &[char], start: usize) -> usize {
+    let (before, rest) = text.split_at(start);
+    let mut longest = common_prefix_length(before.iter().rev(), rest);
+    for earlier in 0..start {
+        longest = longest.max(common_prefix_length(text[earlier..].iter(), rest));
+    }
+    longest
+}
+
+fn common_prefix_length<'a>(one: impl Iterator<Item = &'a char>, other: &[char]) -> usize {
+    one.zip(other).take_while(|(a, b)| a == b).count()
+}
+
+fn starts_with_year(text: &[char]) -> bool {
+    matches!(text, ['1', '9', '0'..='9', '0'..='9', ..] | ['2', '0', '0'..='9', '0'..='9', ..])
+}
+
 /// The length of the sequence with which `text` begins, where each character follows from the one
 /// that is `stride` places before it: in one direction of the alphabet, or of a row of keys.
-fn run(text: &[char], stride: usize) -> usize {
-    let length = |follows: &dyn Fn(char, char) -> bool| {
-        let steps = text.windows(stride + 1).take_while(|it| follows(it[0], it[stride]));
-        (steps.count() + stride).min(text.len())
-    };
-    let both_ways = |is_next: &dyn Fn(char, char) -> bool| {
-        length(is_next).max(length(&|one, other| is_next(other, one)))
-    };
-    let on_rows = KEY_ROWS.iter().map(|row| {
-        both_ways(&|one, other| row.chars().skip_while(|key| *key != one).nth(1) == Some(other))
-    });
-    let in_alphabet = both_ways(&|one, other| u32::from(one) + 1 == u32::from(other));
-    on_rows.fold(in_alphabet.max(length(&|one, other| one == other)), usize::max)
+fn sequence_length(text: &[char], stride: usize) -> usize {
+    let mut sequences = vec![Sequence::SameCharacter, Sequence::Alphabet];
+    sequences.extend(KEY_ROWS.map(Sequence::KeyRow));
+    let pairs = text.windows(stride + 1).map(|window| (window[0], window[stride]));
+    let mut steps = 0;
+    for sequence in sequences {
+        let forwards = pairs.clone().take_while(|&(a, b)| sequence.has_step(a, b)).count();
+        let backwards = pairs.clone().take_while(|&(a, b)| sequence.has_step(b, a)).count();
+        steps = steps.max(forwards).max(backwards);
+    }
+    (steps + stride).min(text.len())
+}
+
+/// An order of characters that a guesser tries.
+#[derive(Clone, Copy)]
+enum Sequence {
+    SameCharacter,
+    Alphabet,
+    KeyRow(&'static str),
+}
+
+impl Sequence {
+    /// Whether `to` comes directly after `from`.
+    fn has_step(self, from: char, to: char) -> bool {
+        match self {
+            Self::SameCharacter => from == to,
+            Self::Alphabet => u32::from(from) + 1 == u32::from(to),
+            Self::KeyRow(row) => row.chars().skip_while(|key| *key != from).nth(1) == Some(to),
+        }
+    }
 }
 
 /// Whether `text` begins with `word`, forwards or backwards.
 fn starts_with_variant_of(text: &[char], word: &[char]) -> bool {
-    let stands_for = |(typed, letter): (&char, &char)| {
-        typed == letter || LOOKALIKES.iter().any(|it| it.0 == *letter && it.1.contains(*typed))
-    };
-    text.len() >= word.len()
-        && (text.iter().zip(word).all(stands_for)
-            || text.iter().zip(word.iter().rev()).all(stands_for))
+    if text.len() < word.len() {
+        return false;
+    }
+    text.iter().zip(word).all(|(typed, letter)| stands_for(*typed, *letter))
+        || text.iter().zip(word.iter().rev()).all(|(typed, letter)| stands_for(*typed, *letter))
+}
+
+fn stands_for(typed: char, letter: char) -> bool {
+    typed == letter
+        || LOOKALIKES
+            .iter()
+            .any(|(plain, lookalikes)| *plain == letter && lookalikes.contains(typed))
 }

@@ -102,41 +102,18 @@ impl PublicStatus {
     ) -> Self {
         let checks: Vec<_> = checks.iter().filter_map(|check| facts.check(check)).collect();
         let names: BTreeSet<_> = checks.iter().map(|check| check.name.clone()).collect();
-        let is_public = |name: &Name| names.contains(name);
         let view = facts.view;
-        let from = facts.from;
-        let all = &facts.incidents;
-        let those = |is_wanted: fn(&&Incident) -> bool| all.iter().rev().filter(is_wanted);
-        let ordered = those(|it| it.recovered.or(it.ended).is_none() && !it.is_warning)
-            .chain(those(|it| it.recovered.or(it.ended).is_none() && it.is_warning))
-            .chain(those(|it| it.recovered.or(it.ended).is_some()));
-        let mut warnings = 0;
-        let incidents = ordered.filter_map(|it| {
-            let Subject::Check(check, _) = &it.subject else { return None };
-            let check = Some(check).filter(|name| is_public(name))?.clone();
-            let number = it.number;
-            let (since, ended) = it.unplanned_span()?;
-            let state = if it.is_warning { PublicState::Degraded } else { PublicState::Down };
-            let is_limited = it.is_warning && ended.is_some();
-            warnings += usize::from(is_limited);
-            let is_withdrawn = it.is_withdrawn && it.recovered.is_none();
-            (!is_limited || warnings <= WARNINGS_MAX).then_some(PublicIncident {
-                number,
-                check,
-                since,
-                ended,
-                is_withdrawn,
-                state,
-            })
+        let recent_notes = view.record.notes.iter().rev().filter(|note| note.at >= facts.from);
+        let notes = recent_notes.filter(|note| match &note.check {
+            Some(check) => names.contains(check),
+            // A general note may name any customer, so only the main page has it.
+            None => name.is_empty(),
         });
-        let notes = view.record.notes.iter().rev().filter(|note| note.at >= from);
-        // A general note may name any customer, so only the main page has it.
-        let notes = notes.filter(|it| it.check.as_ref().map_or(name.is_empty(), is_public));
         Self {
             name: name.to_owned(),
             title: head.title().to_owned(),
             now: view.now.wall,
-            incidents: incidents.take(INCIDENTS_MAX).collect(),
+            incidents: shown_incidents(&facts.incidents, &names),
             notes: notes.cloned().collect(),
             checks,
         }
@@ -194,6 +171,54 @@ impl PublicStatus {
     }
 }
 
+/// The incidents on the page of `checks`: open outages, open warnings, and then the ended incidents.
+/// Within each part, the latest comes first.
+fn shown_incidents(all: &[Incident], checks: &BTreeSet<Name>) -> Vec<PublicIncident> {
+    let open_outages = all.iter().rev().filter(|it| !is_over(it) && !it.is_warning);
+    let open_warnings = all.iter().rev().filter(|it| !is_over(it) && it.is_warning);
+    let ended = all.iter().rev().filter(|it| is_over(it));
+    let mut shown = Vec::new();
+    let mut ended_warnings = 0;
+    for incident in open_outages.chain(open_warnings).chain(ended) {
+        let Some(public) = PublicIncident::of(incident, checks) else { continue };
+        if incident.is_warning && public.ended.is_some() {
+            ended_warnings += 1;
+            if ended_warnings > WARNINGS_MAX {
+                continue;
+            }
+        }
+        shown.push(public);
+        if shown.len() == INCIDENTS_MAX {
+            break;
+        }
+    }
+    shown
+}
+
+/// For visitors, a flapping incident is over between its failures.
+fn is_over(incident: &Incident) -> bool {
+    incident.recovered.is_some() || incident.ended.is_some()
+}
+
+impl PublicIncident {
+    /// None unless `incident` is an unplanned problem of one of `checks`.
+    fn of(incident: &Incident, checks: &BTreeSet<Name>) -> Option<Self> {
+        let Subject::Check(check, _) = &incident.subject else { return None };
+        if !checks.contains(check) {
+            return None;
+        }
+        let (since, ended) = incident.unplanned_span()?;
+        Some(Self {
+            number: incident.number,
+            check: check.clone(),
+            since,
+            ended,
+            is_withdrawn: incident.is_withdrawn && incident.recovered.is_none(),
+            state: if incident.is_warning { PublicState::Degraded } else { PublicState::Down },
+        })
+    }
+}
+
 impl PublicCheck {
     /// A check with `on: each` is one entry, with the worst state and day of any of its nodes.
     fn of(
@@ -208,26 +233,16 @@ impl PublicCheck {
         let mut state = PublicState::Paused;
         let mut days = Vec::new();
         for subject in Subject::all_of(&name, policy) {
-            state = state.max(match report::state(view, &subject) {
-                CheckState::Partly if policy.alerts_if_partly => PublicState::Degraded,
-                CheckState::Warning => PublicState::Degraded,
-                CheckState::Up | CheckState::Partly => PublicState::Up,
-                CheckState::Down | CheckState::Unreachable => PublicState::Down,
-                CheckState::Paused => PublicState::Paused,
-                CheckState::Unknown => PublicState::Unknown,
-            });
+            state = state.max(public_state(report::state(view, &subject), policy));
             let own = history.series(&view.history_of(&subject), SampleStep::Day, DAYS, now);
             days.resize(own.len(), Uptime::default());
             for (day, own) in days.iter_mut().zip(own) {
                 *day = core::cmp::max_by_key(*day, own, |it| (it.down_s, it.up_s));
             }
         }
-        let window = view.windows.next(&name, now);
-        let (mut from, mut until) =
-            window.filter(|it| it.0 < now.after(DAY * ANNOUNCED_DAYS)).unzip();
+        let mut maintenance = AnnouncedMaintenance::next_window(view, &name);
         if is_planned && let Some(silence) = view.record.silence_of(&name, now) {
-            from = from.filter(|from| *from <= now);
-            until = from.and(until).max(Some(silence.until));
+            maintenance = maintenance.with_silence(silence.until, now);
         }
         if state != PublicState::Paused && is_planned {
             state = PublicState::Maintenance;
@@ -238,14 +253,59 @@ impl PublicCheck {
             name: name.to_string(),
             group: check.group.as_deref().map(str::to_owned),
             state: state.into(),
-            maintenance_from: from.map(report::time),
-            maintenance_until: until.map(report::time),
+            maintenance_from: maintenance.from.map(report::time),
+            maintenance_until: maintenance.until.map(report::time),
             uptime_ppm: total(recent).up_ppm(),
             down_ms: downtimes(recent),
             earlier_down_ms: downtimes(&earlier[unmonitored..]),
             year_uptime_ppm: total(&days).up_ppm(),
         }));
-        let last = |count| total(&days[days.len().saturating_sub(count)..]);
-        Self { name, state, uptime_ppm: last(30).up_ppm(), latency_us: last(2).latency_us, report }
+        let uptime_ppm = total(last_days(&days, 30)).up_ppm();
+        let latency_us = total(last_days(&days, 2)).latency_us;
+        Self { name, state, uptime_ppm, latency_us, report }
+    }
+}
+
+fn public_state(state: CheckState, policy: &CheckPolicy) -> PublicState {
+    match state {
+        CheckState::Partly if policy.alerts_if_partly => PublicState::Degraded,
+        CheckState::Warning => PublicState::Degraded,
+        CheckState::Up | CheckState::Partly => PublicState::Up,
+        CheckState::Down | CheckState::Unreachable => PublicState::Down,
+        CheckState::Paused => PublicState::Paused,
+        CheckState::Unknown => PublicState::Unknown,
+    }
+}
+
+fn last_days(days: &[Uptime], count: usize) -> &[Uptime] {
+    &days[days.len().saturating_sub(count)..]
+}
+
+/// The present or next maintenance of a check. A silence has only an end.
+struct AnnouncedMaintenance {
+    from: Option<WallTime>,
+    until: Option<WallTime>,
+}
+
+impl AnnouncedMaintenance {
+    fn next_window(view: &MonitorView, check: &str) -> Self {
+        let now = view.now.wall;
+        if let Some((from, until)) = view.windows.next(check, now)
+            && from < now.after(DAY * ANNOUNCED_DAYS)
+        {
+            return Self { from: Some(from), until: Some(until) };
+        }
+        Self { from: None, until: None }
+    }
+
+    /// A silence extends a window that has begun, and is shown instead of a later one.
+    fn with_silence(self, silence_end: WallTime, now: WallTime) -> Self {
+        if let Some(from) = self.from
+            && let Some(until) = self.until
+            && from <= now
+        {
+            return Self { from: Some(from), until: Some(until.max(silence_end)) };
+        }
+        Self { from: None, until: Some(silence_end) }
     }
 }
