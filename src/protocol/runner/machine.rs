@@ -478,9 +478,22 @@ impl Machine {
         self.effects.file.clone_from(&files.running);
     }
 
+    /// The daemon acknowledges a state by repeating it. Under a lease, `Done` therefore waits until
+    /// the last report is acknowledged, or the acknowledgement of an earlier `Done` would count.
+    fn undo_to_report(&self, observed: &Observations) -> RunnerUndo {
+        let undo = self.undo(observed);
+        if undo != RunnerUndo::Done || self.lease.is_none() {
+            return undo;
+        }
+        match self.session.as_ref().and_then(|session| session.report.as_ref()) {
+            Some(last) if last.undo != self.situation.undo => last.undo,
+            Some(_) | None => undo,
+        }
+    }
+
     /// Reports the state, and asks for the lease or gives it up once the daemon knows that state.
     fn update_daemon(&mut self, observed: &Observations, now: Moment, wall_ms: u64) {
-        let undo = self.undo(observed);
+        let undo = self.undo_to_report(observed);
         let is_noted = self.session.is_none() || self.situation.undo == undo;
         if let Some(lease) = self.lease
             && self.may_end(lease, observed, now)

@@ -8,8 +8,13 @@ use super::plan::Plan;
 use super::scenario::{set_sick, transfer};
 use super::steps::Resource;
 use super::world::{NODES, World, millis, seconds};
-use crate::runner::messages::LocalService;
+use crate::runner::effects::{DaemonOrder, Input, Observations};
+use crate::runner::lease::Limits;
+use crate::runner::machine::Machine;
+use crate::runner::messages::{LocalService, RunnerUndo, Situation};
+use crate::runner::record::FoundRecord;
 use crate::tests::sim::random::Draw;
+use crate::types::Moment;
 
 /// A cluster whose services run, and its master.
 fn settled(stop_takes: Duration) -> (World, usize) {
@@ -53,4 +58,26 @@ fn a_handover_just_after_the_first_failure_of_a_check_does_not_erase_that_failur
     world.run_for(seconds(60), |_| {});
     assert!(world.hosts[next].steps.serves(Resource::Disk));
     assert!(disk_report(&world.hosts[master]).has_failed_run);
+}
+
+/// R85: a daemon that saw the lease end between the two reports would call the handover off.
+#[test]
+fn a_stop_just_after_a_start_ends_the_lease_only_once_the_daemon_has_both_reports() {
+    let now = Moment::default();
+    let kill = now.after(seconds(5));
+    let record = FoundRecord::Intact(Default::default());
+    let mut machine = Machine::new(record, Box::new(|_, _, _| Vec::new()));
+    let mut ends_lease = |input, has_permanent_addresses| {
+        machine.handle(input, now);
+        let observed = Observations { has_permanent_addresses, ..Observations::default() };
+        let orders = machine.advance(&observed, now, 1).daemon;
+        orders.iter().any(|it| matches!(it, DaemonOrder::EndLease { .. }))
+    };
+    let acknowledge = |undo| Input::Situation(Situation { undo, ..Situation::default() });
+    assert!(!ends_lease(acknowledge(RunnerUndo::Done), false));
+    assert!(!ends_lease(Input::Loaded(Ok(Default::default())), false));
+    assert!(!ends_lease(Input::Granted { term: 1, limits: Limits { until: kill, kill } }, true));
+    assert!(!ends_lease(Input::Stop { term: 1, kill }, false));
+    assert!(!ends_lease(acknowledge(RunnerUndo::Pending(1)), false));
+    assert!(ends_lease(acknowledge(RunnerUndo::Done), false));
 }
