@@ -277,10 +277,8 @@ impl Node {
             }
             Input::Condition(fitness) => {
                 let old = core::mem::replace(&mut self.voter.fitness, fitness);
-                if let Role::Master(master) = &mut self.role
-                    && old.unfitness != self.voter.fitness.unfitness
-                {
-                    master.on_fitness_change(&mut self.voter, now);
+                if let Role::Master(master) = &mut self.role {
+                    master.on_fitness(&mut self.voter, &old, now);
                 }
             }
             Input::Sampled { began } => self.voter.sampled(began),

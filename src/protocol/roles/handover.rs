@@ -318,12 +318,12 @@ impl HandoverCheck<'_> {
         choices: Option<&[Choice]>,
         max_lag: Option<u64>,
     ) -> Vec<NodeId> {
-        let all = self.candidates().filter(|id| self.check_fence(id).is_ok());
         let Some(choices) = choices else {
+            let all = self.candidates().filter(|id| self.check_fence(id).is_ok());
             return all.filter(|id| self.check_within(id, max_lag).is_ok()).cloned().collect();
         };
-        let mut chosen: Vec<&Choice> = all
-            .filter(|id| self.check_apart_from_failures(id, max_lag).is_ok())
+        let mut chosen: Vec<&Choice> = self
+            .available_within(max_lag)
             .filter_map(|id| choices.iter().find(|choice| choice.id == *id))
             .collect();
         chosen.sort_by_key(|choice| choice.prospect);
@@ -332,12 +332,13 @@ impl HandoverCheck<'_> {
 
     /// The nodes among which the placement chooses.
     pub(crate) fn available(&self) -> Vec<NodeId> {
-        let max_lag = self.voter.lag_limit();
+        self.available_within(self.voter.lag_limit()).cloned().collect()
+    }
+
+    fn available_within(&self, max_lag: Option<u64>) -> impl Iterator<Item = &NodeId> {
         self.candidates()
-            .filter(|id| self.check_apart_from_failures(id, max_lag).is_ok())
+            .filter(move |id| self.check_apart_from_failures(id, max_lag).is_ok())
             .filter(|id| self.check_fence(id).is_ok())
-            .cloned()
-            .collect()
     }
 
     /// The choices for a hook or a program that keeps failing. It asks again after each failure.

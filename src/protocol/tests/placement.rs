@@ -6,6 +6,7 @@ use core::time::Duration;
 use super::failed_runs::{before_a_failback, outdated, with_web};
 use super::fitness::{crashed, failing, has_crashed, report};
 use super::test_cluster::{A, B, C, TestCluster};
+use super::undoing::slow;
 use crate::fitness::{Fitness, ServiceFitness, Unfitness};
 use crate::membership::Policy;
 use crate::outlook::NextStep;
@@ -244,4 +245,66 @@ fn a_broken_master_tries_a_node_on_which_every_service_has_failed_earlier() {
     report(&mut cluster, [broken, failing(ALL), marked(ALL)]);
     cluster.run_for(SECOND * 21);
     assert_eq!(cluster.acting(), Some(C));
+}
+
+/// The masters that follow until `sound` leads, while `cache` fails its `health` on any other master.
+fn masters_until(cluster: &mut TestCluster, sound: usize) -> Vec<usize> {
+    let mut master = cluster.acting().unwrap();
+    let mut masters = Vec::new();
+    while master != sound && masters.len() < 4 {
+        cluster.report_fitness(master, failing(&["cache"]));
+        cluster.await_that("it moves", |it| it.acting().is_some_and(|node| node != master));
+        cluster.report_fitness(master, failing(&[]));
+        master = cluster.acting().unwrap();
+        masters.push(master);
+    }
+    masters
+}
+
+/// A cluster whose `cache` has been down on `A` for 20 s, while no other node could run it.
+fn after_twenty_seconds_down() -> TestCluster {
+    let mut cluster = TestCluster::led_by_a(3);
+    report(&mut cluster, [crashed(), failing(&["cache"]), failing(&["cache"])]);
+    cluster.assert_only_acting(A, SECOND * 20);
+    cluster
+}
+
+/// R200
+#[test]
+fn two_nodes_that_only_look_better_do_not_pass_over_the_least_recently_tried() {
+    let mut cluster = after_twenty_seconds_down();
+    report(&mut cluster, [crashed(), failing(&[]), failing(&[])]);
+    cluster.await_master(B);
+    cluster.report_fitness(A, has_crashed());
+    assert_eq!(masters_until(&mut cluster, A), [C, A]);
+}
+
+/// R200
+#[test]
+fn a_doubtful_successor_that_restarts_during_the_handover_is_tried_again_soon() {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.set_hooks(slow(SECOND * 3));
+    report(&mut cluster, [crashed(), has_crashed(), failing(&["cache"])]);
+    cluster.run_for(SECOND * 21);
+    cluster.crash(B);
+    cluster.run_for(SECOND * 5);
+    assert_eq!(cluster.acting(), Some(A));
+    cluster.start(B);
+    cluster.report_fitness(B, has_crashed());
+    cluster.run_for(MINUTE);
+    assert_eq!(cluster.acting(), Some(B));
+}
+
+/// R200
+#[test]
+fn the_next_master_knows_of_a_crash_that_was_over_between_two_heartbeats() {
+    let mut cluster = after_twenty_seconds_down();
+    let mut with_web_down = crashed();
+    with_web_down.services.get_mut("web").unwrap().is_down = true;
+    cluster.report_fitness(A, with_web_down);
+    cluster.report_fitness(A, crashed());
+    cluster.report_fitness(B, failing(&[]));
+    let broken: [&[&str]; 3] = [&["cache"], &["web"], &[]];
+    let masters = masters(&moves(&mut cluster, broken, MINUTE));
+    assert_eq!(masters, [B], "A has broken cache during the outage of web");
 }

@@ -2,7 +2,7 @@
 
 use super::Master;
 use crate::data::effects::StopReason;
-use crate::data::fitness::Unfitness;
+use crate::data::fitness::{Fitness, Unfitness};
 use crate::data::outlook::NextStep;
 use crate::data::types::{Moment, NodeId};
 use crate::roles::handover::Plan;
@@ -11,14 +11,22 @@ use crate::state::selection::failback;
 use crate::state::selection::placement::{self, Placement};
 
 impl Master {
-    /// Plans at once: a crashed service may be restarted before the next heartbeat, and a runner
-    /// that was told to exit does not wait for the master (R178).
-    pub(crate) fn on_fitness_change(&mut self, voter: &mut NodeState, now: Moment) {
-        self.has_begun_to_leave = voter.fitness.unfitness == Some(Unfitness::Leaving);
+    /// Plans and reports at once: a crashed service may be restarted before the next heartbeat, and
+    /// a runner that was told to exit does not wait for the master (R178).
+    pub(crate) fn on_fitness(&mut self, voter: &mut NodeState, old: &Fitness, now: Moment) {
+        let has_changed = old.unfitness != voter.fitness.unfitness;
+        if has_changed {
+            self.has_begun_to_leave = voter.fitness.unfitness == Some(Unfitness::Leaving);
+        }
+        if !self.is_undecided() {
+            return;
+        }
         let has_crashed = voter.fitness.services.values().any(|it| it.has_failed_run);
-        if (self.has_begun_to_leave || has_crashed) && self.is_undecided() {
+        if has_changed && (self.has_begun_to_leave || has_crashed) {
             voter.watch_outages(now);
             self.consider_move(voter, now);
+            self.heartbeat_all_peers(voter, now);
+        } else if voter.activity.is_acting() && has_service_gone_down(old, &voter.fitness) {
             self.heartbeat_all_peers(voter, now);
         }
     }
@@ -113,4 +121,9 @@ impl Master {
             self.won_at.after(voter.dead_after() * 2)
         }
     }
+}
+
+fn has_service_gone_down(old: &Fitness, new: &Fitness) -> bool {
+    let mut down = new.services.iter().filter(|(_, it)| it.is_down);
+    down.any(|(name, _)| old.services.get(name).is_none_or(|it| !it.is_down))
 }

@@ -13,6 +13,8 @@
 //! | has failed in this outage, and a service works here | at four times that age, and after 5 minutes |
 //! | has broken a service in this outage that works here | never |
 //!
+//! A move that is due interrupts the services anyway, and so goes to the least recently tried node.
+//!
 //! `decide` is that table. `suitability` has what a node reports about itself, and the order
 //! that follows from it for handovers, elections and the status. `outages` has what each node has
 //! seen of the masters so far, and `knowledge` collects both from the state of a node.
@@ -157,19 +159,19 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
     let failed_ago = Reverse(last_failure.map_or(Duration::MAX, |at| facts.now.waited_since(at)));
 
     let mut due = facts.earliest.latest(outage.on_master_since);
+    let mut turn = due;
     if !looks_better {
         due = due.latest(outage.on_master_since.after(TRY_AFTER));
+        turn = turn.latest(outage.began.after(TRY_AFTER));
     }
-    let mut turn = due;
     let prospect = if was_tried {
         let wait = if !facts.has_working_service {
             RetryWait::Harmless
-        } else if looks_better {
+        } else if looks_better || !facts.history.was_seen_failing(&candidate.id, outage.began) {
             RetryWait::Promising
         } else {
             RetryWait::Harmful
         };
-        turn = turn.latest(wait.end(outage, last_failure?));
         let last_move = facts.history.last_failure_beside(facts.master)?;
         due = due.latest(wait.end(outage, last_move));
         Prospect::Retry { failed_ago }
@@ -186,7 +188,8 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
 enum RetryWait {
     /// No service works on the master, so the move interrupts nothing.
     Harmless,
-    /// The node looks better again. But a probe may fail on whichever node has the traffic.
+    /// The node looks better again, or its handover was called off. But a probe may fail on
+    /// whichever node has the traffic, and the next handover may be called off too.
     Promising,
     /// The move interrupts a working service for a node that looks no better.
     Harmful,

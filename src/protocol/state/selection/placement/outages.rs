@@ -33,6 +33,9 @@ pub(crate) enum Workload {
 pub(crate) struct OutageHistory {
     open: BTreeMap<Workload, Outage>,
     failures: BTreeMap<NodeId, BTreeMap<Workload, Failure>>,
+    /// When something was last down on each master. `failures` also has the handovers that came to
+    /// nothing.
+    seen_failing: BTreeMap<NodeId, Moment>,
 }
 
 #[derive(Clone, Hash, Debug)]
@@ -79,6 +82,10 @@ impl OutageHistory {
             .map(|(workload, _)| workload)
     }
 
+    pub(crate) fn was_seen_failing(&self, node: &NodeId, since: Moment) -> bool {
+        self.seen_failing.get(node).is_some_and(|at| at.has_surely_reached(since))
+    }
+
     pub(crate) fn last_failure_on(&self, node: &NodeId) -> Option<Moment> {
         self.failures.get(node)?.values().map(|it| it.at).reduce(Moment::latest)
     }
@@ -104,6 +111,7 @@ impl OutageHistory {
                 outage.on_master_since = now;
             }
             outage.last_doubt = now;
+            self.seen_failing.insert(master.clone(), now);
         }
         self.note_try(master, down, now);
         self.open.retain(|workload, outage| {
@@ -169,6 +177,7 @@ impl OutageHistory {
 
     /// Keeps only what orders the nodes in the next outage: the last failure of each of `voters`.
     pub(crate) fn prune(&mut self, voters: &[NodeId]) {
+        self.seen_failing.clear();
         self.failures.retain(|node, _| voters.contains(node));
         for failures in self.failures.values_mut() {
             let last = failures.values().map(|it| it.at).reduce(Moment::latest);

@@ -233,7 +233,7 @@ fn move_due(host: &Host, workload: Workload, history: &History) -> Option<TrueTi
     }
     // One restart comes before any move.
     if seen.failures[history.master] == 1 {
-        due = due.max(failing_since.after(restart_takes(workload, history)));
+        due = due.max(failing_since.max(seen.went_down_at).after(restart_takes(workload, history)));
     }
     Some(due)
 }

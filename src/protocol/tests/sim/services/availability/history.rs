@@ -41,6 +41,8 @@ pub(super) struct WorkloadHistory {
     pub(super) failing_since: Option<TrueTime>,
     /// Whether it has gone down in this term, and does not run again yet.
     pub(super) awaits_restart: bool,
+    /// When it last went down on a master. Its `health` may have been failing for longer.
+    pub(super) went_down_at: TrueTime,
     /// When its `health` last failed on a master.
     pub(super) unhealthy_at: TrueTime,
     /// Nodes notice a recovery at different times, and a node that restarts forgets an outage. So
@@ -87,7 +89,10 @@ impl History {
                 let seen = &mut self.workloads[workload as usize];
                 seen.is_suspect[host.index] = true;
                 seen.failures[host.index] += u32::from(self.is_serving);
-                seen.awaits_restart |= host.index == self.master;
+                if host.index == self.master {
+                    seen.awaits_restart = true;
+                    seen.went_down_at = now;
+                }
             }
         }
         for &workload in self.plan.workloads {

@@ -273,14 +273,9 @@ impl Handover {
         }
         bus.count("a second try beside a working service");
         let age = self.last_move.since(outage.began).saturating_sub(REACTION);
-        // A move that is due for a rival interrupts the services anyway. It may go to a node whose
-        // own wait is over, which would otherwise be passed over for ever.
-        let has_waited = seen.failed_at[target.index].is_some_and(|at| {
-            let age = at.since(outage.began).saturating_sub(REACTION);
-            history.now.since(at) + REACTION >= harmful_wait(age)
-        });
-        let wait =
-            if looks_better || has_better_rival && has_waited { age } else { harmful_wait(age) };
+        // A move that is due for a rival interrupts the services anyway. It may go to this node,
+        // which `check_rotation` forbids to pass over.
+        let wait = if looks_better || has_better_rival { age } else { harmful_wait(age) };
         if history.now.since(self.last_move) + REACTION < wait {
             return Err("a workload that works is interrupted for another try too soon");
         }
