@@ -361,8 +361,12 @@ impl MasterSession {
         while self.driver.due(self.id).is_some() {
             let mut groups = Cgroup::populated(&owner);
             groups.retain(PopulatedCgroup::is_left_behind);
-            // The first failure ends this pass.
-            let refused = groups.iter().rev().find_map(|found| found.group.kill().err());
+            let mut refused = None;
+            for found in &groups {
+                if let Err(error) = found.group.kill() {
+                    refused = Some(error);
+                }
+            }
             let now = clock::now();
             if groups.is_empty() && now.has_surely_reached(due.kill.after(due.kill_time)) {
                 return;
