@@ -186,7 +186,7 @@ fn reason(status: &Status) -> String {
         TermEnd::ByHand => format!("handed over by {id}: requested by an operator"),
         TermEnd::Failback => format!("handed over by {id}: failback"),
         TermEnd::Released => format!("{id} gave up mastership"),
-        TermEnd::Stopped(why) => format!("{id} stopped: {why}"),
+        TermEnd::Stopped(why) => format!("{id} gave up mastership: {why}"),
     });
     // A node that was told of a master usually receives its heartbeats a moment later.
     let is_direct =
