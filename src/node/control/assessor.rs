@@ -7,7 +7,6 @@ use crossbeam_channel::{bounded, never, select};
 use quorate_config::assessment::{self, SelfReports};
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::SelfReport;
-use quorate_protocol::status::CurrentRole;
 use quorate_supervisor::child_limits;
 use quorate_system::clock::pause;
 
@@ -16,7 +15,7 @@ use crate::core::driver::Notice;
 
 /// The interval of assessments while nothing happens.
 const ASSESS_EVERY: Duration = Duration::from_secs(2);
-/// The same on a master whose report is empty and has not changed, unless an extension watches the
+/// The same on a node whose report is empty and has not changed, unless an extension watches the
 /// cluster. The service runner is asked for a sign of life no more often than that anyway.
 const IDLE_EVERY: Duration = Duration::from_secs(5);
 /// The pause after an event, in which the events of one failover gather.
@@ -27,7 +26,8 @@ impl Control {
     pub(crate) fn run_assessor(&self) {
         // The election goes first.
         child_limits::restore_priority();
-        let [(on_event, events), (on_change, changes)] = [bounded(1), bounded(1)];
+        let (on_event, events) = bounded(1);
+        let (on_change, changes) = bounded(1);
         // One slot each: if it is full, the thread is about to wake anyway.
         self.driver.subscribe(move |notice| {
             if matches!(notice, Notice::Events | Notice::Committed(_)) {
@@ -75,10 +75,12 @@ impl Control {
     }
 }
 
-/// Whether this node is a master that hears all voters, and has nothing to report or to wait for.
+/// Whether this node knows a master, hears all voters, and has nothing to report or to wait for.
 fn is_set_up(status: &StatusReport, own: &SelfReport) -> bool {
-    status.role == CurrentRole::Master
+    let awaits_hook =
+        status.is_master(&status.node) && own.hooks_term.is_some_and(|term| term != status.term);
+    status.master.is_some()
         && status.peers.iter().all(|peer| peer.heard || !peer.votes())
         && own.findings.is_empty()
-        && own.hooks_term.is_none_or(|term| term == status.term)
+        && !awaits_hook
 }
