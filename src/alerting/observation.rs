@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize, Serializer};
 pub const DETAIL_BYTES_MAX: usize = 1024;
 /// Most measurements of one probe.
 pub const MEASUREMENTS_MAX: usize = 24;
+/// Separates the warnings in the reason of a result. It is part of the wire protocol: the master
+/// splits the reasons of all releases at it.
+pub const WARNING_SEPARATOR: &str = "; ";
 
 /// What a probe found.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

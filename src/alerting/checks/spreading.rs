@@ -9,6 +9,7 @@ use quorate_protocol::time::WallTime;
 use crate::checks::incidents::Ballot;
 use crate::config::CheckPolicy;
 use crate::mutant::{MonitorRule, keeps};
+use crate::observation::WARNING_SEPARATOR;
 use crate::policy::causes::{CAUSES_MAX, add_cause, has_been_quiet, tell_again};
 use crate::probing::reports::SILENT_AFTER;
 use crate::record::{Incident, IncidentCause};
@@ -63,7 +64,7 @@ pub(super) fn follow_warning(incident: &mut Incident, ballot: &Ballot<'_>, now: 
 
 /// The warnings that a probe has listed in its `reason`.
 fn causes_in(reason: &str) -> Vec<IncidentCause> {
-    reason.split("; ").map(|text| IncidentCause::new("", text, None)).collect()
+    reason.split(WARNING_SEPARATOR).map(|text| IncidentCause::new("", text, None)).collect()
 }
 
 fn is_reported_by_most(cause: &IncidentCause, ballot: &Ballot<'_>) -> bool {

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use evidence::Evidence;
 use own_time::OwnTime;
-use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
+use quorate_alerting::observation::{ProbeOutcome, ProbeResult, WARNING_SEPARATOR};
 use quorate_config::settings::duration;
 use quorate_config::settings::probe_kinds::WarningIs;
 use quorate_node::probes::{ProbeFinding, process, unit};
@@ -40,9 +40,9 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let (outcome, reason) = match finding {
         Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
         Ok(_) if probe.warning == Some(WarningIs::Down) => {
-            (ProbeOutcome::Down, evidence.warnings.join("; "))
+            (ProbeOutcome::Down, evidence.warnings.join(WARNING_SEPARATOR))
         }
-        Ok(_) => (ProbeOutcome::Warning, evidence.warnings.join("; ")),
+        Ok(_) => (ProbeOutcome::Warning, evidence.warnings.join(WARNING_SEPARATOR)),
         Err(error) if error.is_local => (ProbeOutcome::Error, error.message),
         Err(error) => (ProbeOutcome::Down, error.message),
     };
