@@ -29,6 +29,12 @@ exec sleep 3600
 const JOB: &str = r#"echo "$QUORATE_NODE $QUORATE_JOB" >>"$0/jobs""#;
 
 #[test]
+fn a_cluster_of_0_11_0_with_a_small_witness_loses_and_repeats_nothing() {
+    let (Some(full), Some(small)) = (program("0.11.0"), small_program("0.11.0")) else { return };
+    upgrade_from(&full, &small);
+}
+
+#[test]
 fn a_cluster_of_0_10_0_with_a_small_witness_loses_and_repeats_nothing() {
     let (Some(full), Some(small)) = (program("0.10.0"), small_program("0.10.0")) else { return };
     upgrade_from(&full, &small);
