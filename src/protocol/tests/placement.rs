@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use super::failed_runs::{before_a_failback, outdated, with_web};
-use super::fitness::{crashed, failing, has_crashed, report};
+use super::fitness::{crashed, failing, has_crashed, report, transfer};
 use super::test_cluster::{A, B, C, TestCluster};
 use super::undoing::slow;
 use crate::fitness::{Fitness, ServiceFitness, Unfitness};
@@ -281,16 +281,15 @@ fn two_nodes_that_only_look_better_do_not_pass_over_the_least_recently_tried() {
 
 /// R200
 #[test]
-fn a_doubtful_successor_that_restarts_during_the_handover_is_tried_again_soon() {
+fn a_doubtful_successor_that_is_cut_off_during_the_handover_is_tried_again_soon() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.set_hooks(slow(SECOND * 3));
     report(&mut cluster, [crashed(), has_crashed(), failing(&["cache"])]);
     cluster.run_for(SECOND * 21);
-    cluster.crash(B);
-    cluster.run_for(SECOND * 5);
+    cluster.isolate(B);
+    cluster.run_for(SECOND * 10);
     assert_eq!(cluster.acting(), Some(A));
-    cluster.start(B);
-    cluster.report_fitness(B, has_crashed());
+    cluster.heal();
     cluster.run_for(MINUTE);
     assert_eq!(cluster.acting(), Some(B));
 }
@@ -307,4 +306,22 @@ fn the_next_master_knows_of_a_crash_that_was_over_between_two_heartbeats() {
     let broken: [&[&str]; 3] = [&["cache"], &["web"], &[]];
     let masters = masters(&moves(&mut cluster, broken, MINUTE));
     assert_eq!(masters, [B], "A has broken cache during the outage of web");
+}
+
+/// R200
+#[test]
+fn the_wait_for_a_second_try_counts_from_a_move_that_was_no_repair() {
+    let mut cluster = TestCluster::led_by_a(3);
+    report(&mut cluster, [failing(&["cache"]), failing(&[]), failing(&[])]);
+    cluster.await_master(B);
+    cluster.report_fitness(A, failing(&[]));
+    cluster.run_for(SECOND * 40);
+    cluster.ask(B, transfer(C));
+    cluster.await_master(C);
+    cluster.report_fitness(B, failing(&["cache"]));
+    cluster.run_for(SECOND);
+    cluster.report_fitness(C, crashed());
+    cluster.assert_only_acting(C, SECOND * 30);
+    cluster.run_for(SECOND * 20);
+    assert_eq!(cluster.acting(), Some(A));
 }

@@ -172,7 +172,7 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
         } else {
             RetryWait::Harmful
         };
-        let last_move = facts.history.last_failure_beside(facts.master)?;
+        let last_move = facts.history.last_move(facts.master)?;
         due = due.latest(wait.end(outage, last_move));
         Prospect::Retry { failed_ago }
     } else if looks_better {

@@ -36,6 +36,8 @@ pub(crate) struct OutageHistory {
     /// When something was last down on each master. `failures` also has the handovers that came to
     /// nothing.
     seen_failing: BTreeMap<NodeId, Moment>,
+    /// When each node was last master during an outage.
+    seen_leading: BTreeMap<NodeId, Moment>,
 }
 
 #[derive(Clone, Hash, Debug)]
@@ -90,10 +92,12 @@ impl OutageHistory {
         self.failures.get(node)?.values().map(|it| it.at).reduce(Moment::latest)
     }
 
-    /// The time of the last failure on any node other than `master`.
-    pub(crate) fn last_failure_beside(&self, master: &NodeId) -> Option<Moment> {
+    /// When any node other than `master` last led or was tried.
+    pub(crate) fn last_move(&self, master: &NodeId) -> Option<Moment> {
         let others = self.failures.keys().filter(|node| *node != master);
-        others.filter_map(|node| self.last_failure_on(node)).reduce(Moment::latest)
+        let tries = others.filter_map(|node| self.last_failure_on(node));
+        let predecessors = self.seen_leading.iter().filter(|(node, _)| *node != master);
+        tries.chain(predecessors.map(|(_, at)| *at)).reduce(Moment::latest)
     }
 
     /// `down` does not work on `master`, and everything else does.
@@ -117,6 +121,9 @@ impl OutageHistory {
         self.open.retain(|workload, outage| {
             now.waited_since(outage.last_doubt) < workload.recovered_after()
         });
+        if self.has_outage() {
+            self.seen_leading.insert(master.clone(), now);
+        }
     }
 
     /// It is not known what works, so this time ends no outage.
@@ -178,6 +185,7 @@ impl OutageHistory {
     /// Keeps only what orders the nodes in the next outage: the last failure of each of `voters`.
     pub(crate) fn prune(&mut self, voters: &[NodeId]) {
         self.seen_failing.clear();
+        self.seen_leading.clear();
         self.failures.retain(|node, _| voters.contains(node));
         for failures in self.failures.values_mut() {
             let last = failures.values().map(|it| it.at).reduce(Moment::latest);
