@@ -13,7 +13,7 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
 use quorate_config::wire::services::{ServiceProblem, ServiceReport, ServiceState};
-use quorate_protocol::membership::ClusterConfig;
+use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_system::clock;
 
@@ -141,21 +141,25 @@ pub(super) fn service_samples(
     services: &[ServiceReport],
     config: &ClusterConfig,
 ) -> Vec<ServiceSample> {
-    let is_suspended = config.maintenance.as_ref().is_some_and(|it| it.stops);
-    let sample = |service: &ServiceReport| {
-        let condition = match service.outage() {
-            _ if is_suspended || service.pending || service.state == ServiceState::Stopped => {
-                ServiceCondition::Stopped
-            }
-            None if service.state == ServiceState::Running => ServiceCondition::Running,
-            _ if config.maintenance.is_some() => ServiceCondition::Maintained,
-            Some(why) => ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX)),
-            None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
-            None => ServiceCondition::Starting,
-        };
-        let is_missing = service.node.is_none()
-            && service.nodes.iter().any(|it| it.problem == Some(ServiceProblem::Missing));
-        ServiceSample { name: service.name.as_str().into(), condition, is_missing }
+    services.iter().map(|service| service_sample(service, config.maintenance.as_ref())).collect()
+}
+
+pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -> ServiceSample {
+    let is_suspended = maintenance.is_some_and(|it| it.stops);
+    // A new master has not begun the start yet. An alert of this moment could name no cause.
+    let awaits_start = service.state == ServiceState::Idle && service.reason.is_none();
+    let condition = match service.outage() {
+        _ if is_suspended || service.pending || service.state == ServiceState::Stopped => {
+            ServiceCondition::Stopped
+        }
+        None if service.state == ServiceState::Running => ServiceCondition::Running,
+        _ if maintenance.is_some() => ServiceCondition::Maintained,
+        _ if awaits_start => ServiceCondition::Starting,
+        Some(why) => ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX)),
+        None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
+        None => ServiceCondition::Starting,
     };
-    services.iter().map(sample).collect()
+    let is_missing = service.node.is_none()
+        && service.nodes.iter().any(|it| it.problem == Some(ServiceProblem::Missing));
+    ServiceSample { name: service.name.as_str().into(), condition, is_missing }
 }

@@ -1,5 +1,6 @@
 //! The assessment: what "all is well" needs, which cause comes first, and what becomes an incident.
 
+use quorate_alerting::cluster::services::ServiceCondition;
 use quorate_alerting::record::Subject;
 use quorate_cli::commands::service_watch::check_advice;
 use quorate_cli::query::render;
@@ -18,7 +19,7 @@ use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{
     LocalService, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
-use quorate_monitor::daemon::samples::sample;
+use quorate_monitor::daemon::samples::{sample, service_sample};
 
 use super::reports::{follower, full_disk, peer};
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
@@ -66,7 +67,6 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
     }
 }
 
-/// The status with its findings, where no node has anything to report but its disk.
 /// What bravo knows.
 struct Scene {
     status: StatusReport,
@@ -761,4 +761,14 @@ fn a_finding_that_a_node_has_worded_about_itself_names_that_node() {
     let doubt = Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on("charlie");
     let status = Scene::changed(|it| it.report("charlie").findings.push(doubt)).assessed();
     assert_eq!(status.findings[0].message, "alpha has a cluster.yaml that does not list charlie");
+}
+
+#[test]
+fn an_idle_service_of_the_master_counts_as_starting_unless_something_prevents_its_start() {
+    let mut web = Scene::changed(|_| {}).status.services.remove(0);
+    web.state = ServiceState::Idle;
+    assert_eq!(service_sample(&web, None).condition, ServiceCondition::Starting);
+    web.reason = Some("its file has a mistake".into());
+    let down = ServiceCondition::Down("it runs nowhere: its file has a mistake".into());
+    assert_eq!(service_sample(&web, None).condition, down);
 }
