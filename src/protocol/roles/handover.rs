@@ -301,14 +301,20 @@ impl HandoverCheck<'_> {
         self.first(Result::is_ok)
     }
 
-    /// The best node for `plan`. Nothing is stopped for a choice whose probes have become worse.
+    /// The best node for `plan`. Nothing is stopped for a choice whose probes have become worse,
+    /// nor if all nodes for which the move was due have dropped out.
     fn best_for(&self, plan: &Plan) -> Option<NodeId> {
         let Some(mut choices) = plan.choices.clone() else { return self.best() };
         choices.retain(|choice| {
             let ruled_out = self.voter.suitability(&choice.id).ruled_out();
             ruled_out.is_some_and(|it| it.is_subset(&choice.ruled_out))
         });
-        self.successors(Some(&choices), self.voter.lag_limit()).into_iter().next()
+        let successors = self.successors(Some(&choices), self.voter.lag_limit());
+        let is_due = choices.iter().any(|it| it.is_due(self.now) && successors.contains(&it.id));
+        if !is_due {
+            return None;
+        }
+        successors.into_iter().next()
     }
 
     /// The nodes that could take over, the best first: among `choices`, or else among all that are

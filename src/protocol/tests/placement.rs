@@ -325,3 +325,37 @@ fn the_wait_for_a_second_try_counts_from_a_move_that_was_no_repair() {
     cluster.run_for(SECOND * 20);
     assert_eq!(cluster.acting(), Some(A));
 }
+
+/// R200
+#[test]
+fn a_move_is_dropped_if_the_node_for_which_it_was_due_turns_out_to_fail_too() {
+    let mut cluster = after_twenty_seconds_down();
+    cluster.report_fitness(B, failing(&[]));
+    cluster.await_master(B);
+    report(&mut cluster, [has_crashed(), failing(&[]), failing(&[])]);
+    cluster.run_for(SECOND * 25);
+    cluster.report_fitness(B, crashed());
+    cluster.report_fitness(C, failing(&["cache"]));
+    cluster.assert_only_acting(B, MINUTE);
+}
+
+/// R200
+#[test]
+fn a_successor_that_was_passed_over_does_not_wait_for_the_tries_of_other_nodes() {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.set_hooks(slow(SECOND * 3));
+    report(&mut cluster, [failing(&["cache"]), failing(&[]), failing(&[])]);
+    cluster.await_that("A stops", |it| it.status(A).stopping_master.is_some());
+    cluster.isolate(B);
+    cluster.report_fitness(B, failing(&["cache"]));
+    cluster.run_for(SECOND * 20);
+    assert_eq!(cluster.acting(), Some(C));
+    cluster.heal();
+    cluster.report_fitness(A, failing(&[]));
+    cluster.run_for(SECOND * 25);
+    cluster.report_fitness(C, failing(&["cache"]));
+    cluster.await_master(A);
+    report(&mut cluster, [failing(&["cache"]), failing(&[]), failing(&["cache"])]);
+    cluster.run_for(SECOND * 20);
+    assert_eq!(cluster.acting(), Some(B));
+}

@@ -97,6 +97,12 @@ pub(crate) struct Choice {
     turn: Moment,
 }
 
+impl Choice {
+    pub(crate) fn is_due(&self, now: Moment) -> bool {
+        now.has_surely_reached(self.due)
+    }
+}
+
 /// Why a node is chosen, the best reason first. `failed_ago` puts the least recently tried first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Prospect {
@@ -165,15 +171,18 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
         turn = turn.latest(outage.began.after(TRY_AFTER));
     }
     let prospect = if was_tried {
+        let was_called_off = !facts.history.was_seen_failing(&candidate.id, outage.began);
         let wait = if !facts.has_working_service {
             RetryWait::Harmless
-        } else if looks_better || !facts.history.was_seen_failing(&candidate.id, outage.began) {
+        } else if looks_better || was_called_off {
             RetryWait::Promising
         } else {
             RetryWait::Harmful
         };
-        let last_move = facts.history.last_move(facts.master)?;
-        due = due.latest(wait.end(outage, last_move));
+        // The tries of other nodes do not postpone one that has not had its chance yet.
+        let since =
+            if was_called_off { last_failure } else { facts.history.last_move(facts.master) };
+        due = due.latest(wait.end(outage, since?));
         Prospect::Retry { failed_ago }
     } else if looks_better {
         Prospect::KnownBetter
