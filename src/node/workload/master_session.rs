@@ -62,6 +62,8 @@ pub(crate) struct MasterSession {
     is_service_runner: bool,
     /// Whether the client was sent a `Stop` since its grant.
     is_stopping: bool,
+    /// Until when the messages that precede a `Stop` allow the client to start something.
+    may_start_until: Moment,
     job: JobSession,
 }
 
@@ -140,6 +142,7 @@ impl MasterSession {
             due: None,
             is_service_runner: false,
             is_stopping: false,
+            may_start_until: Moment::default(),
             job,
         })
     }
@@ -206,6 +209,9 @@ impl MasterSession {
         if matches!(response, Response::Stop { .. }) {
             self.is_stopping = true;
         }
+        if let LeaseUpdate::Granted(span) | LeaseUpdate::Extended(span) = lease_update {
+            self.may_start_until = self.may_start_until.latest(span.until);
+        }
         self.due = match lease_update {
             LeaseUpdate::Stop { kill, .. } | LeaseUpdate::Drain { kill, .. } => {
                 self.driver.due(self.id).map(|due| KillDeadline { kill, ..due })
@@ -268,7 +274,14 @@ impl MasterSession {
         }
         let mut reaper = Reaper::new(&tracked_run, due, &self.identity());
         let mut incoming = end.incoming();
-        while !reaper.kill_and_check() {
+        loop {
+            // A planned stop can be over before the lease. A client that has stood still would then
+            // find a valid grant, and start its program before it reads the `Stop` (R34).
+            let could_start =
+                end != SessionEnd::Closed && !clock::now().has_surely_reached(self.may_start_until);
+            if reaper.kill_and_check() && !could_start {
+                break;
+            }
             if incoming == Incoming::Open {
                 incoming = self.receive_for(stream, reaper.pause());
             }

@@ -17,9 +17,10 @@
 //! processes of the run (`process_search`). Only the supervisors of a service runner's other steps
 //! delay that, until the kill deadline at most.
 //!
-//! A client with nothing below it is left alone, even if it is stopped: it starts nothing in a term
-//! that is over. A supervisor that is still waiting for its program is harmless too, but counts as
-//! alive. Its client is woken; if that does not help, the supervisor is killed.
+//! A client with nothing below it is left alone, even if it is stopped: it starts nothing once its
+//! last lease has expired, which its session waits for. A supervisor that is still waiting for its
+//! program is harmless too, but counts as alive. Its client is woken; if that does not help, the
+//! supervisor is killed.
 
 use std::io;
 use std::time::Duration;

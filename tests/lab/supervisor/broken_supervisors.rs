@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use quorate_system::cgroup::Own;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
@@ -12,6 +13,7 @@ use crate::lab::support::extensions::freeze_run;
 use crate::support::polling::{eventually, mentions};
 use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::skipping::skip;
+use crate::support::time_scale::now;
 
 /// A control group whose processes stand still whatever they are sent, until dropped.
 struct Freezer {
@@ -152,11 +154,14 @@ fn a_client_that_never_read_its_grant_does_not_keep_its_node_mute() {
         (open.count() > 6).then_some(())
     });
     front.signal(Signal::STOP);
+    let before_grant = now();
     stage.cluster.node(&master).ask(&["transfer", next]).printed();
     stage.cluster.settles_on(next, &[&master]);
     stage.cluster.node(next).ask(&["transfer", &master]).printed();
     let (again, later) = stage.cluster.settles();
     assert!(again == master && later > term);
+    // With a `dead_after` of 2 s, a grant lasts for longer than this.
+    assert!(now() - before_grant > Duration::from_secs(1), "the unread grant is still valid");
     assert!(stage.terms().is_empty());
     // It goes on as if nothing had been.
     front.signal(Signal::CONT);
