@@ -149,10 +149,11 @@ fn a_client_that_never_read_its_grant_does_not_keep_its_node_mute() {
     let (master, term) = stage.cluster.settles();
     let next = other(&master);
     let mut front = stage.start(next, &["--restart"], "plain");
-    eventually("it waits", || {
-        let open = fs::read_dir(format!("/proc/{}/fd", front.pid().as_raw_nonzero())).ok()?;
-        (open.count() > 6).then_some(())
-    });
+    // Its prepared supervisor shows that it waits, but would make the daemon wake it.
+    let supervisor = keeper_of(front.pid());
+    kill_process(supervisor, Signal::KILL).unwrap();
+    let entry = PathBuf::from(format!("/proc/{}", supervisor.as_raw_nonzero()));
+    eventually("the supervisor is reaped", || (!entry.exists()).then_some(()));
     front.signal(Signal::STOP);
     let before_grant = now();
     stage.cluster.node(&master).ask(&["transfer", next]).printed();
