@@ -9,6 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from lab.process import whole_lines
+
 # Besides the faults of plan.py, in the same weights. Both last until the next heal.
 KINDS = {
     "slow-backup": 8,  # it takes two `dead_after`
@@ -62,7 +64,7 @@ class Resource:
 
     def judge(self) -> tuple[dict[str, int], list[str]]:
         """How often each thing happened, and everything that is wrong."""
-        lines = [line.split() for line in self.log.read_text().splitlines()]
+        lines = [line.split() for line in whole_lines(self.log).splitlines()]
         seen = Counter(what for what, *_ in lines)
         wrong = [
             f"RESOURCE ON TWO NODES: {node} took it in term {term} while {other} held it"

@@ -14,6 +14,7 @@ from typing import Any
 import holding
 from children import signal_quietly
 from lab.holders import Holders
+from lab.process import whole_lines
 
 # Besides the faults of plan.py, in the same weights.
 KINDS = {
@@ -164,6 +165,6 @@ class Services:
         added = sum(count == 1 for address in ADDRESSES for count, _ in self.holders.periods(address))
         if not added:
             wrong.append("no machine ever had an address: nothing was proved")
-        starts = Counter(self.jobs.read_text().splitlines())
+        starts = Counter(whole_lines(self.jobs).splitlines())
         wrong += [f"JOB STARTED {count} TIMES: {slot}" for slot, count in starts.items() if count > 1]
         return {"added": added, "doubled": doubled, "jobs": starts.total()}, wrong

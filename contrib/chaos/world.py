@@ -245,7 +245,7 @@ class World:
     def last_words(self):
         """What daemons said of their own death."""
         for node in self.nodes:
-            for line in (node.home / "log").read_text(errors="replace").splitlines():
+            for line in lab.whole_lines(node.home / "log").splitlines():
                 if ABORT_WORDS.search(line):
                     self.wrong.append(f"{node.name} said: {line}")
         return self.wrong

@@ -15,6 +15,7 @@ from .process import (
     kill_together,
     memory_kib,
     until,
+    whole_lines,
 )
 from .quorate import NAMES, TIMINGS, Node, Quorate, logs_on_failure, settled_master
 
@@ -38,4 +39,5 @@ __all__ = [
     "own_network",
     "settled_master",
     "until",
+    "whole_lines",
 ]

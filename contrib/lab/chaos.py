@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from .monitored import Monitored, Outside
-from .process import until
+from .process import until, whole_lines
 
 Message = dict[str, Any]
 Span = tuple[float, float]
@@ -305,7 +305,7 @@ class Chaos:
             rf"\b{re.escape(name)}(-r\d+)?\b(?!-)|did not reach|is reachable again"
         )
         for node in self.cluster.nodes:
-            for line in (node.home / "log").read_text(errors="replace").splitlines():
+            for line in whole_lines(node.home / "log").splitlines():
                 if subject.search(line) and (stamp := LOG_TIME.search(line)):
                     at = datetime.datetime.fromisoformat(stamp[0]).timestamp()
                     entries.append((at, f"{node.name} logs:{line[stamp.end() :]}"))

@@ -118,3 +118,9 @@ def memory_kib(pids: Iterable[int], field: str = "VmRSS") -> int:
         return int(rest.split()[0]) if rest else fail(f"process {pid} has no memory")
 
     return sum(map(of, pids))
+
+
+def whole_lines(path: Path) -> str:
+    """The text of a file to which another process may be appending, without an incomplete last line."""
+    text = path.read_text(errors="replace")
+    return text[: text.rfind("\n") + 1]

@@ -10,6 +10,7 @@ pub mod any;
 pub mod documents;
 pub mod fixtures;
 pub mod generated;
+pub mod growing_file;
 pub mod loopback;
 pub mod polling;
 pub mod reports;

@@ -16,6 +16,7 @@ use serde_json::Value;
 use crate::support::cluster::{Cluster, report};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::shop::{Shop, edit, has_recorded_delivery};
 
@@ -158,7 +159,7 @@ fn a_small_voter_never_leads_a_cluster_with_checks_and_carries_its_incidents() {
     let shop = Shop::watched_by(cluster.node("bravo"));
     cluster.stop("alpha");
     let masterships = |cluster: &mut Cluster| {
-        let log = fs::read_to_string(cluster.node("alpha").acting_log()).unwrap_or_default();
+        let log = whole_lines(cluster.node("alpha").acting_log()).unwrap_or_default();
         log.lines().filter(|line| line.split_whitespace().nth(1) == Some("begin")).count()
     };
     let before = masterships(&mut cluster);

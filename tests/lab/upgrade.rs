@@ -18,6 +18,7 @@ use crate::lab::support::previous_release;
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, must, run};
+use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::shop::{Shop, has_recorded_delivery};
@@ -79,7 +80,7 @@ fn becomes(cluster: &mut Cluster, name: &str, program: &str) -> (String, u64) {
 /// How many masterships there were, by the nodes' own acting logs.
 fn masterships(cluster: &Cluster) -> usize {
     let begun = |log: PathBuf| {
-        let text = fs::read_to_string(log).unwrap_or_default();
+        let text = whole_lines(log).unwrap_or_default();
         text.lines().filter(|line| line.split_whitespace().nth(1) == Some("begin")).count()
     };
     cluster.nodes.iter().map(|node| begun(node.acting_log())).sum()

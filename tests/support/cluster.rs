@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use super::acting_logs::faults_in;
 use super::cluster_builder::ClusterBuilder;
+use super::growing_file::whole_lines;
 use super::master_poller::{View, Watch};
 use super::node::Node;
 use super::polling::eventually;
@@ -167,7 +168,7 @@ impl Cluster {
     /// Asserts by the nodes' own acting logs, to the nanosecond, what the watch saw by asking.
     fn acted_one_at_a_time(&self) {
         let logs: Vec<PathBuf> = self.nodes.iter().map(Node::acting_log).collect();
-        let read = |log: &PathBuf| std::fs::read_to_string(log).expect("an acting log is text");
+        let read = |log: &PathBuf| whole_lines(log).expect("an acting log is text");
         let faults =
             || faults_in(&logs.iter().filter(|log| log.exists()).map(read).collect::<Vec<_>>());
         // The daemons still run, so one log may be read before the `end` of a handover, and the next

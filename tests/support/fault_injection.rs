@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use super::cluster::Cluster;
 use super::cluster_builder::ClusterBuilder;
 use super::command::run;
+use super::growing_file::whole_lines;
 use super::skipping::skip;
 
 /// What stands between one daemon and the kernel.
@@ -69,7 +70,7 @@ impl Faults {
 
     /// What happened, one line each.
     pub(crate) fn diary(&self) -> String {
-        std::fs::read_to_string(self.place.path().join("orders.log")).unwrap_or_default()
+        whole_lines(self.place.path().join("orders.log")).unwrap_or_default()
     }
 
     fn file(&self) -> PathBuf {

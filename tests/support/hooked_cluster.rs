@@ -10,6 +10,7 @@ use rustix::process::Pid;
 
 use super::cluster::Cluster;
 use super::command::make_executable;
+use super::growing_file::whole_lines;
 use super::polling::{child_of, eventually, mentions, pids};
 
 /// Long enough to undo a mastership on a machine that is busy with other tests.
@@ -94,7 +95,7 @@ impl HookedCluster {
 
     pub(crate) fn deeds(&self) -> Vec<Deed> {
         let path: PathBuf = self.cluster.place().join("shared");
-        let text = fs::read_to_string(path).unwrap_or_default();
+        let text = whole_lines(path).unwrap_or_default();
         text.lines().filter_map(deed).collect()
     }
 

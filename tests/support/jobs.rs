@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use quorate_config::wire::jobs::{JobRunReport, JobsReport};
 
 use super::command::{Outcome, Running};
+use super::growing_file::whole_lines;
 use super::polling::eventually;
 use super::run_cluster::RunCluster;
 
@@ -30,7 +31,7 @@ impl RunCluster {
     }
 
     pub(crate) fn mail(&self, node: &str) -> String {
-        fs::read_to_string(self.mail_file(node)).unwrap()
+        whole_lines(self.mail_file(node)).unwrap()
     }
 
     pub(crate) fn let_finish(&self) {
@@ -40,7 +41,7 @@ impl RunCluster {
     /// Waits for that many starts, and returns the nodes of all.
     pub(crate) fn starts(&self, count: usize) -> Vec<String> {
         eventually("the job starts", || {
-            let text = fs::read_to_string(self.cluster.place().join("starts")).ok()?;
+            let text = whole_lines(self.cluster.place().join("starts")).ok()?;
             let nodes = text.lines().filter_map(|line| Some(line.split_once(" invoices 2")?.0));
             Some(nodes.map(str::to_owned).collect()).filter(|it: &Vec<_>| it.len() >= count)
         })

@@ -28,4 +28,4 @@ pub(crate) mod shop;
 pub(crate) mod source;
 pub(crate) mod stub_server;
 
-pub(crate) use test_common::{generated, polling, skipping, time_scale};
+pub(crate) use test_common::{generated, growing_file, polling, skipping, time_scale};

@@ -8,6 +8,7 @@ use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
 use super::command::{Outcome, QUORATE, Running, run};
+use super::growing_file::whole_lines;
 use super::master_poller::ask;
 use super::polling::eventually;
 use super::schema::assert_described;
@@ -182,7 +183,7 @@ impl Node {
 
     /// What its daemon said so far.
     pub(crate) fn log(&self) -> String {
-        std::fs::read_to_string(self.home.join("log")).unwrap_or_default()
+        whole_lines(self.home.join("log")).unwrap_or_default()
     }
 }
 

@@ -10,6 +10,7 @@ use rustix::process::Pid;
 
 use super::cluster::Cluster;
 use super::command::{Outcome, QUORATE, Running, run};
+use super::growing_file::whole_lines;
 use super::polling::{child_of, eventually, mentions, pids};
 
 /// What runs under mastership: `plain` ends when asked, `stubborn` ignores it, with a copy that
@@ -97,7 +98,7 @@ impl RunCluster {
 
     /// The terms in which something acted, in the order in which it did.
     pub(crate) fn terms(&self) -> Vec<u64> {
-        let text = fs::read_to_string(self.shared()).unwrap_or_default();
+        let text = whole_lines(self.shared()).unwrap_or_default();
         text.lines().filter_map(|line| line.parse().ok()).collect()
     }
 

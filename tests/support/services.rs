@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::cluster::Cluster;
 use super::command::make_executable;
+use super::growing_file::whole_lines;
 use super::node::Node;
 use super::polling::eventually;
 
@@ -123,7 +124,7 @@ impl ServiceCluster {
     /// What the steps have noted since the last call, with A for the node `a` and B for all others.
     pub(crate) fn take_steps(&self, a: usize, count: usize) -> Vec<String> {
         let text = eventually("the steps have run", || {
-            fs::read_to_string(self.file("steps")).ok().filter(|text| text.lines().count() >= count)
+            whole_lines(self.file("steps")).ok().filter(|text| text.lines().count() >= count)
         });
         fs::write(self.file("steps"), "").unwrap();
         let short = |line: &str| {

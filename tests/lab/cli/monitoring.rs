@@ -9,6 +9,7 @@ use super::completions::in_bash;
 use crate::lab::support::stub_site::StubSite;
 use crate::support::cluster::{Cluster, unused_address};
 use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
@@ -271,7 +272,7 @@ fn edits_between_commits_of_the_record(node: &Node) {
     let (socket, log) = (node.socket().display().to_string(), node.home.join("silences"));
     let words = ["sh", "-c", script, QUORATE, &socket];
     let _commits = crate::support::command::Running::start(&[], words, File::create(&log).unwrap());
-    let commits = || fs::read_to_string(&log).unwrap().matches("no alerts").count();
+    let commits = || whole_lines(&log).unwrap().matches("no alerts").count();
     let before = eventually("the record changes", || Some(commits()).filter(|count| *count > 0));
     let apply = format!("apply {}", file(node, &(ask(node, "show").printed() + "# applied\n")));
     let own = |line: &str| line.replace("NODE", &node.name);

@@ -11,6 +11,7 @@ use crate::lab::support::network::apart;
 use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::make_executable;
+use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::{eventually, pids};
 
@@ -76,7 +77,7 @@ fn objects(cluster: &Cluster, words: &str) {
 }
 
 fn lines(path: &Path) -> usize {
-    fs::read_to_string(path).unwrap_or_default().lines().count()
+    whole_lines(path).unwrap_or_default().lines().count()
 }
 
 #[test]
@@ -127,7 +128,7 @@ fn a_health_command_that_hangs_is_killed_with_all_it_started_and_counts_as_faile
     objects(&cluster, "health: timed out after 200ms and was killed: waiting");
     let children = cluster.node("alpha").home.join("children");
     cluster.until("it ran three times", |_| (lines(&children) >= 3).then_some(()));
-    let text = fs::read_to_string(&children).unwrap();
+    let text = whole_lines(&children).unwrap();
     let first = text.lines().next().unwrap().to_owned();
     let is_sleeping = |pid: &str| {
         let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::cluster::{Cluster, report};
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
@@ -73,7 +74,7 @@ fn a_client_that_has_not_read_its_grant_holds_the_release_back() {
     stage.cluster.hand_to("bravo");
     let client = stage.start("alpha", &["--restart"], "plain");
     eventually("the run waits", || {
-        let log = fs::read_to_string(stage.cluster.place().join("alpha.run")).ok()?;
+        let log = whole_lines(stage.cluster.place().join("alpha.run")).ok()?;
         log.contains("waiting until").then_some(())
     });
     client.signal(Signal::STOP);

@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::support::cluster::{Cluster, acting};
 use crate::support::command::{Running, run};
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::skipping::{NO_OOM_SCORE, skip};
@@ -56,7 +57,7 @@ fn all_begin(stage: &RunCluster, term: u64) -> bool {
         stage.cluster.until("it answers", acts_in) == Some(term)
     };
     // What could not go on must say so.
-    let given_up = || fs::read_to_string(stage.cluster.place().join("many")).unwrap();
+    let given_up = || whole_lines(stage.cluster.place().join("many")).unwrap();
     eventually("all have begun, or mastership is over", || {
         let told = given_up().matches("too busy").count();
         (stage.terms().len() + told >= MANY || !lasts()).then_some(())

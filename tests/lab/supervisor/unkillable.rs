@@ -2,7 +2,7 @@
 //!
 //! Their node reports them and votes for no other node, and the other nodes continue without it.
 
-use std::fs::{self, File};
+use std::fs::File;
 
 use rustix::process::Signal;
 
@@ -10,6 +10,7 @@ use crate::lab::daemon::sd_notify::Supervisor;
 use crate::lab::support::frozen_file_system::{FreezableMount, hanging, hangs};
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::command::Running;
+use crate::support::growing_file::whole_lines;
 use crate::support::hooked_cluster::HookedCluster;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -72,7 +73,7 @@ impl Stuck {
             assert!(hangs(*pid), "{pid} does not hang any more");
         }
         eventually("the front says so, too", || {
-            let said = fs::read_to_string(self.stage.cluster.place().join("front")).unwrap();
+            let said = whole_lines(self.stage.cluster.place().join("front")).unwrap();
             said.contains("still alive after SIGKILL: process").then_some(())
         });
     }

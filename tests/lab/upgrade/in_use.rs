@@ -15,6 +15,7 @@ use crate::lab::support::previous_release::{program, small_program};
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, run};
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::services::TIMING;
 use crate::support::shop::{Shop, edit, has_recorded_delivery};
@@ -158,7 +159,7 @@ impl Site {
     }
 
     fn noted(&self, file: &str) -> String {
-        fs::read_to_string(self.cluster.place().join(file)).unwrap_or_default()
+        whole_lines(self.cluster.place().join(file)).unwrap_or_default()
     }
 }
 

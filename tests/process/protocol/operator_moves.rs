@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::Running;
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
@@ -75,7 +76,7 @@ fn in_maintenance_a_program_that_keeps_failing_moves_nothing_and_is_told_of() {
     let path = stage.cluster.place().join("false.run");
     let front = Running::start(&prefix, line, File::create(&path).unwrap());
     eventually("the front says that mastership stays", || {
-        let said = fs::read_to_string(&path).unwrap();
+        let said = whole_lines(&path).unwrap();
         said.contains("mastership moves only on request").then_some(())
     });
     stage.cluster.until("the status names the fault, and the same node leads", |view| {

@@ -8,6 +8,7 @@ use rustix::process::{Signal, kill_process};
 
 use crate::support::cluster::{Cluster, acting};
 use crate::support::command::{QUORATE, Running, run};
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
 
@@ -144,7 +145,7 @@ fn whoever_runs_a_program_that_goes_into_the_background_is_told_to_keep_it_in_th
     let path = stage.cluster.place().join("again");
     let _front = Running::start(&prefix, line, File::create(&path).unwrap());
     eventually("it is given up here", || {
-        fs::read_to_string(&path).unwrap().contains("CMD keeps failing").then_some(())
+        whole_lines(&path).unwrap().contains("CMD keeps failing").then_some(())
     });
 }
 

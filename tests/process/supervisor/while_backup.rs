@@ -1,17 +1,18 @@
 //! `quorate run --while backup`, and `--restart` of programs that keep failing: which node runs
 //! what.
 
-use std::fs::{self, File};
+use std::fs::File;
 
 use rustix::process::Signal;
 
 use crate::support::command::Running;
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
 /// What the runs wrote: node, role, master, term.
 fn written(stage: &RunCluster) -> Vec<String> {
-    let text = fs::read_to_string(stage.shared()).unwrap_or_default();
+    let text = whole_lines(stage.shared()).unwrap_or_default();
     text.lines().map(str::to_owned).collect()
 }
 
@@ -90,7 +91,7 @@ fn a_program_that_fails_at_once_again_and_again_gives_mastership_away() {
     assert!(later > term);
     // The others learn of it before the run has written its line.
     eventually("the run says why", || {
-        fs::read_to_string(&path).unwrap().contains("giving mastership away").then_some(())
+        whole_lines(&path).unwrap().contains("giving mastership away").then_some(())
     });
     front.signal(Signal::TERM);
 }

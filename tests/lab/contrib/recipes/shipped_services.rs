@@ -10,6 +10,7 @@ use crate::lab::support::checkers::check;
 use crate::lab::support::network::Network;
 use crate::support::cluster::acting;
 use crate::support::command::QUORATE;
+use crate::support::growing_file::whole_lines;
 use crate::support::hooked_cluster;
 use crate::support::master_poller::Watch;
 
@@ -132,7 +133,7 @@ fn reloads(machine: &Machine, init: &str) {
     };
     let log = machine.file(log);
     eventually("node.yaml is read again", || {
-        fs::read_to_string(&log).is_ok_and(|log| log.contains("node.yaml reloaded"))
+        whole_lines(&log).is_ok_and(|log| log.contains("node.yaml reloaded"))
     });
 }
 

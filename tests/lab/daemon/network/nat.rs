@@ -11,6 +11,7 @@ use crate::lab::support::network::{Nat, Side};
 use crate::support::cluster::{Cluster, report};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::must;
+use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::told;
@@ -217,9 +218,8 @@ fn reports_and_requests_of_monitoring_cross_a_nat_in_both_directions() {
     );
     fs::write(&next, cluster.node("alpha").ask(&["show"]).printed() + &lines).unwrap();
     cluster.node("alpha").ask(&["apply", next.to_str().unwrap(), "--wait", "50s"]).printed();
-    let sent = eventually("an alert is sent", || {
-        fs::read_to_string(&alerts).ok().filter(|it| !it.is_empty())
-    });
+    let sent =
+        eventually("an alert is sent", || whole_lines(&alerts).ok().filter(|it| !it.is_empty()));
     assert_eq!(sent, "closed\n");
     for name in ["alpha", "charlie"] {
         let results = cluster.node(name).ask(&["check", "--now", "open"]).printed();

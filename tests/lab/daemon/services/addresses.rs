@@ -1,7 +1,7 @@
 //! The addresses of services, on three machines of a test network and a fourth that uses them. The
 //! kernel and that neighbour are asked, not the daemons.
 
-use std::fs::{self, File};
+use std::fs::File;
 
 use super::{ServiceCluster, TIMING};
 use crate::lab::support::findings::await_all_is_well;
@@ -9,6 +9,7 @@ use crate::lab::support::host::python;
 use crate::lab::support::network::Network;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, must};
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
@@ -97,9 +98,8 @@ impl AddressCluster {
 
     /// By the times at which the kernels have reported their changes.
     fn assert_never_on_two(mut self, holder: usize) {
-        let read = |index: usize| {
-            fs::read_to_string(self.services.file(&format!("monitor-{index}"))).unwrap()
-        };
+        let read =
+            |index: usize| whole_lines(self.services.file(&format!("monitor-{index}"))).unwrap();
         eventually("the monitor has caught up", || {
             ADDRESSES.iter().all(|it| read(holder).contains(it)).then_some(())
         });
@@ -250,7 +250,7 @@ fn a_client_that_waits_is_reset_when_the_address_moves() {
             File::create(scene.services.file(name)).unwrap(),
         );
         eventually(name, || {
-            fs::read_to_string(scene.services.file(name)).unwrap().contains("ready").then_some(())
+            whole_lines(scene.services.file(name)).unwrap().contains("ready").then_some(())
         });
         running
     };
@@ -261,9 +261,7 @@ fn a_client_that_waits_is_reset_when_the_address_moves() {
     let (_server, mut client) = (start(old, "server", serve), start(CLIENT, "client", wait));
     scene.services.cluster.hand_to(scene.services.name((old + 1) % 3));
     client.wait();
-    assert!(
-        fs::read_to_string(scene.services.file("client")).unwrap().contains("ConnectionResetError")
-    );
+    assert!(whole_lines(scene.services.file("client")).unwrap().contains("ConnectionResetError"));
 }
 
 /// R266

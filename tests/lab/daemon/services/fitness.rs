@@ -11,6 +11,7 @@ use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
 use crate::support::command::Running;
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 
 const WEB: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n";
@@ -94,7 +95,7 @@ fn a_new_runner_does_not_call_off_the_handover_of_one_that_has_cleaned_up() {
     });
     scene.order("finish");
     let is_called_off = || scene.has_event(old, Code::HandoverCalledOff.name());
-    let has_moved = || fs::read_to_string(scene.file("steps")).unwrap().contains("a start");
+    let has_moved = || whole_lines(scene.file("steps")).unwrap().contains("a start");
     eventually("the handover is decided", || (is_called_off() || has_moved()).then_some(()));
     assert!(!is_called_off());
     let mut steps = scene.take_steps(old, 2);

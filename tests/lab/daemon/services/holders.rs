@@ -7,6 +7,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 
 const WITH_STOP: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n";
@@ -49,7 +50,7 @@ fn a_crashed_daemon_is_not_fenced_while_its_runner_repeats_a_slow_stop() {
     });
     fs::remove_file(scene.file("slow-a-lost")).unwrap();
     let steps = eventually("the service starts again", || {
-        fs::read_to_string(scene.file("steps")).ok().filter(|steps| steps.contains("a start"))
+        whole_lines(scene.file("steps")).ok().filter(|steps| steps.contains("a start"))
     });
     assert!(!steps.contains("fence"), "{steps}");
 }
@@ -66,7 +67,7 @@ fn crash_and_restart(scene: &mut ServiceCluster, old: usize) -> String {
 /// The nodes that have started a step since then, once there is one.
 fn starters(scene: &ServiceCluster) -> Vec<String> {
     eventually("the service starts again", || {
-        let steps = fs::read_to_string(scene.file("steps")).ok()?;
+        let steps = whole_lines(scene.file("steps")).ok()?;
         let nodes: Vec<_> = steps.lines().filter_map(|it| it.strip_suffix(" a start")).collect();
         (!nodes.is_empty()).then(|| nodes.into_iter().map(str::to_owned).collect())
     })

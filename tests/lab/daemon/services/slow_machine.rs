@@ -1,6 +1,6 @@
 //! As many services as a node can have, on a machine that takes long to start a process.
 
-use std::fs::{self, File};
+use std::fs::File;
 
 use quorate_config::settings::service::SERVICES_MAX;
 use quorate_config::wire::services::ServiceState;
@@ -8,6 +8,7 @@ use quorate_config::wire::services::ServiceState;
 use super::ServiceCluster;
 use crate::lab::support::network::require;
 use crate::support::command::{QUORATE, Running};
+use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
@@ -55,7 +56,7 @@ fn all_services_start_once_and_stop_although_that_takes_several_leases() {
             status.services.iter().all(|it| it.state == ServiceState::Running).then_some(())
         });
     }
-    let noted = fs::read_to_string(noted).unwrap();
+    let noted = whole_lines(noted).unwrap();
     let count =
         |what| noted.lines().filter(|it| *it == format!("{} {what}", scene.name(slow))).count();
     let counts = ["start", "stop planned", "stop lost"].map(count);

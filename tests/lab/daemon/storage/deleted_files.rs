@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::support::cluster::Cluster;
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 
 #[test]
@@ -26,7 +27,7 @@ fn an_acting_log_that_was_renamed_goes_on_in_a_new_file() {
     let path = cluster.nodes[0].acting_log();
     let old = path.with_extension("1");
     fs::rename(&path, &old).unwrap();
-    let lines = |path| fs::read_to_string(path).unwrap_or_default();
+    let lines = |path| whole_lines(path).unwrap_or_default();
     eventually("it is written on", || lines(&path).contains(" extend ").then_some(()));
     cluster.stop("alpha");
     let new = lines(&path);

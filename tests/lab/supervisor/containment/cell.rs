@@ -16,6 +16,7 @@ use crate::lab::support::network::Network;
 use crate::support::cluster::{acting, loopback_addresses};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, run};
+use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::{child_of, eventually, mentions, pids};
 use crate::support::run_cluster::{RunCluster, keeper_of};
@@ -133,7 +134,7 @@ impl Cell {
         }
         if self.platform.lacks_cgroups() {
             eventually("the run says that it has no control group", || {
-                let log = fs::read_to_string(self.alpha().home.with_extension("run")).ok();
+                let log = whole_lines(self.alpha().home.with_extension("run")).ok();
                 log.filter(|log| log.contains("CMD has no control group"))
             });
         }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::support::cluster::{acting, report};
 use crate::support::command::make_executable;
+use crate::support::growing_file::whole_lines;
 use crate::support::hooked_cluster::HookedCluster;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -248,7 +249,7 @@ fn every_event_reaches_the_event_hook_in_order() {
     fs::write(&yaml, format!("{text}  event: [{}]\n", script.display())).unwrap();
     hooked.cluster.start();
     let told = eventually("it is told of the election and of both hooks", || {
-        let told = fs::read_to_string(place.join("told")).unwrap_or_default();
+        let told = whole_lines(place.join("told")).unwrap_or_default();
         (told.contains("elected") && told.matches("hook-ok").count() == 2).then_some(told)
     });
     let count = |line: &str| line.split(' ').next().unwrap().parse().unwrap();
