@@ -1,4 +1,4 @@
-//! quorate: exactly one master among a handful of machines, and never two.
+//! quorate: leader election for a handful of machines. It keeps exactly one master, and never two.
 //!
 //! ```text
 //!           cli ── asks ──► unix socket ──┐
@@ -11,6 +11,15 @@
 //! The election is a state machine that takes an event and the time, and returns what has to be
 //! done. The daemon does it. So does the simulator in `src/protocol/tests/sim`, which injects faults,
 //! and checks the promises after every event.
+//!
+//! The daemon runs the election on plain threads, which share its state behind one mutex:
+//!
+//! | part | file |
+//! |---|---|
+//! | the TCP listener, which receives the messages of peers | `src/node/network/listener.rs` |
+//! | the heartbeat sender, one thread for each peer | `src/node/network/outbound.rs` |
+//! | the election loop, which acts when a deadline is due | `src/node/core/driver/election_loop.rs` |
+//! | the mutex, and the state machine behind it | `src/node/core/driver.rs`, `src/protocol/node/mod.rs` |
 //!
 //! Each folder below `src` is a crate, whose `lib.rs` says where to begin reading. A crate may use
 //! those in its row, and all that they may use. These crates are the small build:

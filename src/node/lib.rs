@@ -4,8 +4,9 @@
 //! It uses `protocol`, `system`, `config` and `supervisor`. It reaches monitoring and the web
 //! interface only through [`extension`].
 //!
-//! Begin reading at [`serve`], which starts and stops everything, and at [`core::driver`], which
-//! has the only lock around the protocol.
+//! Begin reading at [`serve`], which starts and stops everything. The election runs in
+//! [`network::listener`], in the heartbeat senders of [`network::outbound`], and in the election
+//! loop of [`core::driver`], which has the only mutex around the protocol.
 //!
 //! | folder | subject |
 //! |---|---|

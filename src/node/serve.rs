@@ -150,7 +150,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
         parts.hooks = Some(prepared_hooks.perform(&parts.driver, survivors)?);
     }
     start_hardware_watchdog(&settings, &mut parts)?;
-    start_ticking(&parts)?;
+    start_election_loop(&parts)?;
     crashed.map_or(Ok(()), |crashed| crashed.start(&parts.driver, parts.fitness.survivors()))?;
     log::info!("serving: {}", summary(&parts));
     warn_of_port(&parts);
@@ -369,10 +369,10 @@ fn start_hardware_watchdog(settings: &NodeSettings, parts: &mut Parts) -> Result
 }
 
 /// Starts the election loop, which sends the first tick.
-fn start_ticking(parts: &Parts) -> Result<(), Failure> {
+fn start_election_loop(parts: &Parts) -> Result<(), Failure> {
     let driver = Arc::clone(&parts.driver);
     let body = move || {
-        if let Err(error) = driver.run_alarm() {
+        if let Err(error) = driver.run_election_loop() {
             die(&format!("the election timer failed: {error}"));
         }
     };

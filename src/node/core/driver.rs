@@ -1,11 +1,14 @@
-//! The driver: the node, its only lock, and everything that must change together with it. It
-//! carries out the effects of each step in the order of their fields: orders, persist, mail,
-//! answers, events, sample, left, wake.
+//! The driver: the state of the election behind its one mutex, and everything that must change
+//! together with that state. [`election_loop`] has the threads that share it.
+//!
+//! The driver carries out the effects of each step in the order of their fields: orders, persist,
+//! mail, answers, events, sample, left, wake.
 //!
 //! Nothing blocks under the lock. Disk, network, clients and log are behind bounded queues that
 //! drop or replace entries instead of waiting.
 
 mod attachments;
+mod election_loop;
 mod holder_record;
 
 use std::collections::BTreeMap;
@@ -62,10 +65,12 @@ const ANSWER_EXTRA: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Driver {
     name: NodeId,
+    /// The one mutex behind which all threads share the state of the election.
     core: Mutex<Core>,
     network: OnceLock<Arc<Network>>,
     state_writer: StateWriter,
-    alarm: BootTimer,
+    /// Wakes the election loop at the next deadline of the state machine.
+    election_timer: BootTimer,
     acting: ActingWindow,
     /// Open while a planned end waits for jobs, and everything else continues (R181).
     awaiting_jobs: ActingWindow,
@@ -227,7 +232,7 @@ impl Driver {
             core: Mutex::new(core),
             network: OnceLock::new(),
             state_writer,
-            alarm: BootTimer::new()?,
+            election_timer: BootTimer::new()?,
             acting: ActingWindow::default(),
             awaiting_jobs: ActingWindow::default(),
             lease: ActingWindow::default(),
@@ -286,15 +291,6 @@ impl Driver {
     /// The current time, as events are stamped with it.
     pub(crate) fn stamp(&self) -> Stamp {
         self.lock().stamp()
-    }
-
-    /// The election loop: sends the node a tick at each of its deadlines. Never returns without an
-    /// error.
-    pub(crate) fn run_alarm(&self) -> io::Result<()> {
-        loop {
-            self.deliver(Input::Tick);
-            self.alarm.wait()?;
-        }
     }
 
     /// Sends a request to the node. The reply comes through the channel; a caller that stops
@@ -864,7 +860,7 @@ impl Driver {
     /// Sets the timer, unless it is already set for the same time and has not fired.
     fn wake_at(&self, core: &mut Core, due_boot_ns: Option<u64>) {
         if !timer::is_set_for(core.due_boot_ns, due_boot_ns) {
-            self.alarm.arm(due_boot_ns);
+            self.election_timer.arm(due_boot_ns);
             core.due_boot_ns = due_boot_ns;
         }
     }

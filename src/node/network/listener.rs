@@ -1,5 +1,6 @@
-//! Incoming connections: one thread accepts at all addresses, and one more per caller performs the
-//! handshake. Messages go to the node as `Input::Received`; replies take a connection of their own.
+//! The TCP listener: one thread accepts the connections of peers at all addresses, and one more for
+//! each caller performs the handshake. Messages go to the election as `Input::Received`. Replies
+//! leave through the heartbeat sender of that peer, over a connection of their own.
 
 use std::fs::File;
 use std::io;

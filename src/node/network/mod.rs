@@ -21,7 +21,7 @@
 //! | `handshake` | performs one incoming handshake, then ends | its socket |
 //! | `read-NAME` | receives the messages of one voter | its socket |
 //! | `call-NAME` | performs one outgoing handshake, then ends | its socket |
-//! | `send-NAME` | sends messages to one voter | its outbox, its socket |
+//! | `send-NAME` | is the heartbeat sender of one voter, and sends all other messages to it too | its outbox, its socket |
 //! | `call-back` | dials for a peer that cannot dial, then ends | its socket |
 //! | `dial-check` | checks whether such a peer can be dialed again | 1 s |
 //! | `lookup` | resolves one name, then ends | the name server |

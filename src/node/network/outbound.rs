@@ -1,5 +1,9 @@
-//! Outgoing connections, one thread per voter: connects, keeps the session open and sends. The
-//! peer's messages arrive over a connection of their own.
+//! The heartbeat sender: one thread for each other voter, which connects to that peer, keeps the
+//! session open, and sends heartbeats and all other messages. A slow peer therefore delays no other.
+//!
+//! The state machine decides when a heartbeat is due, in `protocol/roles/lease_renewal.rs`, and
+//! `sending.rs` writes it to the session. The peer's messages arrive at the listener, over a
+//! connection of their own.
 
 use std::fmt::Display;
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -381,7 +385,7 @@ pub(crate) struct OutboundSession {
 
 /// Keeps the connection until the outbox is closed and emptied. Starts with the given session, if
 /// any, and with the data that was not yet sent on it.
-pub(crate) fn run(
+pub(crate) fn run_heartbeat_sender(
     shared: &Arc<NetworkState>,
     link: &Arc<PeerLink>,
     mut handed_over: Option<(OutboundSession, PartialWrite)>,

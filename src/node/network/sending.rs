@@ -1,7 +1,8 @@
 //! Writes messages to the open session of a voter.
 //!
-//! The voter's thread does whatever may block. While it is idle, the thread that posts a small
-//! message writes it to the non-blocking socket itself, which saves a wake-up for each.
+//! The voter's thread, its heartbeat sender, does whatever may block. While that thread is idle, the
+//! thread that posts a small message writes it to the non-blocking socket itself, which saves a
+//! wake-up for each.
 
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};

@@ -701,7 +701,7 @@ impl NetworkState {
         let shared = Arc::clone(self);
         let link = Arc::clone(link);
         spawn(&name, move || {
-            outbound::run(&shared, &link, handed_over);
+            outbound::run_heartbeat_sender(&shared, &link, handed_over);
             shared.sender_has_ended();
         })
         .map(drop)

@@ -20,7 +20,7 @@ use crate::tests::fixtures::{NodeStorage, TestDir, alone};
 /// Far beyond what a lone voter needs, and only waited for by a test that fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A driver of a lone voter whose disk and alarm run.
+/// A driver of a lone voter whose disk and election loop run.
 pub(crate) fn running(test_dir: &TestDir) -> Arc<Driver> {
     running_with(test_dir, |_| {})
 }
@@ -41,12 +41,13 @@ pub(crate) fn running_from(
     let (queue, records) = StateWriter::new();
     let driver = Arc::new(Driver::new(node, Default::default(), queue).unwrap());
     prepare(&driver);
-    let [disk, alarm] = [Arc::clone(&driver), Arc::clone(&driver)];
+    let disk = Arc::clone(&driver);
+    let election = Arc::clone(&driver);
     let builder = |name: &str| std::thread::Builder::new().name(name.to_owned());
     builder("store")
         .spawn(move || store.run(&records, disk.as_ref(), || DiskRole::Voter, |_| {}))
         .unwrap();
-    builder("election").spawn(move || alarm.run_alarm()).unwrap();
+    builder("election").spawn(move || election.run_election_loop()).unwrap();
     driver
 }
 
