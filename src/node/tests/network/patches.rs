@@ -26,10 +26,13 @@ fn metered(role: MemberRole) -> (Station, Station, Arc<Meter>) {
     let alpha = Station::new("alpha");
     let bravo = Station::new("bravo");
     let meter = Arc::new(Meter { passed: 0.into(), limit: usize::MAX.into() });
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+
+    // When bravo connects, alpha also tries bravo's source address with the listed port. If the meter
+    // had another IP address, that attempt would fail, and a callback would bypass the meter.
+    let target = bravo.network.local_addr();
+    let listener = TcpListener::bind((target.ip(), 0)).unwrap();
     sockopt::set_socket_recv_buffer_size(&listener, 8 << 10).unwrap();
     let address = listener.local_addr().unwrap().to_string().into();
-    let target = bravo.network.local_addr();
     let counted = Arc::clone(&meter);
     let relay = spawn("meter", move || {
         let mut near = listener.accept().unwrap().0;
@@ -53,6 +56,7 @@ fn metered(role: MemberRole) -> (Station, Station, Arc<Meter>) {
     alpha.network.set_members(vec![alpha.member.clone(), behind_meter]);
     alpha.wait_for_link(&bravo, "connected");
     bravo.wait_for_link(&alpha, "connected");
+    assert!(meter.passed.load(Ordering::SeqCst) > 0, "alpha has connected without the meter");
     (alpha, bravo, meter)
 }
 
