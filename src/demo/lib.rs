@@ -37,7 +37,7 @@ pub(crate) const DEMO: CommandSpec = CommandSpec {
     flags: &[
         option("nodes", "N", "number of nodes, 1 to 9 (default 3)"),
         switch("once", "run the scenario once, then exit"),
-        option("timing", "PRESET", "lan, default, wan or auto (default lan)"),
+        option("timing", "PRESET", "default, lan, wan or auto; lan needs an idle machine"),
         switch("keep", "keep the directory with state and logs"),
     ],
     about: "Starts real nodes on this machine's loopback interface, with TLS, in a\n\
@@ -91,7 +91,10 @@ impl DemoOptions {
                 }
             },
         };
-        let presets = Preset::ALL.map(|preset| (preset.name(), preset));
+        // The first choice applies without the flag. It survives a compiler on the same machine, and
+        // its failover is slow enough to follow.
+        let presets = [Preset::Default, Preset::Lan, Preset::Wan, Preset::Auto];
+        let presets = presets.map(|preset| (preset.name(), preset));
         let timing = args.choice("timing", &presets)?;
         let show = if args.has("once") { Show::Once } else { Show::Live };
         let traces = if args.has("keep") { Traces::Kept } else { Traces::Removed };

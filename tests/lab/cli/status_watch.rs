@@ -149,7 +149,7 @@ fn the_demo_fits_the_smallest_usual_terminal_and_smaller_ones() {
         let is_small = nodes == "3";
         let master = if is_small { "<is master in term," } else { "" };
         let acts = format!("{size},{master}<q quit,>q");
-        let demo = [QUORATE, "demo", "--nodes", nodes, "--timing", "default"];
+        let demo = [QUORATE, "demo", "--nodes", nodes];
         let (screen, _) = shown(&demo, &unicode, &acts);
         let rows: usize = size.split('x').nth(1).unwrap().parse().unwrap();
         assert_eq!(screen.lines().count(), rows, "{size}: {screen}");
