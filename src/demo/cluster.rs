@@ -29,8 +29,9 @@ const NAMES: [&str; 9] =
 /// The program of the service `shop`, which runs on the master.
 const SERVICE_PROGRAM: &str = "/bin/sleep";
 
-/// How long a node may take to stop after SIGTERM at the end of the demo.
-const LEAVE_LIMIT: Duration = Duration::from_secs(3);
+/// How long a node may take to stop after SIGTERM at the end of the demo. A master whose peers
+/// have exited stops its service at once, but would then wait until its lease has expired.
+const LEAVE_LIMIT: Duration = Duration::from_secs(1);
 
 /// Longest path of a unix socket, in bytes.
 const SOCKET_PATH_MAX: usize = 107;

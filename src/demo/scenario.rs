@@ -15,8 +15,9 @@ use crate::cluster::{COOLDOWN, Cluster, ProcessState};
 use crate::state::DemoState;
 use crate::watcher::{self, Observation};
 
-/// How often each node is polled: short, because the measured times depend on it.
-const ASK_EVERY: Duration = Duration::from_millis(5);
+/// How often each node is polled, which is the resolution of the measured times. At 5 ms, the
+/// requests alone keep a core busy in an unoptimized build.
+const ASK_EVERY: Duration = Duration::from_millis(25);
 
 /// Time limit for each step, in addition to its share of dead_after.
 const STEP_LIMIT: Duration = Duration::from_secs(20);
