@@ -21,6 +21,8 @@ pub struct Args {
     /// By long name. A flag without a value has an empty one.
     pub flags: BTreeMap<&'static str, OsString>,
     pub operands: Vec<OsString>,
+    /// Whether `--` stood before the command line of another program.
+    pub(crate) has_separator: bool,
 }
 
 impl Args {

@@ -69,7 +69,7 @@ impl fmt::Display for ClientError {
             Self::Denied(ResolvedPath { path, origin, .. }) => write!(
                 f,
                 "permission denied for {} (from {origin}): run the command as root or as a member \
-                 of the socket's group",
+                 of the socket's group, which is usually `quorate`",
                 path.display()
             ),
             Self::TimedOut(path) => write!(

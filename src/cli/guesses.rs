@@ -30,7 +30,13 @@ pub static GUESSES: &[Guess] = &[
          To {} the daemon, use the init system: systemctl {} quorate",
     ),
     guess(
-        "reload, service|config reload",
+        "service reload",
+        "To reload a unit such as nginx, run this on the master: systemctl reload UNIT\n\
+         To restart the programs of a service: quorate service restart NAME\n\
+         After you have edited a service file: systemctl reload quorate",
+    ),
+    guess(
+        "reload, config reload",
         "To reload the daemon, use the init system: systemctl reload quorate",
     ),
     guess("daemon|agent|server", "To run the daemon: quorate serve"),
@@ -67,17 +73,27 @@ pub static GUESSES: &[Guess] = &[
         "To create a cluster: quorate init --cluster NAME --start",
     ),
     guess(
-        "token, node|cluster invite|join|token",
+        "token|add-node|add-member|add-peer, node|cluster invite|join|token",
         "For a token: quorate invite\nThen, on the new machine: quorate join TOKEN --start",
     ),
     guess("invite --witness|--observer|--voter", "To name the role: quorate invite --role ROLE"),
     guess("witness", "To add a witness: quorate invite --role witness"),
     guess(
-        "leave|evict|kick|decommission|force-leave, node|cluster leave",
+        "leave|evict|kick|decommission|force-leave|remove-node|remove-member|remove-peer, \
+         node|cluster leave",
         "To take a machine out of the cluster for good: quorate node remove NAME",
     ),
     guess("member|members|peer|peers|hosts", "To list the machines: quorate node list"),
     guess("leader|primary|who|whoami", "For the master's name: quorate master"),
+    guess(
+        "is-leader|is-primary|is-active|isleader|am-i-leader|am-i-master",
+        "To test whether this node is the leader: quorate is-master",
+    ),
+    guess(
+        "term|epoch|fencing-token",
+        "For the current term, in the field `term`: quorate status --json\n\
+         A program gets the term in QUORATE_TERM: see leader-election.md",
+    ),
     guess(
         "cluster|info|state|health|ps|top|watch|quorum|overview",
         "For the state of the cluster: quorate status",

@@ -130,9 +130,10 @@ pub const GROUP_TITLES: &[(CommandGroup, &str)] = &[
 ];
 
 /// The commands that most people need, by task.
-const COMMON: [(&str, &[&str]); 4] = [
+const COMMON: [(&str, &[&str]); 5] = [
     ("Set up a cluster", &["demo", "init", "invite", "join"]),
     ("Run services on the master", &["service add", "service pull", "service list"]),
+    ("Leader election for your own programs and cron jobs", &["run", "is-master", "job list"]),
     (
         "Monitor and alert",
         &[

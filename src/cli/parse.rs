@@ -79,11 +79,13 @@ pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, Us
     let words: Vec<OsString> = words.into_iter().collect();
     let (name, mut name_words) =
         alias::resolve(&words).map(|it| (it.name, it.words)).unwrap_or_default();
-    let mut parser = lexopt::Parser::from_args(words);
+    let mut parser = lexopt::Parser::from_args(&words);
     loop {
         if line.leaves_the_rest() {
             let rest = parser.raw_args().map_err(|error| line.args.error(error.to_string()))?;
             line.args.operands.extend(rest);
+            let own_words = &words[..words.len() - line.args.operands.len()];
+            line.args.has_separator = own_words.last().is_some_and(|word| word == "--");
             return Ok(line);
         }
         match parser.next().map_err(|error| line.args.error(error.to_string()))? {

@@ -10,6 +10,11 @@ fn set_changes_top_level_keys_and_refuses_what_it_cannot_do() {
     let before = node.ask(&["show"]).printed();
     node.ask(&["set", "election.failback=soon"]).refused(65, &["nothing was changed", "failback"]);
     node.ask(&["set", "election.failbak=never"]).refused(65, &["did you mean `failback`"]);
+    node.ask(&["set", "failback=false"]).refused(65, &["did you mean `election.failback`"]);
+    node.ask(&["set", "dead_after=8s"]).refused(65, &["did you mean `timing.dead_after`"]);
+    for guess in ["election.prefer=alpha", "prefer=alpha"] {
+        node.ask(&["set", guess]).refused(65, &["`priority`", "policies.md"]);
+    }
     node.ask(&["set", "nodes="]).refused(2, &["quorate node --help"]);
     node.ask(&["set", "timing=lan", "timing=wan"]).refused(2, &["given twice"]);
     node.ask(&["set"]).refused(2, &["KEY=VALUE is missing"]);

@@ -20,6 +20,29 @@ fn a_program_on_every_node_runs_on_the_master_only_and_moves_with_a_transfer() {
     });
 }
 
+#[test]
+fn a_flag_of_run_after_the_program_goes_to_the_program_with_a_warning() {
+    let stage = RunCluster::of(1);
+    let socket = stage.cluster.nodes[0].socket();
+    let run_with = |arguments: &str| {
+        let start = [QUORATE, "run", "--socket", socket.to_str().unwrap()];
+        run(&[], start.into_iter().chain(arguments.split(' ')))
+    };
+
+    for (arguments, flag) in [("--once x", "--once"), ("a --grace=1s", "--grace")] {
+        let outcome = run_with(&format!("echo {arguments}"));
+        assert!(outcome.stderr.contains(&format!("{flag} stands after CMD")), "{outcome:?}");
+        assert_eq!(outcome.printed(), format!("{arguments}\n"));
+    }
+
+    // These lines leave no doubt that the flag belongs to the program.
+    for arguments in ["-- echo --once x", "--wait 1m echo --wait 5", "echo --config x --verbose"] {
+        let outcome = run_with(arguments);
+        assert!(!outcome.stderr.contains("after CMD"), "{arguments}: {outcome:?}");
+        assert_eq!(outcome.printed().trim_end(), arguments.split_once("echo ").unwrap().1);
+    }
+}
+
 /// F96, F101
 #[test]
 fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_is_killed() {

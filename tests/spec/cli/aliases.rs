@@ -81,6 +81,10 @@ fn a_command_that_people_expect_is_answered_with_what_to_type() {
         "silence shop 1h",
         "pull -y",
         "invite --witness",
+        "is-leader",
+        "term",
+        "add-node delta",
+        "service reload web",
     ];
     assert_usage_errors("usage/expected", &lines);
 }

@@ -63,7 +63,7 @@ fn bravo() -> NodeId {
 }
 
 const DEMO: DemoOptions =
-    DemoOptions { nodes: 3, show: Show::Live, timing: Preset::Lan, traces: Traces::Removed };
+    DemoOptions { nodes: 3, show: Show::Live, timing: Preset::Default, traces: Traces::Removed };
 
 #[test]
 fn all_after_the_first_word_of_a_program_belongs_to_it() {
@@ -289,10 +289,13 @@ fn the_table_describes_every_command_and_the_overview_shows_it() {
 }
 
 #[test]
-fn the_short_overview_has_about_twenty_commands_and_points_to_the_others() {
+fn the_short_overview_has_about_two_dozen_commands_and_points_to_the_others() {
     let overview = output("--help");
     let listed = commands::all().filter(|it| overview.contains(&format!("\n  {}  ", it.name)));
-    assert!((20..=22).contains(&listed.count()), "{overview}");
+    assert!((23..=25).contains(&listed.count()), "{overview}");
+    for name in ["run", "is-master", "job list"] {
+        assert!(overview.contains(&format!("\n  {name}  ")), "{name} is not in: {overview}");
+    }
     assert!(overview.contains("quorate help --all"), "{overview}");
 }
 

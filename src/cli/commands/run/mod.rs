@@ -123,8 +123,33 @@ pub(super) const RUN: CommandSpec = CommandSpec {
 };
 
 fn parse(args: &mut Args) -> Parsed {
+    let misplaced = misplaced_flag(args);
     let options = RunOptions::parse(args)?;
-    action(move |paths, _| Ok(run(&options, &paths.socket)))
+    action(move |paths, _| {
+        if let Some(flag) = misplaced {
+            let warning = format!(
+                "--{flag} stands after CMD, so CMD gets it and quorate ignores it. Write the flags \
+                 of quorate first, and end them with --: quorate run [FLAG...] -- CMD"
+            );
+            print(Level::Warn, &warning);
+        }
+        Ok(run(&options, &paths.socket))
+    })
+}
+
+/// The first argument of CMD that was probably meant as a flag of `run`. CMD may have a flag of the
+/// same name, so this is no error, and a `--` before CMD removes the doubt.
+fn misplaced_flag(args: &Args) -> Option<&'static str> {
+    if args.has_separator {
+        return None;
+    }
+
+    args.operands.iter().find_map(|word| {
+        let flag = word.to_str()?.strip_prefix("--")?;
+        let name = flag.split_once('=').map_or(flag, |(name, _)| name);
+        let own = RUN.flags.iter().find(|own| own.long == name && !args.has(name))?;
+        Some(own.long)
+    })
 }
 
 pub(super) const KEEPER: CommandSpec = CommandSpec {

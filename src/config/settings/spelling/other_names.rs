@@ -1,7 +1,7 @@
 //! The names that uptime-kuma, gatus, healthchecks.io, curl and keepalived have for our keys, and
 //! advice about those of their keys that we lack.
 
-use crate::settings::keys::Mapping;
+use crate::settings::keys::{Mapping, Shape};
 
 /// The place of a mapping or nothing for all that have the key, a key, and its other names.
 const OTHER_NAMES: [(&str, &str, &str); 44] = [
@@ -52,7 +52,7 @@ const OTHER_NAMES: [(&str, &str, &str); 44] = [
 ];
 
 /// A key by which the mapping is recognized, keys that it lacks, and what to write instead.
-const ADVICE: [(&str, &str, &str); 8] = [
+const ADVICE: [(&str, &str, &str); 11] = [
     ("fails", "retries max_retries", "write `fails`, which counts the first failure too"),
     ("", "port", "a port is part of an address, which has only one: HOST:PORT"),
     ("ping", "host hostname target type", "the key of a target is its kind, as in `ping: HOST`"),
@@ -60,12 +60,19 @@ const ADVICE: [(&str, &str, &str); 8] = [
     ("needs", "alerts", "name contacts with `notify`"),
     ("otherwise", "default", "add the contact to the top-level `notify`, or use --default"),
     ("run", "priority state nopreempt", "all services follow one master: see `election`"),
+    ("run", "systemd openrc runit service", "a unit of any init system is `run.unit`"),
+    ("failback", PREFERENCE_KEYS, PREFERENCE_ADVICE),
+    ("election", PREFERENCE_KEYS, PREFERENCE_ADVICE),
     (
         "run",
         "http url tcp process",
         "write it in `check` for the master, or `health` for all nodes",
     ),
 ];
+
+const PREFERENCE_KEYS: &str = "prefer preferred preference master leader primary priority";
+const PREFERENCE_ADVICE: &str = "a node is preferred by its `priority`, with `election.policy` set \
+                                 to `priority`: see \"Prefer a node\" in policies.md";
 
 /// The dotted key of `mapping` that `name` stands for. Keys of `expect`, and of the value of its
 /// `kind`, may be written beside these.
@@ -96,10 +103,27 @@ pub(in crate::settings) fn advice(mapping: &Mapping, name: &str) -> Option<Strin
         return Some((*advice).to_owned());
     }
     if mapping.kinds.is_empty() {
-        return None;
+        return advice_on_nested_key(mapping, name);
     }
     let usual = usual(mapping, None, name)?;
     Some(format!("it stands for `{usual}`, which is set too"))
+}
+
+/// Where a key belongs that was written one level too high, such as `failback` beside `election`.
+fn advice_on_nested_key(mapping: &Mapping, name: &str) -> Option<String> {
+    let mut paths = Vec::new();
+    for owner in mapping.keys() {
+        // The key of a check or a node has no path without the name of that entry.
+        let has_entries = matches!(owner.shape, Shape::Entries(_));
+        if !has_entries && owner.mapping.is_some_and(|nested| nested.has(name)) {
+            paths.push(format!("`{}.{name}`", owner.name));
+        }
+    }
+
+    if paths.is_empty() {
+        return None;
+    }
+    Some(format!("did you mean {}?", paths.join(" or ")))
 }
 
 /// Whether `name` stands for the key `usual` in some mapping.

@@ -133,3 +133,17 @@ fn a_health_probe_for_what_only_the_master_runs_is_recognized() {
         assert_eq!(parse(text).health_of_own_steps().count(), count, "{text}");
     }
 }
+
+#[test]
+fn a_guessed_key_is_refused_with_the_key_that_was_meant() {
+    let guesses = [
+        ("systemd: nginx", "`run.unit`"),
+        ("openrc: nginx", "`run.unit`"),
+        ("command: [/bin/worker]", "`run.command`"),
+        ("fails: 3", "`health.fails` or `check.fails`"),
+    ];
+    for (text, meant) in guesses {
+        let refusal = service::parse("web", text, "web.yaml").unwrap_err().to_string();
+        assert!(refusal.contains(meant), "{refusal}");
+    }
+}
