@@ -20,7 +20,7 @@ use crate::support::rejoining::told;
 const TIMING: &str = "{heartbeat: 100ms, dead_after: 1s, stop: 100ms}";
 
 /// Commands that change nothing: where their answer is not the page's yet, they are asked again.
-const ASKING: [&str; 17] = [
+const ASKING: [&str; 18] = [
     "check list",
     "check show",
     "checks",
@@ -31,6 +31,7 @@ const ASKING: [&str; 17] = [
     "has-quorum",
     "history",
     "is-master",
+    "job list",
     "key show",
     "master",
     "node list",
@@ -96,6 +97,18 @@ impl Lab {
         make_executable(&tool);
     }
 
+    /// Writes an executable file on every machine, at the path that the page calls `path`.
+    pub(super) fn install(&self, path: &str, text: &str) {
+        for node in &self.cluster.nodes {
+            let file = PathBuf::from(self.localized(&node.name, path));
+            assert!(file.starts_with(&node.home), "{path} is not among the places of the lab");
+
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(&file, self.localized(&node.name, text) + "\n").unwrap();
+            make_executable(&file);
+        }
+    }
+
     /// Where a machine keeps its things; the copy of one has another home under the same name.
     pub(super) fn home(&self, machine: &str) -> PathBuf {
         self.cluster.place().join(machine)
@@ -158,8 +171,7 @@ impl Lab {
 
     fn shell(&self, machine: &str, line: &str, answer: &[&str]) -> Result<(), String> {
         let places = self.places(machine);
-        let typed =
-            places.iter().fold(line.to_owned(), |line, (shown, real)| line.replace(shown, real));
+        let typed = self.localized(machine, line);
         let home = self.home(machine);
         let settings = ["CONFIG=node.yaml", "DIR=state", "SOCKET=sock"].map(|place| {
             let (name, file) = place.split_once('=').expect("it was just written");
@@ -196,6 +208,12 @@ impl Lab {
         Err(format!("on {machine}: {line}\n{wrong}, but:\n{said}{}", outcome.stderr))
     }
 
+    /// `text` with the real paths and addresses of `machine` in place of those of the page.
+    fn localized(&self, machine: &str, text: &str) -> String {
+        let places = self.places(machine);
+        places.iter().fold(text.to_owned(), |text, (shown, real)| text.replace(shown, real))
+    }
+
     /// What a page calls otherwise than it is here.
     fn places(&self, machine: &str) -> Vec<(String, String)> {
         let home = self.home(machine).display().to_string();
@@ -214,6 +232,7 @@ impl Lab {
         let of = |shown: &str, real: &str| (shown.to_owned(), format!("{home}/{real}"));
         places.push(of("/usr/local/bin/quorate", "bin/quorate"));
         places.push(of("/etc/quorate/node.yaml", "node.yaml"));
+        places.push(of("/srv/worker", "worker"));
         places.push(of("/var/lib/quorate", "state"));
         places.push(of("/run/quorate/quorate.sock", "sock"));
         places

@@ -7,6 +7,7 @@
 //! | `<!-- lab: machines alpha bravo -->` | the same, on machines where nothing was done yet |
 //! | `<!-- lab: on alpha -->` | what follows is typed there; "On `alpha`" in the text says the same |
 //! | `<!-- lab: sh alpha: COMMAND -->` | that is done there, and the page does not show it |
+//! | `<!-- lab: file PATH -->` | the next block becomes that executable file on every machine |
 //! | `<!-- lab: … -->` | something happens to a node, or has to be so: see `scenes` |
 //! | `<!-- lab: end -->` | the story is over |
 //! | `<!-- not played: why -->` | the next block is typed nowhere |
@@ -22,6 +23,7 @@ mod tutorial;
 use lab::Lab;
 use script::{Step, steps};
 
+use crate::lab::support::network::require;
 use crate::support::pages;
 use crate::support::shell::calls;
 
@@ -42,6 +44,9 @@ fn play(text: &str) {
             Step::Scene(words) => lab.as_mut().expect("a story has begun").scene(&words),
             Step::Hidden(machine, line) => {
                 lab.as_mut().expect("a story has begun").types(machine, line, &[]);
+            }
+            Step::File(path, lines) => {
+                lab.as_ref().expect("a story has begun").install(path, &lines.join("\n"));
             }
             Step::Type(machine, typed) => {
                 played += 1;
@@ -69,6 +74,7 @@ fn sections(path: &str, titles: &[&str]) -> String {
 }
 
 const DISASTER: &str = "contrib/doc/disaster.md";
+const LEADER_ELECTION: &str = "contrib/doc/leader-election.md";
 
 /// F63, F64, F65, F72
 #[test]
@@ -106,6 +112,13 @@ fn the_commands_of_from_keepalived_work() {
 }
 
 #[test]
+fn the_commands_and_programs_of_leader_election_work() {
+    if require(&["python3"]).is_some() {
+        play_page(LEADER_ELECTION);
+    }
+}
+
+#[test]
 fn the_commands_of_monitoring_work() {
     play_page("contrib/doc/monitoring.md");
 }
@@ -136,10 +149,11 @@ fn the_commands_of_upgrade_work() {
 }
 
 /// The pages that are played, each by a test above or in `tutorial`; of one, by its sections.
-const PLAYED: [&str; 10] = [
+const PLAYED: [&str; 11] = [
     "contrib/doc/cluster-reference.md",
     "contrib/doc/disaster.md",
     "contrib/doc/from-keepalived.md",
+    LEADER_ELECTION,
     "contrib/doc/monitoring.md",
     "contrib/doc/nodes.md",
     "contrib/doc/operations.md",

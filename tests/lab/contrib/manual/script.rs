@@ -13,6 +13,8 @@ pub(super) enum Step<'a> {
     Scene(Vec<&'a str>),
     /// Typed on that machine, and not shown.
     Hidden(&'a str, &'a str),
+    /// A file that the reader installs on every machine: its path and its lines.
+    File(&'a str, Vec<&'a str>),
     /// Typed on that machine, with what is answered.
     Type(&'a str, Typed<'a>),
     /// What is in the log of that machine.
@@ -27,6 +29,7 @@ pub(super) fn steps(page: &str) -> Vec<Step<'_>> {
     let mut machine = "";
     let mut is_open = false;
     let mut is_excused = false;
+    let mut announced_file = None;
     for piece in pieces(page) {
         let excused = core::mem::take(&mut is_excused);
         match piece {
@@ -36,6 +39,7 @@ pub(super) fn steps(page: &str) -> Vec<Step<'_>> {
                 let Some(words) = words.strip_prefix("lab: ") else { continue };
                 match hidden(words) {
                     Step::Scene(words) if words[0] == "on" => machine = words[1],
+                    Step::Scene(words) if words[0] == "file" => announced_file = Some(words[1]),
                     step => {
                         is_open = !matches!(step, Step::End);
                         steps.push(step);
@@ -43,6 +47,9 @@ pub(super) fn steps(page: &str) -> Vec<Step<'_>> {
                 }
             }
             Piece::Block(..) if excused => {}
+            Piece::Block(_, _, lines) if announced_file.is_some() => {
+                steps.push(Step::File(announced_file.take().unwrap(), lines));
+            }
             Piece::Block(line, "sh" | "", lines) if !is_open => {
                 steps.push(Step::Idle(line, lines));
             }

@@ -173,6 +173,7 @@ fn the_tutorial_is_as_it_says_under_three_real_inits() {
                 }
             }
             Step::Log(..) => panic!("the tutorial quotes no log"),
+            Step::File(..) => panic!("the tutorial installs no file"),
         }
     }
     let charlie = &lab.machines[2];
@@ -232,7 +233,7 @@ fn start_gives_the_state_to_the_user_of_the_service_and_founds_no_second_cluster
 }
 
 #[test]
-fn the_readme_types_only_what_the_tutorial_types() {
+fn the_readme_types_only_what_the_played_guides_type() {
     let commands = |path: &str| {
         let text = pages::page(path).text;
         let mut found = Vec::new();
@@ -246,5 +247,10 @@ fn the_readme_types_only_what_the_tutorial_types() {
     };
     let (readme, tutorial) = (commands("README.md"), commands(PAGE));
     assert!(readme.len() >= 6, "{readme:?}");
-    readme.iter().for_each(|line| assert!(tutorial.contains(line), "{line}"));
+
+    // The guide has one of these commands in a line of a crontab.
+    let guide = pages::page(super::LEADER_ELECTION).text;
+    for line in &readme {
+        assert!(tutorial.contains(line) || guide.contains(&format!("{line}\n")), "{line}");
+    }
 }

@@ -89,8 +89,8 @@ fn many_checks_fit_on_a_screen_and_a_failover_looks_as_in_the_picture() {
     let checks = "checks: [{name: job, beat: 1h}]\n";
     let _contact = Shop::told_by(&cluster.nodes[0], |_| checks.to_owned());
     let is_updated = std::env::var_os("UPDATE_DOCUMENTS").is_some();
-    let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/doc/failover.png");
-    play_signed_in("picture.mjs", &cluster, if is_updated { picture } else { "" });
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/doc");
+    play_signed_in("picture.mjs", &cluster, if is_updated { folder } else { "" });
 }
 
 #[test]

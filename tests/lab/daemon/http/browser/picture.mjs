@@ -1,15 +1,23 @@
-// The page with many checks, and the Cluster page after a failover. The latter is the picture of
-// the README, which is saved at the path in the second parameter if there is one.
+// The Checks page with few and with many checks, and the Cluster page after a failover. If the second
+// parameter names a folder, the pictures of the README are saved there.
 
 import assert from 'node:assert/strict';
 import { showExample } from './example.mjs';
 import { DESKTOP, audit, crash, nodes, parameters, play, quorate, sees } from './harness.mjs';
 import { Operator, enableWeb } from './operator.mjs';
 
-const [, path] = parameters;
+const [, folder] = parameters;
 const [alpha] = nodes, { urls, link } = await enableWeb();
 const anna = await Operator.at(link.replace(urls.alpha, urls.charlie), DESKTOP), { page } = anna;
 const rows = page.locator('.checks a');
+
+async function savePicture(name, height) {
+  if (!folder) return;
+  await page.setViewportSize({ width: 1100, height });
+  await page.evaluate(() => document.activeElement.blur());
+  await page.screenshot({ path: `${folder}/${name}` });
+  await page.setViewportSize(DESKTOP.viewport);
+}
 
 await play({
   async 'warnings are amber, and planned work is no alarm'() {
@@ -19,6 +27,7 @@ await play({
     const tone = name => page.locator('tr', { hasText: name }).locator('.pill').getAttribute('data-state');
     assert.deepEqual([await tone('Certificate'), await tone('Mail')], ['warning', 'maintenance']);
     await audit(page);
+    await savePicture('checks.png', 830);
   },
 
   async 'of 500 checks, a dozen are on the first screen, and all can be listed and found'() {
@@ -40,9 +49,6 @@ await play({
     await crash(alpha);
     await sees(page, 'web is running on bravo; alpha is down', /Ready to take over: charlie$/, /silent for/, /Failover from alpha to bravo/);
     await audit(page);
-    if (!path) return;
-    await page.setViewportSize({ width: 1100, height: 830 });
-    await page.locator(':focus').blur();
-    await page.screenshot({ path });
+    await savePicture('failover.png', 830);
   },
 });
