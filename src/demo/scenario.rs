@@ -87,12 +87,15 @@ impl Scenario<'_, '_> {
     /// so it first has to be master for longer than its cooldown.
     fn stay_master(&mut self) -> Result<(), Failure> {
         let since = self.clock.elapsed();
-        let enough = since + COOLDOWN + self.dead_after();
+        let wait = COOLDOWN + self.dead_after();
+        let enough = since + wait;
+        self.report("alpha will be killed", &format!("in {} s", wait.as_secs()))?;
+
         self.until("alpha did not stay master", |state, _| {
             state.acting() == Some(0) && state.nodes[0].seen_at >= enough
         })?;
         let led = ms(self.clock.elapsed().saturating_sub(since));
-        self.report("alpha stays master", &format!("for {led}, longer than the cooldown"))
+        self.report("alpha has stayed master", &format!("for {led}"))
     }
 
     fn lose_the_master(&mut self) -> Result<(), Failure> {

@@ -420,6 +420,10 @@ fn failback(field: &Field<'_>) -> Result<Failback, ConfigError> {
         Some(word) if is_same(word, NEVER) => field.word(&[NEVER]).map(|_| Failback::Never),
         Some("0") => Ok(Failback::After(Duration::ZERO)),
         _ if field.is_zero() => Ok(Failback::After(Duration::ZERO)),
+        _ if field.is_off() => {
+            let problem = field.problem("`failback` is a duration, not a switch");
+            Err(problem.hint("to turn failback off, write `never`"))
+        }
         _ => field.duration().map(Failback::After).map_err(|problem| match problem.hint {
             Some(_) => problem,
             None => problem.hint("`never` and 0 are allowed too"),

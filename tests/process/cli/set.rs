@@ -11,9 +11,12 @@ fn set_changes_top_level_keys_and_refuses_what_it_cannot_do() {
     node.ask(&["set", "election.failback=soon"]).refused(65, &["nothing was changed", "failback"]);
     node.ask(&["set", "election.failbak=never"]).refused(65, &["did you mean `failback`"]);
     node.ask(&["set", "failback=false"]).refused(65, &["did you mean `election.failback`"]);
+    for switch in ["election.failback=false", "election.failback=off"] {
+        node.ask(&["set", switch]).refused(65, &["write `never`"]);
+    }
     node.ask(&["set", "dead_after=8s"]).refused(65, &["did you mean `timing.dead_after`"]);
     for guess in ["election.prefer=alpha", "prefer=alpha"] {
-        node.ask(&["set", guess]).refused(65, &["`priority`", "policies.md"]);
+        node.ask(&["set", guess]).refused(65, &["election.policy=priority", "priority=150"]);
     }
     node.ask(&["set", "nodes="]).refused(2, &["quorate node --help"]);
     node.ask(&["set", "timing=lan", "timing=wan"]).refused(2, &["given twice"]);

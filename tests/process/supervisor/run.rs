@@ -31,14 +31,14 @@ fn a_flag_of_run_after_the_program_goes_to_the_program_with_a_warning() {
 
     for (arguments, flag) in [("--once x", "--once"), ("a --grace=1s", "--grace")] {
         let outcome = run_with(&format!("echo {arguments}"));
-        assert!(outcome.stderr.contains(&format!("{flag} stands after CMD")), "{outcome:?}");
+        assert!(outcome.stderr.contains(&format!("{flag} comes after")), "{outcome:?}");
         assert_eq!(outcome.printed(), format!("{arguments}\n"));
     }
 
     // These lines leave no doubt that the flag belongs to the program.
     for arguments in ["-- echo --once x", "--wait 1m echo --wait 5", "echo --config x --verbose"] {
         let outcome = run_with(arguments);
-        assert!(!outcome.stderr.contains("after CMD"), "{arguments}: {outcome:?}");
+        assert!(!outcome.stderr.contains("comes after"), "{arguments}: {outcome:?}");
         assert_eq!(outcome.printed().trim_end(), arguments.split_once("echo ").unwrap().1);
     }
 }

@@ -128,8 +128,8 @@ fn parse(args: &mut Args) -> Parsed {
     action(move |paths, _| {
         if let Some(flag) = misplaced {
             let warning = format!(
-                "--{flag} stands after CMD, so CMD gets it and quorate ignores it. Write the flags \
-                 of quorate first, and end them with --: quorate run [FLAG...] -- CMD"
+                "--{flag} comes after the command, so the command gets it. Write the flags of \
+                 quorate first, and end them with --: quorate run [FLAG...] -- CMD"
             );
             print(Level::Warn, &warning);
         }

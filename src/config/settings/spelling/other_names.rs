@@ -52,7 +52,7 @@ const OTHER_NAMES: [(&str, &str, &str); 44] = [
 ];
 
 /// A key by which the mapping is recognized, keys that it lacks, and what to write instead.
-const ADVICE: [(&str, &str, &str); 11] = [
+const ADVICE: [(&str, &str, &str); 13] = [
     ("fails", "retries max_retries", "write `fails`, which counts the first failure too"),
     ("", "port", "a port is part of an address, which has only one: HOST:PORT"),
     ("ping", "host hostname target type", "the key of a target is its kind, as in `ping: HOST`"),
@@ -61,6 +61,8 @@ const ADVICE: [(&str, &str, &str); 11] = [
     ("otherwise", "default", "add the contact to the top-level `notify`, or use --default"),
     ("run", "priority state nopreempt", "all services follow one master: see `election`"),
     ("run", "systemd openrc runit service", "a unit of any init system is `run.unit`"),
+    ("run", ENVIRONMENT_KEYS, ENVIRONMENT_ADVICE),
+    ("start", ENVIRONMENT_KEYS, ENVIRONMENT_ADVICE),
     ("failback", PREFERENCE_KEYS, PREFERENCE_ADVICE),
     ("election", PREFERENCE_KEYS, PREFERENCE_ADVICE),
     (
@@ -71,8 +73,12 @@ const ADVICE: [(&str, &str, &str); 11] = [
 ];
 
 const PREFERENCE_KEYS: &str = "prefer preferred preference master leader primary priority";
-const PREFERENCE_ADVICE: &str = "a node is preferred by its `priority`, with `election.policy` set \
-                                 to `priority`: see \"Prefer a node\" in policies.md";
+const PREFERENCE_ADVICE: &str = "to prefer a node, run `quorate set election.policy=priority \
+                                 election.failback=2m` and `quorate node set NAME priority=150`";
+
+const ENVIRONMENT_KEYS: &str = "env environment cwd dir directory workdir working_directory";
+const ENVIRONMENT_ADVICE: &str =
+    "set variables and the directory in a script that starts the program: see leader-election.md";
 
 /// The dotted key of `mapping` that `name` stands for. Keys of `expect`, and of the value of its
 /// `kind`, may be written beside these.

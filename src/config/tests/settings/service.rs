@@ -140,6 +140,8 @@ fn a_guessed_key_is_refused_with_the_key_that_was_meant() {
         ("systemd: nginx", "`run.unit`"),
         ("openrc: nginx", "`run.unit`"),
         ("command: [/bin/worker]", "`run.command`"),
+        ("env: {A: b}", "in a script"),
+        ("run: {command: [/bin/worker], cwd: /srv}", "in a script"),
         ("fails: 3", "`health.fails` or `check.fails`"),
     ];
     for (text, meant) in guesses {
