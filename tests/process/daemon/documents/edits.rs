@@ -157,6 +157,11 @@ fn an_edit_that_is_interrupted_happens_whole_or_not_at_all() {
             (now[0] == now[1] && now[1] == now[2]).then(|| now[0].clone())
         });
         assert!(now == before || now == text, "neither: {now}");
+
+        // The interrupted edit may still be on its way to the master. Completing the same edit
+        // keeps it from changing the document during the next round.
+        cluster.node("alpha").ask(&words).printed();
+        assert_eq!(shown(&mut cluster, "alpha").0, text);
     }
     assert!(ends.iter().all(|code| [0, 130].contains(code)), "{ends:?}");
 }
