@@ -31,11 +31,14 @@ use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_config::wire::run_session::RunWhile;
 use quorate_config::wire::services::{FileQuery, ServiceRequest};
+use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::durable::Byline;
 use quorate_protocol::effects::{ClientRequest, StepDownReason};
+use quorate_protocol::status::MasterSource;
 use quorate_protocol::types::{Moment, NodeId};
 use quorate_system::clock::{self, pause};
 use quorate_system::peer_credentials::Credentials;
+use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 use quorate_system::time_zone;
 
@@ -65,6 +68,8 @@ use crate::workload::master_session::MasterSession;
 
 /// The pause after the system refused a connection, mostly for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The interval between checks whether a new master's heartbeat has arrived.
+const HEARTBEAT_POLL: Duration = Duration::from_millis(5);
 /// No step-down keeps a node from becoming master for longer than a year, whatever was requested.
 const HOLD_OFF_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
@@ -573,7 +578,23 @@ impl Control {
             | ClientRequest::Propose { .. } => None,
         };
         let report = report::handover(self.driver.outcome_of(client_request).as_ref(), to.as_ref());
+        if report.outcome == HandoverOutcome::HandedOver {
+            self.await_heartbeat_of_master();
+        }
         Response::Handover(report::with_outlook(report, &self.driver.view()))
+    }
+
+    /// A peer may report the new master before that master's own heartbeat arrives. Only the
+    /// heartbeat announces a failback. It never arrives if there is no direct link.
+    fn await_heartbeat_of_master(&self) {
+        let deadline = Deadline::after(self.driver.committed().config.timing.heartbeat() * 2);
+        let is_only_reported = || {
+            let master = self.driver.status().master;
+            master.is_some_and(|it| matches!(it.master_source, MasterSource::ToldBy(_)))
+        };
+        while is_only_reported() && !deadline.has_passed() {
+            pause(HEARTBEAT_POLL);
+        }
     }
 
     /// Holders have slots of their own: they stay connected, and must not keep other clients
