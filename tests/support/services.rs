@@ -48,6 +48,10 @@ pub(crate) fn problems(service: &ServiceReport) -> Vec<String> {
     service.nodes.iter().filter_map(of_node).collect()
 }
 
+fn is_ready(service: &ServiceReport) -> bool {
+    service.state == ServiceState::Running && problems(service).is_empty()
+}
+
 /// Three nodes, and a script for their steps.
 pub(crate) struct ServiceCluster {
     pub(crate) cluster: Cluster,
@@ -74,6 +78,10 @@ impl ServiceCluster {
         (0..3).for_each(|index| self.define(index, "web", text));
         self.cluster.start();
         self.cluster.settles();
+        // A node may still have an earlier record, in which a service runner is starting.
+        for index in 1..3 {
+            self.until(index, "web runs, and every node is ready", is_ready);
+        }
         self.await_ready()
     }
 
@@ -115,8 +123,6 @@ impl ServiceCluster {
 
     /// Waits until `web` runs and all nodes could take over. Returns where it runs.
     pub(crate) fn await_ready(&self) -> usize {
-        let is_ready =
-            |it: &ServiceReport| it.state == ServiceState::Running && problems(it).is_empty();
         let node = self.until(0, "web runs, and every node is ready", is_ready).node.unwrap();
         self.cluster.nodes.iter().position(|it| it.name == node).unwrap()
     }

@@ -55,8 +55,9 @@ fn a_file_with_a_mistake_leaves_the_running_service_alone() {
     let master = scene.start(ONE);
     scene.define(master, "web", "stop: 5s\nrun: {comand: [STEP]}\n");
     scene.node(master).signal(Signal::HUP);
-    let report =
-        scene.until((master + 1) % 3, "the mistake is known", |it| !problems(it).is_empty());
+    let report = scene.until((master + 1) % 3, "the mistake is known", |web| {
+        web.nodes.iter().any(|node| node.mistake.is_some())
+    });
     assert!(
         problems(&report)[0].contains("web.yaml:2:7: there is an error in `run`"),
         "{report:?}"
