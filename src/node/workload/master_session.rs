@@ -209,8 +209,11 @@ impl MasterSession {
         if matches!(response, Response::Stop { .. }) {
             self.is_stopping = true;
         }
-        if let LeaseUpdate::Granted(span) | LeaseUpdate::Extended(span) = lease_update {
-            self.may_start_until = self.may_start_until.latest(span.until);
+        // The client acts on the response, and a job is sent a `Drain` as an extension.
+        if let Response::Granted(grant) = &response {
+            self.may_start_until = self.may_start_until.latest(grant.span.until.into());
+        } else if let Response::Extended(span) = &response {
+            self.may_start_until = self.may_start_until.latest(span.until.into());
         }
         self.due = match lease_update {
             LeaseUpdate::Stop { kill, .. } | LeaseUpdate::Drain { kill, .. } => {
