@@ -10,8 +10,9 @@ use super::source::{program_files, root};
 
 /// Words of the documents that look like a code and are none: other programs' words, and this
 /// one's outside of the table of codes.
-const OTHER_WORDS: [&str; 16] = [
+const OTHER_WORDS: [&str; 17] = [
     "agent-check",
+    "bind-dynamic",
     "bind-interfaces",
     "ca-certificates",
     "corosync-quorumtool",
