@@ -263,7 +263,9 @@ impl<'a> Any<'a> {
                 starting: Default::default(),
                 is_waiting: self.is_so(),
                 age_s: self.number(),
+                second_chances: 511,
             }),
+            redefined_at: self.is_so().then_some(survey),
             next_step: self.maybe_name().map(|node| NextStep::Try { node, at: survey }),
             failed_runs: self.maybe_name().iter().map(|name| name.as_str().into()).collect(),
         }

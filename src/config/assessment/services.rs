@@ -5,7 +5,9 @@ use crate::settings::names::listed;
 use crate::wire::codes::Code;
 use crate::wire::control::StatusReport;
 use crate::wire::findings::{Finding, Weight};
-use crate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
+use crate::wire::services::{
+    AWAITS_BACKUP, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
+};
 
 /// What keeps every service of a node from running.
 const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
@@ -121,15 +123,19 @@ impl Assessment<'_> {
     fn failed_steps(&self, subject: ServiceOnNode<'_>, why: &str) -> Finding {
         let name = &subject.service.name;
         let id = &subject.node.node;
+        let is_starting = why == AWAITS_BACKUP;
         // A service that runs reports no failure but that of its last `stop`.
-        if subject.node.state.is_some_and(|it| it != ServiceState::Idle) {
+        if !is_starting && subject.node.state.is_some_and(|it| it != ServiceState::Idle) {
             let advice = format!("correct its `stop`, then run quorate service restart {name}");
             return Finding::risk(Code::CleanupFailed, subject.message(why), advice)
                 .of(name)
                 .on(id);
         }
-        let advice =
-            format!("repair its `backup` steps; the log of the service runner on {id} has details");
+        let advice = if is_starting {
+            format!("wait for them; if that lasts, read the log of the service runner on {id}")
+        } else {
+            format!("repair its `backup` steps; the log of the service runner on {id} has details")
+        };
         let cause =
             self.find_on(id, &AGAINST_SERVICES).or(self.find_on(id, &[Code::CleanupFailed]));
         subject.not_ready("steps", why, &advice).because(cause)
@@ -248,12 +254,28 @@ impl ServiceOnNode<'_> {
                           every node, and reload quorate there";
             return self.not_ready(DEFINITION, "its definition differs from the master's", advice);
         }
+        if let Some(failure) = self.service.failure_of_wanted() {
+            return self.failed_definition(&failure.node);
+        }
         let why = if self.service.node.as_ref() == Some(&self.node.node) {
             "the master has an outdated definition"
         } else {
             "its definition is outdated"
         };
         self.not_ready(DEFINITION, why, &self.advice_for_outdated())
+    }
+
+    /// A pull would replace a definition that may work by the one that has failed on `source`.
+    fn failed_definition(self, source: &str) -> Finding {
+        let name = &self.service.name;
+        let why = format!("it has the previous definition, and the new one has failed on {source}");
+        let advice = format!(
+            "if the change is the cause, correct it with quorate service set {name} KEY=VALUE on \
+             {source}, or take it back with quorate service set {name} --force on {}. Pull only \
+             a definition that works",
+            self.node.node
+        );
+        self.not_ready(DEFINITION, &why, &advice)
     }
 
     /// A pull in the wrong direction would overwrite the only copy of a change.

@@ -27,6 +27,8 @@ pub const RECORDED_ADDRESSES_MAX: usize = 4;
 pub const SERVICE_RECORD: &str = "services";
 /// The obstacle of a node whose release has no services.
 pub const OLDER_RELEASE: &str = "its release cannot run services: upgrade it";
+/// Why a node is not ready while its `backup` steps are starting.
+pub const AWAITS_BACKUP: &str = "its `backup` steps have not finished starting";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -145,6 +147,12 @@ pub struct NodeServices {
     /// Only in a report: the service of a [`ServiceRequest::Choose`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chosen: Option<String>,
+    /// Only in a report: the service that has a `position`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub position: Option<String>,
+    /// Only in a report: whether its position comes from node.yaml or `quorate set-position` instead.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_position: bool,
 }
 
 impl NodeServices {
@@ -163,6 +171,18 @@ pub struct ServiceRecord {
     /// A master of 0.10 drops this field. The next master of a later release begins it anew.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub wanted: BTreeMap<String, WantedService>,
+    /// The service from which a master last had its position. A master of 0.12 drops this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub position: Option<PositionSource>,
+}
+
+/// The service whose data the lag limits protect (R98).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PositionSource {
+    pub service: String,
+    /// Whether that service or its `position` was removed. A file that is only lost removes neither.
+    pub is_removed: bool,
 }
 
 /// The definition of a service that the cluster wants (R230).
@@ -303,6 +323,18 @@ pub enum ServiceProblem {
 impl ServiceReport {
     pub fn on(&self, node: &str) -> Option<&ServiceNodeReport> {
         self.nodes.iter().find(|it| it.node == node)
+    }
+
+    /// The failure that keeps a node from running the wanted definition, if no node runs that.
+    pub fn failure_of_wanted(&self) -> Option<&ServiceFailure> {
+        let mut sources = self.nodes.iter().filter(|it| it.digest == self.wanted);
+        let runs_it = |node: &ServiceNodeReport| {
+            node.state == Some(ServiceState::Running) && node.obstacle.is_none()
+        };
+        if self.wanted.is_none() || sources.clone().any(runs_it) {
+            return None;
+        }
+        sources.find_map(|node| node.last_failure.as_ref().filter(|_| node.obstacle.is_some()))
     }
 
     /// Why it has failed on the master.

@@ -11,8 +11,7 @@ mod attachments;
 mod election_loop;
 mod holder_record;
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -30,7 +29,7 @@ use quorate_protocol::message::Message;
 use quorate_protocol::node::Node;
 use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::status::{CurrentRole, RankedMember, Status};
-use quorate_protocol::types::{Hash, Moment, NodeId, Position, RequestId, Term};
+use quorate_protocol::types::{Hash, Label, Moment, NodeId, Position, RequestId, Term};
 use quorate_protocol::undo::{UndoReport, UndoState};
 use quorate_system::clock::{self, Reading};
 use quorate_system::poll::Waker;
@@ -102,6 +101,8 @@ struct Core {
     mailboxes: Mailboxes,
     /// The wait for jobs at the last `Notice::Jobs`.
     job_wait: Option<Duration>,
+    /// The node's verdicts at the last `Notice::SharedFailures`.
+    shared_failures: BTreeSet<Label>,
     connected_for: (Hash, Hash, u64),
     hold_off: Option<Moment>,
     has_given_up: bool,
@@ -177,6 +178,8 @@ pub enum Notice<'a> {
     Activity,
     /// [`Driver::job_wait`] has changed.
     Jobs,
+    /// [`Driver::shared_failures`] has changed.
+    SharedFailures,
     /// The node has reported events.
     Events,
     /// What the record of holders says about this node has changed, or has to change.
@@ -212,6 +215,7 @@ impl Driver {
             announced: node.committed().position,
             hold_off: node.hold_off(),
             has_given_up: node.has_given_up(),
+            shared_failures: BTreeSet::new(),
             last_master: node.stored_last_master().cloned(),
             node,
             clock_watch: ClockWatch::new(clock::read()),
@@ -714,6 +718,18 @@ impl Driver {
         self.take(core, Input::Tick);
     }
 
+    /// Sets whether the cluster has removed the service that had the `position` (R98).
+    pub(crate) fn set_position_removed(&self, is_removed: bool) {
+        let mut core = self.lock();
+        core.node.set_position_removed(is_removed);
+        self.take(core, Input::Tick);
+    }
+
+    /// The services whose last failure on this node had a cause that all nodes shared (R177).
+    pub(crate) fn shared_failures(&self) -> BTreeSet<String> {
+        self.lock().shared_failures.iter().map(ToString::to_string).collect()
+    }
+
     /// Gets a message when the `position` command has to run at once (R96).
     pub(crate) fn sample_requests(&self) -> Receiver<()> {
         self.sample_requests.1.clone()
@@ -832,6 +848,7 @@ impl Driver {
             mail.into_iter().for_each(|envelope| network.send(envelope));
         }
         core.announce_commit();
+        core.announce_shared_failures();
         for (request, answer) in answers {
             if let Some(client) = core.waiting.remove(&request) {
                 // One slot, one reply: this fails only if the client has stopped waiting.
@@ -980,6 +997,13 @@ impl Core {
         let job_wait = self.holders.job_wait();
         if std::mem::replace(&mut self.job_wait, job_wait) != job_wait {
             self.notify(Notice::Jobs);
+        }
+    }
+
+    fn announce_shared_failures(&mut self) {
+        if self.shared_failures != *self.node.shared_failures() {
+            self.shared_failures.clone_from(self.node.shared_failures());
+            self.notify(Notice::SharedFailures);
         }
     }
 

@@ -103,6 +103,11 @@ impl Freshness {
         Ok(())
     }
 
+    /// Whether a program reports the value.
+    pub(crate) fn is_pushed(&self) -> bool {
+        self.state().origin == Origin::Pushed
+    }
+
     /// The report for `status`; none without a source.
     pub fn report(&self, now: Moment) -> Option<FreshnessReport> {
         let state = self.state();

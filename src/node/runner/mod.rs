@@ -477,7 +477,7 @@ impl Runner {
                     base_environment(&new.node, &new.cluster, &self.socket);
                 self.host.addresses.set_reserved(reserved(&new.members, &self.gateways));
                 self.examiner.follow(&new);
-                self.handle(Input::Situation(*new));
+                self.handle(Input::Situation(new));
                 if is_first && let Some(position) = &self.position {
                     position.2.request();
                 }

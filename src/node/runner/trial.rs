@@ -209,7 +209,7 @@ impl Trial {
             for order in effects.daemon {
                 let DaemonOrder::Report(report) = order else { continue };
                 let situation = Situation { undo: report.undo, ..self.situation.clone() };
-                machine.handle(Input::Situation(situation), now);
+                machine.handle(Input::Situation(Box::new(situation)), now);
                 reported = report.services.into_values().find_map(result_of_start);
             }
             let is_early = matches!(reported, Some(TrialResult::Fine(_)))
@@ -247,7 +247,7 @@ impl Trial {
         let until = now.after(TRIAL_MAX);
         let limits = Limits { until, kill: until.after(Duration::from_secs(1)) };
         let name = service.name.clone();
-        machine.handle(Input::Situation(self.situation.clone()), now);
+        machine.handle(Input::Situation(Box::new(self.situation.clone())), now);
         let load = machine.advance(&host.observe(), now, wall_ms()).file;
         assert_eq!(load, Some(FileOrder::Load), "a runner reads its files first");
         machine.handle(Input::Granted { term: 0, limits }, now);

@@ -34,10 +34,16 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
     let mut pause = SETTLE;
     let mut last = NodeServices::default();
     let mut next_takeover = Deadline::now();
+    let mut was_position_removed = false;
     loop {
         let committed = services.driver.committed();
         let name = services.driver.name();
         let known = cache.read(&committed, SERVICE_RECORD);
+        let is_position_removed = known.position.as_ref().is_some_and(|it| it.is_removed);
+        if is_position_removed != was_position_removed {
+            was_position_removed = is_position_removed;
+            services.driver.set_position_removed(is_position_removed);
+        }
         let own = bounded(services.own_services());
         let members = &committed.config.members;
         let wanted = merged(known.clone(), name.as_str(), &own, members);
@@ -138,6 +144,7 @@ pub(super) fn record(
 fn bounded(mut node: NodeServices) -> NodeServices {
     node.services =
         node.services.into_iter().filter(|(name, _)| is_name(name)).take(SERVICES_MAX).collect();
+    node.position = node.position.filter(|name| is_name(name));
     for service in node.services.values_mut() {
         // Only the election needs this, and each restart would cost two commits.
         service.is_starting = false;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_config::wire::codes::Code;
-use quorate_config::wire::findings::Finding;
+use quorate_config::wire::findings::{Finding, Weight};
 use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{RunnerPhase, ServiceState};
 use quorate_system::poll::Deadline;
@@ -75,6 +75,13 @@ impl Services {
             let failure = ServiceFailure::of_last_run(node.as_str(), name, service)?;
             let message =
                 format!("service {name} failed when {node} last ran it: {}", failure.detail());
+            if service.is_failure_shared {
+                let advice = format!(
+                    "no repair is needed: {name} then failed on the master too, and works again"
+                );
+                let notice = Finding::new(Weight::Notice, Code::StartFailed, message, advice);
+                return Some(notice.of(name));
+            }
             let advice = format!(
                 "repair what quorate service test {name} on {node} shows, then run quorate \
                  transfer {node}"

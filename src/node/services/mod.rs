@@ -169,6 +169,7 @@ impl Services {
                     | Notice::GateOpened
                     | Notice::Holders
                     | Notice::Jobs
+                    | Notice::SharedFailures
             ) {
                 wakers.iter().for_each(|waker| waker.wake());
             }
@@ -332,6 +333,7 @@ impl Services {
 
     fn own_services(&self) -> NodeServices {
         let term = self.acting_term();
+        let has_own_position = self.has_own_position || self.health.freshness().is_pushed();
         let state = self.lock();
         let services = match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
             Some(runner) => {
@@ -359,6 +361,8 @@ impl Services {
             found_at_start: state.readings.found_at_start.clone(),
             is_reloaded: state.readings.is_reloaded,
             chosen: None,
+            position: state.runner.as_ref().and_then(|it| it.position.clone()),
+            has_own_position,
         }
     }
 

@@ -13,7 +13,9 @@
 
 use quorate_config::settings::service::SERVICES_MAX;
 use quorate_config::wire::markers::FILE_UNREAD;
-use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord, WantedService};
+use quorate_config::wire::services::{
+    LocalService, NodeServices, PositionSource, ServiceRecord, WantedService,
+};
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 
 /// How many replaced definitions of a service are remembered, apart from those that a voter has.
@@ -46,6 +48,9 @@ pub fn merged(
     }
     forget_unused(&mut record, members);
     update_required(&mut record, [&old, new]);
+    if new.term != 0 {
+        note_position(&mut record, new);
+    }
     record
 }
 
@@ -117,7 +122,7 @@ fn note_last_deletions(
     [old, new]: [&NodeServices; 2],
     members: &Membership,
 ) {
-    let ServiceRecord { nodes, required, wanted } = record;
+    let ServiceRecord { nodes, required, wanted, .. } = record;
     for (name, wanted) in wanted.iter_mut().filter(|(name, _)| required.contains(*name)) {
         let mut voters = candidates(members).filter_map(|it| nodes.get(it.id.as_str()));
         if new.is_reloaded && has_file(old, name) && !voters.any(|it| has_file(it, name)) {
@@ -158,7 +163,7 @@ fn forget_unused(record: &mut ServiceRecord, members: &Membership) {
 /// A service is required from the time that a master has it, until it is removed or no member has
 /// it. So a master that was elected as the last resort stays unfit.
 fn update_required(record: &mut ServiceRecord, [old, new]: [&NodeServices; 2]) {
-    let ServiceRecord { nodes, required, wanted } = record;
+    let ServiceRecord { nodes, required, wanted, .. } = record;
     if new.term != 0 {
         // A service that has no valid file anywhere has no wanted definition either.
         required.retain(|name| wanted.contains_key(name) || !old.has(name));
@@ -169,6 +174,20 @@ fn update_required(record: &mut ServiceRecord, [old, new]: [&NodeServices; 2]) {
         wanted.get(name).is_none_or(|it| it.digest.is_some())
             && nodes.values().any(|node| node.services.contains_key(name))
     });
+}
+
+/// Records where the `master` has its position from, and whether the cluster still wants that (R98).
+fn note_position(record: &mut ServiceRecord, master: &NodeServices) {
+    if master.has_own_position {
+        record.position = None;
+    } else if let Some(service) = master.position.clone() {
+        record.position = Some(PositionSource { service, is_removed: false });
+    }
+
+    let Some(source) = &mut record.position else { return };
+    let Some(wanted) = record.wanted.get(&source.service) else { return };
+    let has_wanted_file = digest_of(master, &source.service) == wanted.digest.as_ref();
+    source.is_removed = wanted.digest.is_none() || (has_wanted_file && master.position.is_none());
 }
 
 /// The members that can become master.

@@ -8,8 +8,8 @@ use quorate_config::wire::services::ServiceProblem::{
     Unreachable,
 };
 use quorate_config::wire::services::{
-    HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport, ServiceRecord,
-    ServiceReport, ServiceState,
+    AWAITS_BACKUP, HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport,
+    ServiceRecord, ServiceReport, ServiceState,
 };
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_protocol::status::{RankedMember, Status};
@@ -25,7 +25,6 @@ const NEVER_LEADS: &str = "its role cannot be master";
 const OUTDATED: &str = "its definition is outdated";
 const CONFLICT: &str = "its definition conflicts with the wanted one";
 const LEFT_OVER: &str = "it still has the file of the removed service";
-const AWAITS_BACKUP: &str = "its `backup` steps have not finished starting";
 const SHORT_LEASE: &str = "the lifetime of its addresses does not fit into a lease of this \
     timing: if all processes of quorate are killed at once, an address can stay for up to 3 s, \
     beside the next master's";

@@ -184,6 +184,7 @@ impl Services {
         let stopped = self.stopped_or_removed(&committed);
         let recorded_term = self.driver.recorded_term().map_or(0, |term| term.0);
         let confirmation = self.driver.confirmation();
+        let shared_failures = self.driver.shared_failures();
         let job_wait_ms = self.driver.job_wait().map(milliseconds);
         let maintenance =
             committed.config.maintenance.as_ref().map(|it| {
@@ -208,6 +209,7 @@ impl Services {
             expects_record: self.marker.is_set(),
             job_wait_ms,
             maintenance,
+            shared_failures,
         }
     }
 

@@ -296,3 +296,20 @@ fn the_order_begins_anew_with_the_first_master_after_one_that_has_dropped_it() {
     );
     assert_eq!(world.wanted(), "3");
 }
+
+/// R98
+#[test]
+fn a_position_is_removed_with_its_service_or_its_key_but_not_with_a_lost_file() {
+    let is_removed_after = |change: fn(&mut World)| {
+        let mut world = World::new();
+        let position = Some("web".to_owned());
+        world.report("alpha", &NodeServices { position, ..world.read("alpha", Some("1")) });
+        change(&mut world);
+        world.record.position.unwrap().is_removed
+    };
+    assert!(is_removed_after(|world| world.choose("alpha", None)));
+    assert!(is_removed_after(|world| world.choose("alpha", Some("without the key"))));
+
+    assert!(!is_removed_after(|world| world.reload("alpha", None)));
+    assert!(!is_removed_after(|world| world.choose("bravo", None)));
+}

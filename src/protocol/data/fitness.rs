@@ -68,6 +68,8 @@ pub enum Doubt {
 /// One service of a node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct ServiceFitness {
+    /// Identifies its definition; none if this node has no valid one.
+    pub digest: Option<Label>,
     /// Whether this node is master, and the service does not work at present.
     pub is_down: bool,
     /// Whether this node is master, and a start or restart is within its time limit.
@@ -79,6 +81,8 @@ pub struct ServiceFitness {
     /// Whether it is failing because it was started here and did not work. Unlike a failing
     /// `health`, that cannot be observed on a node that is not master (R177).
     pub has_failed_run: bool,
+    /// Whether its last run has failed for a cause that all nodes shared, and that is over (R177).
+    pub is_failure_shared: bool,
     /// Whether the `stop` of one of its steps has failed, or has not finished in time (R182).
     pub awaits_stop: bool,
     /// Whether it was started again after its `stop` had failed (R41).

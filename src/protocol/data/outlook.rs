@@ -52,6 +52,9 @@ pub struct Outlook {
     /// What else speaks against a move to the sender.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
+    /// During an outage: when the sender last got another file for that service, by its clocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redefined_at: Option<Moment>,
     /// From the acting master: what does not work (R200).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<OutageReport>,
@@ -82,6 +85,9 @@ pub struct OutageReport {
     pub is_waiting: bool,
     /// How many seconds the youngest of these outages has lasted, at least.
     pub age_s: u64,
+    /// The voters that have had their second chance in these outages: one bit for each, in the order
+    /// of the document. A heartbeat has no room for their names.
+    pub second_chances: u16,
 }
 
 /// What a master on which something is down will do next.

@@ -10,6 +10,7 @@ mod forwarded_edit;
 mod view;
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::data::effects::{Alarm, Effects, Input};
 use crate::data::membership::Member;
 use crate::data::outlook::MasterPosition;
 use crate::data::status::{RankedMember, Status, StatusSummary};
-use crate::data::types::{Moment, NodeId, Term};
+use crate::data::types::{Label, Moment, NodeId, Term};
 use crate::data::undo::UndoReport;
 use crate::identity::meeting::Standing;
 use crate::node::forwarded_edit::ForwardedEdit;
@@ -135,6 +136,16 @@ impl Node {
     /// Sets whether there is a `position` command from now on: that of a service comes and goes.
     pub fn set_position_command(&mut self, has_command: bool) {
         self.voter.sampler.has_command = has_command;
+    }
+
+    /// Sets whether the cluster has removed the service that had the `position` (R98).
+    pub fn set_position_removed(&mut self, is_removed: bool) {
+        self.voter.sampler.is_position_removed = is_removed;
+    }
+
+    /// The services whose last failure on this node had a cause that all nodes shared (R177).
+    pub fn shared_failures(&self) -> &BTreeSet<Label> {
+        &self.voter.placement.shared_failures.verdicts
     }
 
     /// What this node was last told about undoing its mastership.
@@ -277,6 +288,7 @@ impl Node {
             }
             Input::Condition(fitness) => {
                 let old = core::mem::replace(&mut self.voter.fitness, fitness);
+                self.voter.watch_definitions(&old, now);
                 if let Role::Master(master) = &mut self.role {
                     master.on_fitness(&mut self.voter, &old, now);
                 }

@@ -132,6 +132,11 @@ impl HandoverCheck<'_> {
         if plan.reason == StopReason::HolderLeads {
             return self.check_holder(target, max_lag);
         }
+        // Without a master, no `backup` step runs or fails. So the reply may have a new doubt (R41).
+        if plan.reason == StopReason::Failback && !self.voter.suitability(target).is_beyond_doubt()
+        {
+            return Err(HandoverRefusal::Unhealthy);
+        }
         let is_retry = plan.reason.moves_by_hand() && self.voter.may_retry_on(target);
         match self.check_within(target, max_lag) {
             Err(HandoverRefusal::Unhealthy) if is_retry => self.check_fit(target)?,

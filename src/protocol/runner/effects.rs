@@ -12,7 +12,7 @@ use crate::runner::record::{AppliedStep, StepRecord};
 /// Something that has happened.
 #[derive(Clone, Debug)]
 pub enum Input {
-    Situation(Situation),
+    Situation(Box<Situation>),
     Granted {
         term: u64,
         limits: Limits,

@@ -62,6 +62,7 @@ pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness>
 fn fitness_of(name: &str, service: &LocalService, runner: &RunnerReport) -> ServiceFitness {
     let answers = &runner.examination.answers;
     ServiceFitness {
+        digest: service.digest.as_deref().map(Label::from),
         is_down: match service.state {
             ServiceState::Failed => true,
             ServiceState::Stopping | ServiceState::Idle => runner.phase == RunnerPhase::Leaving,
@@ -74,10 +75,12 @@ fn fitness_of(name: &str, service: &LocalService, runner: &RunnerReport) -> Serv
         is_on_trial: service.state == ServiceState::Running && service.last_failure.is_some(),
         is_stopped: service.state == ServiceState::Stopped,
         has_failed_run: service.has_failed_run,
+        is_failure_shared: service.is_failure_shared,
         awaits_stop: service.awaits_stop,
         runs_after_failed_stop: service.runs_after_failed_stop,
         awaits_backup: service.awaits_backup,
         is_stopped_after_failure: service.last_failure.is_some()
+            && !service.is_failure_shared
             && service.state == ServiceState::Stopped,
         is_outdated: false,
         is_unanswered: answers.iter().any(|it| it.service == name && it.count == 0),

@@ -151,7 +151,7 @@ impl Machine {
 
     pub fn handle(&mut self, input: Input, now: Moment) {
         match input {
-            Input::Situation(situation) => self.take_situation(situation),
+            Input::Situation(situation) => self.take_situation(*situation),
             Input::Granted { term, limits } => self.lease = Some(Lease::new(term, limits)),
             Input::Extended { term, limits } => {
                 if let Some(lease) = &mut self.lease
@@ -208,9 +208,11 @@ impl Machine {
                     service.advance(round);
                 }
             });
-            // A stop that has just ended may let another service start. After any order the caller
-            // runs the next round, with new observations.
-            if !self.note_leftovers(observed) || !self.effects.is_empty() {
+            // A stop or a slow start that has just ended may let another service start. After any
+            // order the caller runs the next round, with new observations.
+            let has_finished_start = self.retry_after_slow_starts();
+            let have_leftovers_changed = self.note_leftovers(observed);
+            if !(has_finished_start || have_leftovers_changed) || !self.effects.is_empty() {
                 break;
             }
         }
@@ -367,6 +369,23 @@ impl Machine {
             service.leftover = found.get(name).cloned();
         }
         has_changed
+    }
+
+    /// Tells each service of the slow starts that have just succeeded. Returns whether there are any.
+    fn retry_after_slow_starts(&mut self) -> bool {
+        let mut starts = Vec::new();
+        for (name, service) in &mut self.services {
+            if let Some(began) = service.finished_slow_start.take() {
+                starts.push((name.clone(), began));
+            }
+        }
+
+        for (name, began) in &starts {
+            for service in self.services.values_mut() {
+                service.retry_after_start_of(name, *began);
+            }
+        }
+        !starts.is_empty()
     }
 
     fn advance_exit(&mut self, now: Moment) {

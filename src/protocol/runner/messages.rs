@@ -37,6 +37,8 @@ pub struct Situation {
     /// How long a planned end waits for the jobs that run on this node.
     pub job_wait_ms: Option<u64>,
     pub maintenance: Option<MaintenanceKind>,
+    /// The services whose last failure on this node had a cause that all nodes shared (R177).
+    pub shared_failures: BTreeSet<String>,
 }
 
 /// What `quorate maintenance on` has asked for.
@@ -178,6 +180,9 @@ pub struct LocalService {
     /// The step of that failure; none if a check failed. A runner of 0.11 sends none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_step: Option<String>,
+    /// Whether that failure had a cause that all nodes shared, so that it is no obstacle.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_failure_shared: bool,
     /// How long it has to work to outlive that failure; none if it never worked before it (R252).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trial_ms: Option<u64>,

@@ -32,6 +32,10 @@ pub(crate) enum RunnerRule {
     FailedRunLasts,
     /// R177: a failed run outlasts the runner.
     FailedRunIsStored,
+    /// R177: a failure whose cause was shared leaves the node eligible.
+    SharedFailureEnds,
+    /// R176: the services that have failed during a slow start get a new start after it.
+    RetryAfterSlowStart,
     /// R41: a master reports that its last `stop` has failed.
     FailedStopLasts,
     /// R144: maintenance leaves a service alone that has gone down.
@@ -59,6 +63,8 @@ impl RunnerRule {
         Self::StrayUnit,
         Self::FailedRunLasts,
         Self::FailedRunIsStored,
+        Self::SharedFailureEnds,
+        Self::RetryAfterSlowStart,
         Self::FailedStopLasts,
         Self::MaintenanceLeavesDown,
     ];

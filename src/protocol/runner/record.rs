@@ -36,6 +36,9 @@ pub struct FailedRun {
     /// How long the service had worked before it failed.
     #[serde(default)]
     pub worked_ms: u64,
+    /// Whether the cause was shared by all nodes and is over, so that this node is eligible.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_shared: bool,
 }
 
 /// What a runner finds at its start.

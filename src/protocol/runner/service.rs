@@ -1,6 +1,7 @@
 //! One service on this node: brings its addresses and steps to what the role of the node asks for,
 //! restarts it after a failure, and decides when the node is ineligible to run it.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use core::time::Duration;
 
@@ -25,6 +26,8 @@ use crate::state::selection::placement::outages::RECOVERED_AFTER;
 const ROW_WITHIN: Duration = Duration::from_secs(600);
 /// How long the stop of a failed service may take: it may hang.
 const FAILED_STOP_MAX: Duration = Duration::from_secs(5);
+/// A start that takes this long may have kept a service from working that needs it.
+const SLOW_START: Duration = Duration::from_secs(1);
 /// The time between the request to end and the kill, for steps that need no lease.
 const BACKUP_STOP_TIME: Duration = Duration::from_secs(2);
 /// The deadline of such steps, in boot time: they run until they are stopped.
@@ -70,6 +73,12 @@ pub(super) struct ServiceRun {
     is_on_trial: bool,
     /// Since when the steps that run now have worked on this node as master.
     works_since: Option<Moment>,
+    /// When the start began that has not succeeded yet on this master.
+    start_began: Option<Moment>,
+    /// When the slow start began that has succeeded in this round.
+    pub(super) finished_slow_start: Option<Moment>,
+    /// The services whose slow start has given it a new start, since it last recovered in this term.
+    restarted_after: BTreeSet<String>,
     /// Whether its steps were started although an address or an interface was of no use.
     was_started_offline: bool,
     rerun: Rerun,
@@ -135,6 +144,7 @@ impl ServiceRun {
         }
         self.observed = observed;
         self.follow_role(round);
+        self.note_shared_failure(round);
         if let Some(sequence) = self.sequence.take() {
             self.advance_sequence(sequence, round);
         }
@@ -161,12 +171,24 @@ impl ServiceRun {
             self.wanted = wanted;
             self.is_on_trial = self.failed_run.is_some();
             self.rerun = Rerun::NotNeeded;
+            self.restarted_after.clear();
             for failures in [&mut self.of_master, &mut self.of_backup] {
                 failures.reason = None;
                 failures.restart_at = None;
             }
         }
         self.keeps_failing &= self.is_master();
+    }
+
+    /// Takes the daemon's verdict that the last failure here was not this node's fault (R177).
+    fn note_shared_failure(&mut self, round: &Round<'_>) {
+        if round.lease.is_none()
+            && round.situation.shared_failures.contains(&self.name)
+            && keeps(RunnerRule::SharedFailureEnds)
+            && let Some(run) = &mut self.failed_run
+        {
+            run.is_shared = true;
+        }
     }
 
     fn advance_sequence(&mut self, mut sequence: Sequence, round: &mut Round<'_>) {
@@ -257,7 +279,8 @@ impl ServiceRun {
         let reason = one_line(why, REASON_BYTES_MAX);
         let digest = self.definition.as_ref().map(|it| it.digest.clone());
         let step = sequence.failed_step().map(Step::to_string);
-        self.failed_run = digest.map(|digest| FailedRun { digest, reason, step, worked_ms });
+        self.failed_run =
+            digest.map(|digest| FailedRun { digest, reason, step, worked_ms, is_shared: false });
     }
 
     /// How long it has to work to outlive its failed run (R252). That is no longer than it takes
@@ -385,6 +408,7 @@ impl ServiceRun {
             let context = round.context(&self.name, &definition, duty);
             self.sequence = Some(Sequence::new(context, steps, inherited));
             self.was_started_offline = false;
+            self.start_began = Some(round.now);
         }
         let may_start = duty.role == Role::Backup || self.has_its_addresses();
         if may_start && let Some(sequence) = &mut self.sequence {
@@ -431,7 +455,15 @@ impl ServiceRun {
             }
             self.of_master.reason = None;
             // A service that keeps crashing also works for a moment after each start.
-            self.works_since.get_or_insert(now);
+            let works_since = *self.works_since.get_or_insert(now);
+            if now.waited_since(works_since) >= RECOVERED_AFTER {
+                self.restarted_after.clear();
+            }
+            if let Some(began) = self.start_began.take()
+                && now.waited_since(began) >= SLOW_START
+            {
+                self.finished_slow_start = Some(began);
+            }
             let has_outlived = self.trial_end().is_none_or(|end| now.may_have_reached(end));
             if has_outlived {
                 self.keeps_failing = false;
@@ -441,6 +473,25 @@ impl ServiceRun {
         }
         if self.is_started() {
             self.of_backup.reason = None;
+        }
+    }
+
+    /// Forgets the failures since the service `other` began a slow start, which has now succeeded.
+    /// This service may have been waiting for that one, as an application waits for its database (R176).
+    ///
+    /// Each other service has that effect once, or two that keep crashing could prevent every move.
+    pub(super) fn retry_after_start_of(&mut self, other: &str, began: Moment) {
+        let has_failed_meanwhile =
+            self.of_master.last.is_some_and(|at| at.has_surely_reached(began));
+        if other != self.name
+            && self.is_master()
+            && has_failed_meanwhile
+            && keeps(RunnerRule::RetryAfterSlowStart)
+            && self.restarted_after.insert(other.to_owned())
+        {
+            self.of_master = Failures::default();
+            self.keeps_failing = false;
+            self.failed_run = None;
         }
     }
 
@@ -627,6 +678,7 @@ impl ServiceRun {
             failure: failure.or_else(|| self.last_failed_stop()),
             last_failure,
             failed_step: self.failed_run.as_ref().and_then(|run| run.step.clone()),
+            is_failure_shared: self.is_failure_shared(),
             trial_ms: self.trial_time().map(as_ms),
             is_starting: hindrance.is_none() && store_failure.is_none() && self.is_starting(),
             has_failed_run: hindrance.is_none() && ineligible.is_some(),
@@ -690,8 +742,12 @@ impl ServiceRun {
         if self.is_master() {
             self.keeps_failing
         } else {
-            !self.is_stopped && keeps(RunnerRule::FailedRunLasts)
+            !self.is_stopped && !self.is_failure_shared() && keeps(RunnerRule::FailedRunLasts)
         }
+    }
+
+    fn is_failure_shared(&self) -> bool {
+        self.failed_run.as_ref().is_some_and(|run| run.is_shared)
     }
 
     /// The service runs again after its `stop` has failed. Nothing shows that the next one will work.

@@ -195,3 +195,15 @@ fn after_a_restart_of_all_nodes_the_outdated_ones_wait_for_a_current_one_that_st
     cluster.await_that("a node acts", |it| it.acting().is_some());
     assert_eq!(cluster.acting(), Some(C));
 }
+
+/// R41
+#[test]
+fn a_planned_failback_is_dropped_if_the_reply_of_the_preferred_node_has_a_doubt() {
+    let mut cluster = before_a_failback(TestCluster::led_by_a(3));
+    cluster.await_that("the failback is planned", |cluster| {
+        cluster.world.machines[B].node.as_ref().is_some_and(|node| node.plans_handover())
+    });
+    let awaits_backup = ServiceFitness { awaits_backup: true, ..ServiceFitness::default() };
+    cluster.report_fitness(A, with_web(awaits_backup));
+    cluster.assert_only_acting(B, MINUTE);
+}

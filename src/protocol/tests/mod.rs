@@ -32,6 +32,7 @@ mod members;
 mod move_causes;
 mod one_way_links;
 mod placement;
+mod shared_failures;
 mod policies;
 mod preference;
 mod recovery;

@@ -7,6 +7,7 @@ use super::failed_runs::{before_a_failback, outdated, with_web};
 use super::fitness::{crashed, failing, has_crashed, report, transfer};
 use super::test_cluster::{A, B, C, TestCluster};
 use super::undoing::slow;
+use crate::effects::Input;
 use crate::fitness::{Fitness, ServiceFitness, Unfitness};
 use crate::membership::Policy;
 use crate::outlook::NextStep;
@@ -17,7 +18,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const ALL: &[&str] = &["cache", "mail", "web"];
 
 /// A follower on which these services have crashed.
-fn marked(names: &[&str]) -> Fitness {
+pub(super) fn marked(names: &[&str]) -> Fitness {
     let mut fitness = failing(names);
     for name in names {
         fitness.services.entry((*name).into()).or_default().has_failed_run = true;
@@ -26,7 +27,7 @@ fn marked(names: &[&str]) -> Fitness {
 }
 
 /// A master on which they keep crashing.
-fn down(names: &[&str]) -> Fitness {
+pub(super) fn down(names: &[&str]) -> Fitness {
     let mut fitness = marked(names);
     for service in fitness.services.values_mut() {
         service.is_down = service.has_failed_run;
@@ -57,7 +58,7 @@ fn masters(moves: &[(usize, u64)]) -> Vec<usize> {
     moves.iter().map(|(master, _)| *master).collect()
 }
 
-fn starting(mut fitness: Fitness, service: &str) -> Fitness {
+pub(super) fn starting(mut fitness: Fitness, service: &str) -> Fitness {
     fitness.services.get_mut(service).unwrap().is_starting = true;
     fitness
 }
@@ -117,18 +118,107 @@ fn beside_a_working_service_the_tries_come_after_five_minutes_and_then_at_four_t
 
 /// R200
 #[test]
-fn a_node_that_has_broken_a_working_service_is_not_tried_again() {
+fn a_node_that_has_broken_a_working_service_is_tried_again_after_five_minutes() {
     let broken: [&[&str]; 3] = [&["cache"], &["cache", "web"], &["cache", "web"]];
     let mut cluster = TestCluster::led_by_a(3);
-    assert_eq!(masters(&moves(&mut cluster, broken, MINUTE * 25)), [B, C, A]);
-    assert_eq!(cluster.status(B).next_step, Some(NextStep::AwaitNode));
+    assert_eq!(masters(&moves(&mut cluster, broken, MINUTE * 5)), [B, C, A]);
+
+    let repaired: [&[&str]; 3] = [&["cache"], &[], &[]];
+    assert_eq!(masters(&moves(&mut cluster, repaired, MINUTE * 10)), [B]);
 }
 
 /// R200
 #[test]
-fn mastership_comes_to_rest_if_no_node_runs_both_services() {
+fn moves_become_ever_rarer_if_no_node_runs_both_services() {
     let broken: [&[&str]; 3] = [&["cache"], &["web"], &["web"]];
-    assert_eq!(masters(&moves(&mut TestCluster::led_by_a(3), broken, MINUTE * 25)), [B, C, A]);
+    let moves = moves(&mut TestCluster::led_by_a(3), broken, MINUTE * 120);
+    let to_b = moves.iter().filter(|(master, _)| *master == B);
+    let minutes: Vec<_> = to_b.map(|(_, second)| second / 60).collect();
+    assert_eq!(minutes, [0, 5, 24, 99]);
+}
+
+/// R200
+#[test]
+fn a_job_delays_a_second_try_until_it_ends_but_delays_no_first_try() {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.world.feed(A, Input::RunsJob(true));
+    cluster.world.feed(C, Input::RunsJob(true));
+    assert_eq!(masters(&moves(&mut cluster, [ALL; 3], MINUTE * 4)), [B, C]);
+
+    cluster.world.feed(C, Input::RunsJob(false));
+    cluster.run_for(SECOND);
+    assert_eq!(cluster.acting(), Some(A));
+}
+
+/// A cluster whose `cache` has failed its `health` on all nodes for an hour. `A` was master until a
+/// moment ago, and `B` is master now.
+fn after_an_hour_down() -> TestCluster {
+    let mut cluster = TestCluster::led_by_a(3);
+    report(&mut cluster, [failing(&["cache"]), failing(&["cache"]), failing(&["cache"])]);
+    cluster.run_for(MINUTE * 60);
+    cluster.ask(A, transfer(B));
+    cluster.await_master(B);
+    cluster
+}
+
+fn reboot(cluster: &mut TestCluster, node: usize, afterwards: Fitness) {
+    cluster.crash(node);
+    cluster.run_for(SECOND * 5);
+    cluster.restart(node);
+    cluster.report_fitness(node, afterwards);
+    cluster.run_for(SECOND * 10);
+}
+
+/// R200
+#[test]
+fn a_node_that_a_reboot_has_repaired_takes_over_however_old_the_outage_is() {
+    let mut cluster = after_an_hour_down();
+    reboot(&mut cluster, A, failing(&["cache"]));
+    assert_eq!(cluster.acting(), Some(B), "a reboot that does not help changes nothing");
+
+    reboot(&mut cluster, A, failing(&[]));
+    assert_eq!(cluster.acting(), Some(A));
+}
+
+/// R200
+#[test]
+fn only_another_file_of_the_service_that_is_down_makes_a_node_untried() {
+    let with_new_file = |service: &str| {
+        let mut fitness = failing(&[]);
+        fitness.services.get_mut(service).unwrap().digest = Some("new".into());
+        fitness
+    };
+    let mut cluster = after_an_hour_down();
+    cluster.report_fitness(A, with_new_file("web"));
+    cluster.assert_only_acting(B, MINUTE);
+
+    cluster.report_fitness(A, with_new_file("cache"));
+    cluster.run_for(SECOND);
+    assert_eq!(cluster.acting(), Some(A));
+}
+
+/// R200: each move restarts the former master, which forgets all that it has seen.
+#[test]
+fn two_nodes_that_fence_each_other_move_ever_more_rarely() {
+    let mut cluster = TestCluster::led_by_a(3);
+    report(&mut cluster, [failing(&["cache"]), failing(&[]), failing(&["cache"])]);
+    let began = cluster.now();
+    let mut master = A;
+    let mut minutes = Vec::new();
+    while cluster.now() < began + MINUTE * 60 {
+        cluster.run_for(SECOND / 10);
+        if let Some(next) = cluster.acting().filter(|it| *it != master) {
+            minutes.push((cluster.now() - began).as_secs() / 60);
+            cluster.report_fitness(next, failing(&["cache"]));
+            cluster.crash(master);
+            cluster.restart(master);
+            cluster.report_fitness(master, failing(&[]));
+            master = next;
+        }
+    }
+    minutes.retain(|minute| *minute >= 3);
+    assert_eq!(minutes.len(), 4, "{minutes:?}");
+    assert!(minutes.windows(2).all(|pair| pair[1] >= pair[0] * 2), "{minutes:?}");
 }
 
 /// R200

@@ -741,7 +741,8 @@ codes! {
             "A node has services, but its service runner does not run, or cannot take over.",
             "Start the service quorate-services, or read its log.";
         StartFailed = "start-failed":
-            "A service failed when a node last ran it, and has not worked there since.",
+            "A service failed when a node last ran it, and has not worked there since. That is \
+             only a notice if the service then failed on the master too, and works again.",
             "Repair what quorate service test NAME shows there, then transfer mastership to it.";
         StartWouldFail = "start-would-fail":
             "A node lacks a unit, a program or a user that the start of a service needs.",

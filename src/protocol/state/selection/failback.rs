@@ -141,6 +141,7 @@ impl NodeState {
             unfitness: self.reported_unfitness(),
             failed_runs: self.failed_runs(),
             doubt: self.doubt(),
+            redefined_at: self.reported_redefinition(),
             outage: self.reported_outage(now),
             next_step: self.placement.next_step.clone(),
             failbacks: self.failbacks.latest,

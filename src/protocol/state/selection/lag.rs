@@ -24,7 +24,8 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(900);
 /// bits. It is written at once, because a replica may restart from a snapshot of the earlier epoch.
 const GROWTH_MAX: u64 = 1 << 40;
 
-/// The last known position of the last master. Empty without `max_lag_on_failover`.
+/// The last known position of the last master. Empty without `max_lag_on_failover`, and once the
+/// service with the `position` is removed.
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct LastMaster {
     pub(crate) known: Option<MasterPosition>,
@@ -148,7 +149,8 @@ impl NodeState {
     /// Records this node's position if it is the last master, and decides what is stored. Called in
     /// every step.
     pub(crate) fn watch_last_master(&mut self, now: Moment) {
-        if self.durable().accepted.config.election.max_lag_on_failover.is_none() {
+        let has_limit = self.durable().accepted.config.election.max_lag_on_failover.is_some();
+        if !has_limit || self.sampler.is_position_removed {
             self.last_master = LastMaster::default();
             return;
         }

@@ -35,6 +35,8 @@ pub(crate) const SAMPLE_WAIT: Duration = Duration::from_secs(2);
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct Sampler {
     pub(crate) has_command: bool,
+    /// Whether the cluster has removed the service that had the `position`.
+    pub(crate) is_position_removed: bool,
     /// When the newest completed run began.
     began: Option<Moment>,
     pending: Option<PendingRequests>,
@@ -160,6 +162,10 @@ impl Sampler {
 impl NodeState {
     /// This node's data position, as it is reported and compared.
     pub(crate) fn freshness(&self) -> Option<u64> {
+        // A node may still have the file of the removed service, and run its command.
+        if self.sampler.is_position_removed {
+            return None;
+        }
         self.fitness.freshness.or(self.sampler.last_known)
     }
 

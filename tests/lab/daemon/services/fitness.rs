@@ -6,6 +6,7 @@ use std::net::TcpStream;
 
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::findings::Weight;
 use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
@@ -261,4 +262,36 @@ fn a_transfer_stops_waiting_for_a_job_when_a_service_goes_down() {
     eventually("it waits", || scene.status(old).filter(|it| it.role.as_str() == "stopping"));
     scene.order(&format!("fail-{}-h-health", scene.name(old)));
     assert_eq!(scene.take_steps(old, 2), ["A a stop planned", "B a start"]);
+}
+
+/// R177
+#[test]
+fn after_an_outage_that_all_nodes_shared_the_others_are_ready_again_also_after_a_restart() {
+    let mut scene = ServiceCluster::new();
+    let first = scene.start("run: {start: [/bin/sh, -c, 'test ! -e STEP.away']}");
+    scene.order("step.away");
+    assert_eq!(scene.node(first).ask(&["service", "restart", "web"]).code, 1);
+    let web = scene.until(first, "it has failed on every node", |web| {
+        web.state == ServiceState::Failed && web.nodes.iter().all(|it| it.last_failure.is_some())
+    });
+    assert!(web.nodes.iter().all(|it| !it.ready));
+    fs::remove_file(scene.file("step.away")).unwrap();
+
+    // The recovery takes a minute, which is longer than one wait may last.
+    scene.until(first, "it runs again", |web| web.state == ServiceState::Running);
+    let began = scene.status(first).unwrap().uptime_ms;
+    eventually("half of the recovery has passed", || {
+        scene.status(first).filter(|it| it.uptime_ms > began + 30_000)
+    });
+    assert_ne!(scene.await_ready(), first);
+
+    let name = scene.name(first).to_owned();
+    scene.cluster.stop(&name);
+    scene.cluster.node(&name).start();
+    let notice = eventually("the node reports its old failure", || {
+        let findings = scene.status(first)?.findings;
+        findings.into_iter().find(|it| it.is(Code::StartFailed) && it.is_on(&name))
+    });
+    assert_eq!(notice.weight, Weight::Notice);
+    scene.until(first, "it is ready", |web| web.on(&name).is_some_and(|it| it.ready));
 }

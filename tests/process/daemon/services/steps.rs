@@ -138,6 +138,9 @@ fn a_follower_whose_health_passes_again_is_ready_only_after_its_backup_steps_hav
             !it.ready && it.obstacle.as_ref().is_some_and(|it| it.contains("not finished starting"))
         })
     });
+    let findings = scene.status(master).unwrap().findings;
+    let starting = findings.iter().find(|it| it.message.contains("not finished starting")).unwrap();
+    assert!(starting.advice.starts_with("wait for them"), "{starting:?}");
     fs::remove_file(scene.file("slow-b-")).unwrap();
     assert_eq!(scene.await_ready(), master);
 }

@@ -5,9 +5,10 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::outages::{DOWN_NAMES_BYTES_MAX, OutageHistory, PROGRAMS_FAIL_WITHIN, Workload};
+use super::shared_failures::SharedFailures;
 use super::suitability::Severity;
 use super::{Candidate, Facts};
-use crate::data::fitness::{Doubt, ServiceFitness, Suitability, Unfitness, sendable};
+use crate::data::fitness::{Doubt, Fitness, ServiceFitness, Suitability, Unfitness, sendable};
 use crate::data::membership::Member;
 use crate::data::message::PeerState;
 use crate::data::outlook::{NextStep, OutageReport};
@@ -23,7 +24,10 @@ const AGE_STEP_S: u64 = 30;
 /// What a node remembers for the placement.
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct PlacementState {
-    history: OutageHistory,
+    pub(super) history: OutageHistory,
+    pub(crate) shared_failures: SharedFailures,
+    /// When this node last got another file for a service that had an outage.
+    redefined_at: Option<Moment>,
     /// On a master: when each start began that is in progress.
     starts: BTreeMap<Workload, Moment>,
     /// On a master: when a hook or a program last asked to give mastership up.
@@ -88,7 +92,7 @@ impl NodeState {
             master: &self.me,
             earliest,
             to_repair: down.iter().filter(|it| self.is_unfit_for(it)).cloned().collect(),
-            has_working_service: wanted.any(|it| !down.contains(&it)),
+            is_move_harmful: self.runs_job || wanted.any(|it| !down.contains(&it)),
             down,
             starts: &self.placement.starts,
             is_on_trial: self.fitness.services.values().any(|it| it.is_on_trial),
@@ -200,6 +204,7 @@ impl NodeState {
             self.placement.next_step = None;
         }
         let Some((master, report)) = self.outage_of_master(now) else {
+            self.placement.shared_failures.note_uncertainty(now);
             return self.placement.history.note_uncertainty(now);
         };
         self.watch_attempt(&master, &report);
@@ -208,23 +213,78 @@ impl NodeState {
             report.do_programs_fail || unfitness.is_some_and(|it| it != Unfitness::Leaving);
         self.placement.failing_master = is_failing.then(|| master.clone());
         let down = self.workloads_of(&report);
-        if down.is_empty() && !self.placement.history.has_outage() {
-            return;
+        if !down.is_empty() || self.placement.history.has_outage() {
+            self.update_history(&master, &report, &down, now);
         }
+        self.watch_shared_failures(&master, &report, &down, now);
+    }
+
+    fn update_history(
+        &mut self,
+        master: &NodeId,
+        report: &OutageReport,
+        down: &BTreeSet<Workload>,
+        now: Moment,
+    ) {
+        let voters: Vec<_> = self.members().voters().map(|it| it.id.clone()).collect();
         let history = &mut self.placement.history;
         if report.is_waiting {
             history.note_uncertainty(now);
         }
         history.note_starts(&report.starting, now);
-        history.note_master(&master, &down, now);
-        history.adopt_age(&down, Duration::from_secs(report.age_s), now);
-        let voters: Vec<_> = self.members().voters().map(|it| it.id.clone()).collect();
-        for follower in voters.iter().filter(|id| **id != master) {
+        history.note_master(master, down, now);
+        history.adopt_age(down, Duration::from_secs(report.age_s), now);
+
+        for follower in voters.iter().filter(|id| *id != master) {
             let suitability = self.suitability(follower);
+            let renewed = self.last_renewal(follower, down, now);
             self.placement.history.note_follower(follower, &suitability, now);
+            self.placement.history.note_renewal(follower, &suitability, down, renewed);
         }
+        for (index, voter) in voters.iter().enumerate() {
+            if report.second_chances & (1 << index) != 0 {
+                self.placement.history.note_second_chance(voter, down);
+            }
+        }
+
         if !self.placement.history.has_outage() {
             self.placement.history.prune(&voters);
+        }
+    }
+
+    /// When `id` last restarted or got another service file, by this node's clocks.
+    fn last_renewal(&self, id: &NodeId, down: &BTreeSet<Workload>, now: Moment) -> Moment {
+        let uptime = preference::age(self, id, now);
+        let mut restarted = now.before(uptime);
+        // A master that crashes during an outage counts as failing until its promise ends, and may
+        // have restarted by then.
+        if uptime < self.placement.history.least_age(down, now) {
+            restarted = restarted.after(self.dead_after());
+        }
+
+        match self.redefinition_of(id) {
+            Some(redefined) => restarted.latest(redefined),
+            None => restarted,
+        }
+    }
+
+    fn redefinition_of(&self, id: &NodeId) -> Option<Moment> {
+        if *id == self.me {
+            return self.placement.redefined_at;
+        }
+        let peer = self.peers.get(id)?;
+        let at = peer.presence.outlook.as_ref()?.redefined_at?;
+        Some(peer.last_heard.before(peer.presence.reading.held_since(at)))
+    }
+
+    /// Notes whether the fitness that replaces `old` has another file for a service with an outage.
+    pub(crate) fn watch_definitions(&mut self, old: &Fitness, now: Moment) {
+        for (name, service) in &self.fitness.services {
+            let before = old.services.get(name).and_then(|it| it.digest.as_ref());
+            let is_new = service.digest.as_ref().is_some_and(|digest| Some(digest) != before);
+            if is_new && self.placement.history.outage(&Workload::Service(name.clone())).is_some() {
+                self.placement.redefined_at = Some(now);
+            }
         }
     }
 
@@ -305,7 +365,7 @@ impl NodeState {
             do_programs_fail,
             starting: self.services_where(|it| it.is_starting && !it.is_down).cloned().collect(),
             is_waiting: self.awaits_fence,
-            age_s: 0,
+            ..OutageReport::default()
         }
     }
 
@@ -330,8 +390,15 @@ impl NodeState {
             return None;
         }
         let mut report = self.own_outage(now);
-        let age_s = self.placement.history.least_age(&self.workloads_of(&report), now).as_secs();
+        let down = self.workloads_of(&report);
+        let age_s = self.placement.history.least_age(&down, now).as_secs();
         report.age_s = if age_s < AGE_STEP_S { age_s } else { age_s - age_s % AGE_STEP_S };
+        for (index, voter) in self.members().voters().enumerate() {
+            if self.placement.history.had_second_chance(&voter.id, &down) {
+                report.second_chances |= 1 << index;
+            }
+        }
+
         if sent_bytes(&report.services) + sent_bytes(&report.starting) > DOWN_NAMES_BYTES_MAX {
             report.is_waiting |= !report.starting.is_empty();
             report.starting.clear();
@@ -344,6 +411,11 @@ impl NodeState {
             return None;
         }
         Some(report)
+    }
+
+    /// The time of this node's last new service file matters only during an outage.
+    pub(crate) fn reported_redefinition(&self) -> Option<Moment> {
+        self.placement.redefined_at.filter(|_| self.placement.history.has_outage())
     }
 
     /// What `master` will do about its outage, by this node's clocks.

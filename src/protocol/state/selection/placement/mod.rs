@@ -9,18 +9,20 @@
 //! | is known to be better | at once |
 //! | has failed only before this outage | after 20 s |
 //! | has failed in this outage, and looks better again | at twice the outage's age at the last move |
-//! | has failed in this outage, and no service works here | the same, but within 20 s to 2 minutes |
-//! | has failed in this outage, and a service works here | at four times that age, and after 5 minutes |
-//! | has broken a service in this outage that works here | never |
+//! | has failed in this outage, and no service or job runs here | the same, but within 20 s to 2 minutes |
+//! | has failed in this outage, and a service or job runs here | at four times that age, and after 5 minutes |
 //!
 //! A move that is due interrupts the services anyway, and so goes to the least recently tried node.
+//! Once in an outage, a node that has restarted or has got another service file counts as untried.
 //!
 //! `decide` is that table. `suitability` has what a node reports about itself, and the order
 //! that follows from it for handovers, elections and the status. `outages` has what each node has
 //! seen of the masters so far, and `knowledge` collects both from the state of a node.
+//! `shared_failures` decides whether a failure still counts against a node after the outage.
 
 pub(crate) mod knowledge;
 pub mod outages;
+pub(crate) mod shared_failures;
 pub(crate) mod suitability;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -36,7 +38,7 @@ use outages::{Outage, OutageHistory, Workload};
 
 /// How long a master restarts a workload before a doubtful node is tried.
 const TRY_AFTER: Duration = Duration::from_secs(20);
-/// The longest wait between two moves that interrupt no service.
+/// The longest wait between two moves that interrupt no service and no job.
 const HARMLESS_WAIT_MAX: Duration = Duration::from_secs(120);
 /// The shortest wait before working services are interrupted for a node that has already failed.
 const HARMFUL_WAIT_MIN: Duration = Duration::from_secs(300);
@@ -52,7 +54,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) down: BTreeSet<Workload>,
     /// The part of `down` that justifies a move: no first crash, and nothing with `on_fail: alert`.
     pub(crate) to_repair: BTreeSet<Workload>,
-    pub(crate) has_working_service: bool,
+    /// Whether a move would interrupt a service that works, or kill a job.
+    pub(crate) is_move_harmful: bool,
     /// When each start began that is still within its time limit.
     pub(crate) starts: &'a BTreeMap<Workload, Moment>,
     /// Whether a service has yet to outlive an earlier failure on the master (R252).
@@ -152,9 +155,6 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
     }
     let failures = candidate.suitability.past_failures();
     let at_risk = &failures - &facts.down;
-    if at_risk.iter().any(|it| has_broken(facts, &candidate.id, it, outage.began)) {
-        return None;
-    }
 
     let has_failed = failures.contains(workload) && facts.mutation.keeps(Rule::FailedRunsCount);
     let looks_better = at_risk.is_empty() && !has_failed;
@@ -172,7 +172,7 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
     }
     let prospect = if was_tried {
         let was_called_off = !facts.history.was_seen_failing(&candidate.id, outage.began);
-        let wait = if !facts.has_working_service {
+        let wait = if !facts.is_move_harmful {
             RetryWait::Harmless
         } else if looks_better || was_called_off {
             RetryWait::Promising
@@ -195,12 +195,12 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
 /// The wait before a node is tried again in the same outage, by what the move puts at risk.
 #[derive(Clone, Copy)]
 enum RetryWait {
-    /// No service works on the master, so the move interrupts nothing.
+    /// No service works and no job runs on the master, so the move interrupts nothing.
     Harmless,
     /// The node looks better again, or its handover was called off. But a probe may fail on
     /// whichever node has the traffic, and the next handover may be called off too.
     Promising,
-    /// The move interrupts a working service for a node that looks no better.
+    /// The move interrupts a working service or a job for a node that looks no better.
     Harmful,
 }
 

@@ -1,8 +1,9 @@
 //! The outages that a node has seen, and on which masters (R200).
 //!
 //! The master reports what is down in every heartbeat, and each node keeps its own history, by its
-//! own clocks. A node that has restarted learns the age of an outage from the master, but not which
-//! other nodes were tried. That can cost one more try of each.
+//! own clocks. A node that has restarted learns from the master how old an outage is, and which
+//! nodes have had their second chance. It does not learn which other nodes were tried. That can cost
+//! one more try of each.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -50,6 +51,8 @@ pub(crate) struct Outage {
     pub(crate) on_master_since: Moment,
     /// When the workload was last not known to work.
     last_doubt: Moment,
+    /// The nodes whose failures were forgotten after a restart or a new service file.
+    second_chances: BTreeSet<NodeId>,
 }
 
 /// The last time that a workload was down on a master.
@@ -109,6 +112,7 @@ impl OutageHistory {
                 master: master.clone(),
                 on_master_since: now,
                 last_doubt: now,
+                second_chances: BTreeSet::new(),
             });
             if outage.master != *master {
                 outage.master = master.clone();
@@ -182,6 +186,46 @@ impl OutageHistory {
         });
     }
 
+    /// The follower `node` restarted or got another service file at `renewed`. If that may have
+    /// repaired one of `down`, its failures are forgotten.
+    ///
+    /// A node gets this second chance once in an outage, because a move may itself cause the restart,
+    /// as a fence does.
+    pub(crate) fn note_renewal(
+        &mut self,
+        node: &NodeId,
+        suitability: &Suitability,
+        down: &BTreeSet<Workload>,
+        renewed: Moment,
+    ) {
+        let Some(failed) = self.last_failure_on(node) else { return };
+        if !renewed.has_surely_reached(failed) {
+            return;
+        }
+
+        let runnable = down.iter().filter(|workload| !suitability.cannot_run(workload));
+        let deserves_chance = runnable.filter_map(|workload| self.outage(workload)).any(|outage| {
+            failed.has_surely_reached(outage.began) && !outage.second_chances.contains(node)
+        });
+        if deserves_chance {
+            self.failures.remove(node);
+            self.note_second_chance(node, down);
+        }
+    }
+
+    /// `node` has had its second chance in the outages of `down`.
+    pub(crate) fn note_second_chance(&mut self, node: &NodeId, down: &BTreeSet<Workload>) {
+        for (_, outage) in self.open.iter_mut().filter(|(workload, _)| down.contains(workload)) {
+            outage.second_chances.insert(node.clone());
+        }
+    }
+
+    /// Whether `node` has had its second chance in every outage of `down`.
+    pub(crate) fn had_second_chance(&self, node: &NodeId, down: &BTreeSet<Workload>) -> bool {
+        let had_chance = |outage: &Outage| outage.second_chances.contains(node);
+        !down.is_empty() && down.iter().all(|it| self.outage(it).is_some_and(had_chance))
+    }
+
     /// Keeps only what orders the nodes in the next outage: the last failure of each of `voters`.
     pub(crate) fn prune(&mut self, voters: &[NodeId]) {
         self.seen_failing.clear();
@@ -201,6 +245,13 @@ impl Outage {
 }
 
 impl Workload {
+    pub(super) fn service(&self) -> Option<&Label> {
+        match self {
+            Self::Service(name) => Some(name),
+            Self::Programs | Self::Node => None,
+        }
+    }
+
     fn recovered_after(&self) -> Duration {
         match self {
             Self::Service(_) | Self::Node => RECOVERED_AFTER,

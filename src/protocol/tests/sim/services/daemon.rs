@@ -2,7 +2,7 @@
 //! holders as the driver does, serves the runner, and runs a job and the `fence` hook.
 
 use core::time::Duration;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::plan::Plan;
@@ -34,6 +34,9 @@ const SAMPLE_TAKES: Duration = millis(10);
 /// How long the `fence` hook runs, and its `timeout`.
 const FENCE_TAKES: Duration = seconds(1);
 const FENCE_TIMEOUT: Duration = seconds(10);
+
+/// What the bus counts when a job is stopped before its end.
+pub(super) const KILLED_JOB: &str = "a killed job";
 
 /// What outlives the daemon.
 pub(super) struct DaemonFiles {
@@ -117,6 +120,7 @@ pub(super) struct Daemon {
     won: Option<Won>,
     record: (Position, HolderRecord),
     news: HolderNews,
+    shared_failures: BTreeSet<Label>,
     /// The last term in which it was ordered to stop.
     ending: Option<Term>,
     /// The last result of the `position` command, and when the next one arrives.
@@ -156,6 +160,7 @@ impl Daemon {
             job: None,
             won: None,
             news: HolderNews::default(),
+            shared_failures: BTreeSet::new(),
             ending: None,
             freshness: None,
             next_sample: files.position.map(|_| bus.now.after(SAMPLE_TAKES)),
@@ -303,6 +308,10 @@ impl Daemon {
         if self.node.unrecorded_end(bus.moment()).is_some() {
             self.upkeep.get_or_insert(bus.now);
         }
+        if self.shared_failures != *self.node.shared_failures() {
+            self.shared_failures.clone_from(self.node.shared_failures());
+            self.upkeep = Some(bus.now);
+        }
         files.has_given_up = self.node.has_given_up();
         self.send_updates(bus);
     }
@@ -375,7 +384,7 @@ impl Daemon {
         let mut must_tick = is_due(self.tick) || is_due(self.holders.next().map(time_of));
         if let Some(job) = self.job.take_if(|it| is_due(Some(it.end)) || is_due(it.kill)) {
             self.has_killed_job |= job.end > bus.now;
-            bus.count(if job.end > bus.now { "a killed job" } else { "a finished job" });
+            bus.count(if job.end > bus.now { KILLED_JOB } else { "a finished job" });
             self.holders.gone(job.holder, job.term);
             self.holders.leave(job.holder);
             (must_tick, self.upkeep) = (true, Some(bus.now));
@@ -592,13 +601,14 @@ impl Daemon {
             expects_record: files.has_cleanup_marker,
             job_wait_ms: self.holders.job_wait().map(|it| it.as_millis() as u64),
             maintenance: self.is_in_maintenance().then_some(MaintenanceKind::Paused),
+            shared_failures: self.shared_failures.iter().map(ToString::to_string).collect(),
             ..Situation::default()
         };
         if let Some(session) =
             self.session.as_mut().filter(|it| it.sent.as_ref() != Some(&situation))
         {
             session.sent = Some(situation.clone());
-            let input = Box::new(RunnerInput::Situation(situation));
+            let input = Box::new(RunnerInput::Situation(Box::new(situation)));
             bus.send(self.index, Channel::Orders, Event::ToRunner { life: session.life, input });
         }
     }

@@ -73,7 +73,7 @@ fn a_stop_just_after_a_start_ends_the_lease_only_once_the_daemon_has_both_report
         let orders = machine.advance(&observed, now, 1).daemon;
         orders.iter().any(|it| matches!(it, DaemonOrder::EndLease { .. }))
     };
-    let acknowledge = |undo| Input::Situation(Situation { undo, ..Situation::default() });
+    let acknowledge = |undo| Input::Situation(Box::new(Situation { undo, ..Situation::default() }));
     assert!(!ends_lease(acknowledge(RunnerUndo::Done), false));
     assert!(!ends_lease(Input::Loaded(Ok(Default::default())), false));
     assert!(!ends_lease(Input::Granted { term: 1, limits: Limits { until: kill, kill } }, true));

@@ -48,7 +48,7 @@ const SEEDS: Range<u64> = 1..401;
 const MUTANT_SEEDS: Range<u64> = 1..3001;
 
 /// What has to have happened, so that the seeds show anything.
-const EXPECTED: [&str; 17] = [
+const EXPECTED: [&str; 18] = [
     "a call-off",
     "a confirmation",
     "a correction",
@@ -61,6 +61,7 @@ const EXPECTED: [&str; 17] = [
     "a reboot",
     "a request to step down",
     "a second try beside a working service",
+    "a shared outage",
     "a stop of all machines",
     "a stray unit",
     "a transfer",

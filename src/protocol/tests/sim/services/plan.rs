@@ -34,6 +34,8 @@ pub(super) struct Plan {
     /// Whether the service of the disk has a `position`, and `backup` steps.
     pub(super) has_position: bool,
     pub(super) has_backup: bool,
+    /// Whether the program of `web` exits until the disk of its machine has started.
+    pub(super) web_needs_disk: bool,
     has_address: bool,
 }
 
@@ -54,6 +56,7 @@ impl Plan {
             only_alerts: None,
             has_position: false,
             has_backup: false,
+            web_needs_disk: false,
             has_address: false,
         }
     }
@@ -91,6 +94,8 @@ impl Plan {
             return Self { stop_takes: QUICK, ..plan };
         }
         plan.start_takes = draw.pick(&[QUICK, QUICK, QUICK, seconds(45)]);
+        plan.web_needs_disk =
+            plan.workloads == SERVICES && plan.start_takes > QUICK && draw.one_in(3);
         plan.has_backup = draw.one_in(3);
         plan.has_position = draw.one_in(3);
         if plan.has_position {

@@ -36,12 +36,21 @@ struct Episode {
     span: Range<TrueTime>,
 }
 
+/// One machine restarts or reboots, as after an automatic upgrade.
+struct Restart {
+    at: TrueTime,
+    node: usize,
+    then: Afterwards,
+    /// Whether the defects that the machine has at that time are gone afterwards, as a stale mount is.
+    repairs: bool,
+    has_begun: bool,
+}
+
 pub(super) struct Schedule {
     pub(super) end: TrueTime,
     plan: Plan,
     episodes: Vec<Episode>,
-    /// An automatic upgrade restarts or reboots one machine.
-    restart: Option<(TrueTime, usize, Afterwards)>,
+    restart: Option<Restart>,
     has_jobs: bool,
     draw: Draw,
 }
@@ -51,7 +60,9 @@ impl Schedule {
         let length = if draw.one_in(8) { LONG_RUN } else { SHORT_RUN };
         let mut faults = Vec::new();
         for _ in 0..=draw.below(5) {
-            let workload = draw.pick(plan.workloads);
+            // The oracle could not tell which of the two services a defect of the disk stops.
+            let workload =
+                if plan.web_needs_disk { Workload::Web } else { draw.pick(plan.workloads) };
             faults.push(Fault::Defect(workload, Defect::draw(workload, &mut draw)));
         }
         let others = [
@@ -69,7 +80,8 @@ impl Schedule {
         if draw.one_in(3) && !faults.iter().any(Fault::is_failing_stop) {
             let at = TrueTime::default().after(draw.between(seconds(60), length));
             let then = draw.pick(&[Afterwards::Restart, Afterwards::Reboot]);
-            restart = Some((at, draw.index(plan.machines), then));
+            let node = draw.index(plan.machines);
+            restart = Some(Restart { at, node, then, repairs: draw.percent(60), has_begun: false });
         }
         let episodes = faults.into_iter().map(|it| Episode::draw(it, &plan, length, &mut draw));
         Self {
@@ -89,9 +101,7 @@ impl Schedule {
             self.apply_faults(host, bus);
         }
         replicate(machines);
-        if let Some((_, node, then)) = self.restart.take_if(|it| it.0 <= bus.now) {
-            machines[node].shut_down(&[Process::Runner, Process::Daemon], then);
-        }
+        self.advance_restart(machines, bus);
         if self.draw.one_in(60)
             && let Some(runner) = &mut machines[self.draw.index(machines.len())].runner
         {
@@ -105,6 +115,28 @@ impl Schedule {
             }
         }
         bus.now.after(self.draw.between(millis(50), seconds(2)))
+    }
+
+    fn advance_restart(&mut self, machines: &mut [Host], bus: &mut Bus) {
+        let Some(restart) = self.restart.as_mut().filter(|it| it.at <= bus.now) else { return };
+        let host = &mut machines[restart.node];
+        if !restart.has_begun {
+            restart.has_begun = true;
+            host.shut_down(&[Process::Runner, Process::Daemon], restart.then);
+            return;
+        }
+        if host.is_shutting_down() {
+            return;
+        }
+
+        if restart.repairs {
+            for episode in &mut self.episodes {
+                if matches!(episode.fault, Fault::Defect(..)) && episode.span.start <= restart.at {
+                    episode.nodes.retain(|node| *node != restart.node);
+                }
+            }
+        }
+        self.restart = None;
     }
 
     fn apply_faults(&self, host: &mut Host, bus: &mut Bus) {

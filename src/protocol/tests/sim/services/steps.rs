@@ -80,6 +80,9 @@ pub(super) struct Resources {
     pub(super) starts: Vec<AppliedStep>,
     /// The workloads that have gone down or failed to start since then.
     pub(super) failures: Vec<Workload>,
+    web_needs_disk: bool,
+    /// Whether the program of `web` cannot start for that reason.
+    lacks_disk: bool,
     start_takes: Duration,
     stop_takes: Duration,
 }
@@ -93,8 +96,9 @@ pub(super) struct Steps {
 
 impl Steps {
     pub(super) fn new(plan: &Plan) -> Self {
-        let Plan { start_takes, stop_takes, .. } = *plan;
-        let resources = Resources { start_takes, stop_takes, ..Resources::default() };
+        let Plan { web_needs_disk, start_takes, stop_takes, .. } = *plan;
+        let resources =
+            Resources { web_needs_disk, start_takes, stop_takes, ..Resources::default() };
         Self { supervisors: Vec::new(), resources, has_news: false }
     }
 
@@ -108,6 +112,11 @@ impl Steps {
             it.stage == Stage::Started && Resource::of(&it.applied.step) == resource
         };
         self.holds(resource) && self.supervisors.iter().any(is_started)
+    }
+
+    /// Whether the program of `web` needs the disk, and that has not started.
+    pub(super) fn lacks_disk(&self) -> bool {
+        self.resources.web_needs_disk && !self.serves(Resource::Disk)
     }
 
     /// When the start ends that is in progress.
@@ -165,6 +174,7 @@ impl Steps {
     pub(super) fn advance(&mut self, now: TrueTime) -> bool {
         for at in 0..self.supervisors.len() {
             let is_locked = self.has_orphans();
+            self.resources.lacks_disk = self.lacks_disk();
             let supervisor = &mut self.supervisors[at];
             while let Some(stage) = supervisor.next_stage(now, is_locked, &mut self.resources) {
                 (supervisor.stage, self.has_news) = (stage, true);
@@ -218,6 +228,8 @@ impl Supervisor {
         let is_slow = resource == Resource::Disk && on.held[resource as usize] && !self.has_typo();
         let stopped = now.after(if is_slow { on.stop_takes } else { QUICK });
         let lost = self.limits.filter(|it| time_of(it.until) <= now).map(|it| time_of(it.kill));
+        let cannot_start = on.fails_to_start[resource as usize]
+            || (resource == Resource::Command && on.lacks_disk);
         Some(match (self.stage, lost) {
             (Stage::Preparing, _) if self.wants_stop || lost.is_some() => Stage::Ended,
             (Stage::Preparing, _) if is_locked => return None,
@@ -241,7 +253,7 @@ impl Supervisor {
                 self.progress.failure = Some(failure(FailureCause::Other));
                 Stage::Forcing(stopped, kill)
             }
-            (Stage::Starting(end), None) if end <= now && on.fails_to_start[resource as usize] => {
+            (Stage::Starting(end), None) if end <= now && cannot_start => {
                 if resource != Resource::Replica {
                     on.failures.push(Workload::of_service(&self.applied.context.service));
                 }

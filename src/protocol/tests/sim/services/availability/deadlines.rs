@@ -117,7 +117,8 @@ impl Deadlines {
         let could_start = history.is_serving
             && history.is_steady()
             && master.defect(workload).is_none()
-            && !master.has_started(workload);
+            && !master.has_started(workload)
+            && !(workload == Workload::Web && master.steps.lacks_disk());
         let waited = self.starts[workload as usize].measure(could_start, history.now);
         if !could_start {
             return Ok(());
@@ -148,10 +149,11 @@ impl Deadlines {
         if history.of(Workload::Program).longest_outage.is_some() {
             limit += program_pause(history);
         }
+        let master = &hosts[history.master];
         for host in hosts {
             let is_due = needs_move
                 && is_better(host, workload, history)
-                && move_due(host, workload, history).is_some_and(|at| at <= history.now);
+                && move_due(host, master, workload, history).is_some_and(|at| at <= history.now);
             let waited = self.moves[workload as usize][host.index].measure(is_due, history.now);
             if waited > limit {
                 return Err("a workload stays down beside a node that could run it");
@@ -204,21 +206,19 @@ fn is_better(host: &Host, workload: Workload, history: &History) -> bool {
 }
 
 /// When mastership has to leave for the sake of `workload`, given that `host` is better. `None` if
-/// `host` need not be tried in this outage.
-fn move_due(host: &Host, workload: Workload, history: &History) -> Option<TrueTime> {
+/// `workload` is not down.
+fn move_due(host: &Host, master: &Host, workload: Workload, history: &History) -> Option<TrueTime> {
     let seen = history.of(workload);
     let outage = seen.longest_outage?;
     let failing_since = seen.failing_since?;
     let has_failed = |it| history.has_failed(it, host.index, outage);
-    if history.working().any(has_failed) {
-        return None;
-    }
     let was_tried = history.workloads().any(has_failed);
     let is_known_better = !was_tried && !is_doubtful(host, history);
     let age = history.term_began.since(outage.began);
-    let wait = if is_known_better {
+    let has_job = master.daemon.as_ref().is_some_and(Daemon::has_job);
+    let wait = if is_known_better || history.is_rebooted(host.index) {
         Duration::ZERO
-    } else if !history.working().any(Workload::is_service) {
+    } else if !has_job && !history.working().any(Workload::is_service) {
         age.min(HARMLESS_WAIT_MAX)
     } else if was_tried {
         harmful_wait(age)

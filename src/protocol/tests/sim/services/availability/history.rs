@@ -14,7 +14,7 @@ use crate::tests::sim::services::world::{NODES, seconds};
 use crate::types::Term;
 
 /// An outage ends when its workload has worked for this long.
-const RECOVERY: Duration = seconds(60);
+pub(super) const RECOVERY: Duration = seconds(60);
 /// A daemon cannot see a hook or a program work. It sees a failure after each pause of up to a minute.
 const PROGRAM_RECOVERY: Duration = seconds(150);
 
@@ -32,6 +32,11 @@ pub(super) struct History {
     pub(super) last_move: TrueTime,
     /// When a machine was last starting or shutting down.
     pub(super) last_restart: TrueTime,
+    /// When the master last did not have its disk, and so did not write.
+    pub(super) last_without_disk: TrueTime,
+    /// For each node: when its daemon last started, and how often that has started again.
+    started: [TrueTime; NODES],
+    restarts: [u32; NODES],
     workloads: [WorkloadHistory; WORKLOADS],
 }
 
@@ -55,6 +60,9 @@ pub(super) struct WorkloadHistory {
     pub(super) failures: [u32; NODES],
     /// For each node: whether it has gone down there, and not yet run there for a minute.
     pub(super) is_suspect: [bool; NODES],
+    /// For each node: whether it has failed on another master since it first failed there in an
+    /// outage, so that the cause may have been shared.
+    pub(super) may_be_shared: [bool; NODES],
 }
 
 #[derive(Clone, Copy)]
@@ -74,6 +82,9 @@ impl History {
             is_serving: false,
             last_move: TrueTime::default(),
             last_restart: TrueTime::default(),
+            last_without_disk: TrueTime::default(),
+            started: Default::default(),
+            restarts: [0; NODES],
             workloads: Default::default(),
         }
     }
@@ -84,10 +95,19 @@ impl History {
             self.last_restart = now;
         }
         self.observe_master(hosts);
+        let has_disk = self.plan.workloads.contains(&Workload::Disk);
+        if has_disk && !hosts[self.master].has_started(Workload::Disk) {
+            self.last_without_disk = now;
+        }
         for host in &mut *hosts {
+            self.observe_restart(host);
             for workload in host.steps.resources.failures.drain(..) {
                 let seen = &mut self.workloads[workload as usize];
                 seen.is_suspect[host.index] = true;
+                let has_failed_before = |it: Outage| seen.failed_at[host.index] >= Some(it.began);
+                if !seen.longest_outage.is_some_and(has_failed_before) {
+                    seen.may_be_shared[host.index] = false;
+                }
                 seen.failures[host.index] += u32::from(self.is_serving);
                 if host.index == self.master {
                     seen.awaits_restart = true;
@@ -97,6 +117,14 @@ impl History {
         }
         for &workload in self.plan.workloads {
             self.observe_workload(workload, &hosts[self.master]);
+        }
+    }
+
+    fn observe_restart(&mut self, host: &Host) {
+        let Some(daemon) = &host.daemon else { return };
+        let last = std::mem::replace(&mut self.started[host.index], daemon.started);
+        if last != daemon.started && last != TrueTime::default() {
+            self.restarts[host.index] += 1;
         }
     }
 
@@ -138,7 +166,13 @@ impl History {
         }
         if self.is_serving && (is_failing || !has_runner(master)) {
             seen.failed_at[master.index] = Some(now);
-            seen.longest_outage.get_or_insert(new).last_down = now;
+            let outage = seen.longest_outage.get_or_insert(new);
+            outage.last_down = now;
+            for node in (0..NODES).filter(|node| *node != master.index) {
+                // A node that has restarted does not know in which outage it failed.
+                let last_known = seen.failed_at[node].max(Some(self.started[node]));
+                seen.may_be_shared[node] |= last_known >= Some(outage.began);
+            }
         }
         if !runs || !self.is_serving {
             for outage in seen.longest_outage.iter_mut().chain(&mut seen.shortest_outage) {
@@ -171,6 +205,13 @@ impl History {
 
     pub(super) fn has_failed(&self, workload: Workload, node: usize, outage: Outage) -> bool {
         self.of(workload).failed_at[node] >= Some(outage.began)
+    }
+
+    /// Whether `node` has restarted for the first time, and nothing has failed there since. That may
+    /// have repaired it.
+    pub(super) fn is_rebooted(&self, node: usize) -> bool {
+        let started = Some(self.started[node]);
+        self.restarts[node] == 1 && self.workloads().all(|it| self.of(it).failed_at[node] < started)
     }
 
     /// Whether all machines are up, and the master has had the time to notice that.

@@ -2,17 +2,19 @@
 //! interrupted only for a reason.
 //!
 //! It knows the defects and sees what runs on each machine. It reads nothing of fitness or of the
-//! placement. [`history`] has what has happened, [`deadlines`] limits the outages, and [`moves`]
-//! limits the interruptions. The bounds are those of the table in services.md.
+//! placement. [`history`] has what has happened, [`deadlines`] limits the outages, [`moves`] limits
+//! the interruptions, and [`shared_outages`] limits how long a node is called not eligible.
 
 mod history;
 mod deadlines;
+mod shared_outages;
 mod moves;
 
 use core::fmt;
 use core::ops::AddAssign;
 use core::time::Duration;
 
+use super::daemon::KILLED_JOB;
 use super::defects::WORKLOADS;
 use super::host::Host;
 use super::plan::Plan;
@@ -22,6 +24,7 @@ use crate::tests::sim::clock::TrueTime;
 use deadlines::Deadlines;
 use history::History;
 use moves::Moves;
+use shared_outages::SharedOutages;
 
 /// How long a workload is down before a node is tried that is not known to be better.
 const TRY_AFTER: Duration = seconds(20);
@@ -41,6 +44,7 @@ pub(super) struct Harm {
     outage: Duration,
     /// How often a workload was stopped while it worked.
     interruptions: u64,
+    killed_jobs: u64,
     observed: Duration,
 }
 
@@ -49,6 +53,7 @@ pub(super) struct Availability {
     history: History,
     deadlines: Deadlines,
     moves: Moves,
+    shared_outages: SharedOutages,
     /// What was true after the last event, and when that was.
     worked_on: [Option<usize>; WORKLOADS],
     was_avoidable: bool,
@@ -62,6 +67,7 @@ impl Availability {
             history: History::new(plan),
             deadlines: Deadlines::default(),
             moves: Moves::default(),
+            shared_outages: SharedOutages::default(),
             worked_on: [None; WORKLOADS],
             was_avoidable: false,
             seen_at: TrueTime::default(),
@@ -74,10 +80,12 @@ impl Availability {
         let machines = &hosts[..self.history.plan.machines];
         let of_stops = self.count_interruptions(machines);
         self.count_outage(machines, bus.now);
+        self.harm.killed_jobs = bus.counts.get(KILLED_JOB).copied().unwrap_or(0);
+        let of_marks = self.shared_outages.check(&self.history, machines, bus);
         let of_moves = self.moves.check(&self.history, machines, bus);
         let of_deadlines = self.deadlines.check(&self.history, machines);
         of_stops.and(of_moves).map_err(|why| format!("never the cause: {why}"))?;
-        of_deadlines.map_err(|why| format!("never stuck: {why}"))
+        of_deadlines.and(of_marks).map_err(|why| format!("never stuck: {why}"))
     }
 
     fn count_interruptions(&mut self, hosts: &[Host]) -> Result<(), &'static str> {
@@ -118,6 +126,7 @@ impl AddAssign for Harm {
     fn add_assign(&mut self, other: Self) {
         self.outage += other.outage;
         self.interruptions += other.interruptions;
+        self.killed_jobs += other.killed_jobs;
         self.observed += other.observed;
     }
 }
@@ -127,8 +136,9 @@ impl fmt::Display for Harm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "unattended: {} s, outage beside a sound node: {} s, interruptions: {}",
+            "unattended: {} s, killed jobs: {}, outage beside a sound node: {} s, interruptions: {}",
             self.observed.as_secs(),
+            self.killed_jobs,
             self.outage.as_secs(),
             self.interruptions
         )

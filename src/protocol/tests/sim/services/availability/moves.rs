@@ -8,7 +8,7 @@ use super::{REACTION, TRY_AFTER, harmful_wait};
 use crate::membership::Failback;
 use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::configs;
-use crate::tests::sim::services::daemon::Daemon;
+use crate::tests::sim::services::daemon::{Daemon, SAMPLE_INTERVAL};
 use crate::tests::sim::services::defects::{Defect, Workload};
 use crate::tests::sim::services::host::Host;
 use crate::tests::sim::services::steps::Resource;
@@ -26,6 +26,8 @@ pub(super) struct Moves {
     call_offs: u32,
     /// For each node: its failbacks since any fault began or ended, and when the last one was.
     failbacks: [(u32, TrueTime); NODES],
+    /// For each node: when its last term began, if that was a failback in spite of a failure there.
+    excused_failbacks: [Option<TrueTime>; NODES],
 }
 
 /// The state at the beginning of a handover.
@@ -67,12 +69,14 @@ impl Moves {
             return self.check_call_off(&handover, hosts);
         }
         self.call_offs = 0;
+        let excused_failback = self.excused_failbacks[target.index].take();
         if handover.has_just_changed(target) {
             return Ok(());
         }
         handover.check_data(target, hosts)?;
         if handover.down.is_empty() {
             handover.check_failback(target)?;
+            self.check_excused_failback(before, target, excused_failback)?;
             return self.check_failback_pause(before, target, hosts);
         }
         let mut rivals = hosts.iter().filter(|it| it.index != before.master);
@@ -96,6 +100,25 @@ impl Moves {
         if history.now.since(handover.last_move) < CALL_OFF_PAUSE * 2_u32.pow(doublings.min(8)) {
             return Err("a stop that has failed is repeated too soon");
         }
+        Ok(())
+    }
+
+    /// A node gets one failback after a failure that may have been shared. `last` is that failback,
+    /// if the node has had no other term since.
+    fn check_excused_failback(
+        &mut self,
+        history: &History,
+        target: &Host,
+        last: Option<TrueTime>,
+    ) -> Result<(), &'static str> {
+        let mut services = history.workloads().filter(|it| it.is_service());
+        if !services.any(|it| history.of(it).failures[target.index] > 1) {
+            return Ok(());
+        }
+        if last.is_some_and(|at| history.last_restart.max(target.changed_at) < at) {
+            return Err("a failback that has failed is repeated");
+        }
+        self.excused_failbacks[target.index] = Some(history.now);
         Ok(())
     }
 
@@ -123,9 +146,13 @@ impl Moves {
 impl Handover {
     fn new(history: &History, hosts: &[Host], last_move: TrueTime) -> Self {
         let master = &hosts[history.master];
+        // A service that only waits for another one is no reason to leave a sound master.
+        let is_sound = master.changed_at < history.term_began
+            && history.workloads().all(|it| master.defect(it).is_none());
         let is_down = |workload: &Workload| {
             let failed_at = history.of(*workload).failed_at[master.index];
             failed_at.is_some_and(|at| history.now.since(at) < REACTION)
+                && !(is_sound && history.plan.web_needs_disk)
         };
         let start_left = master.steps.start_end(Resource::Disk).map(|end| end.since(history.now));
         Self {
@@ -150,7 +177,10 @@ impl Handover {
     fn is_known_to_fail(&self, workload: Workload, host: &Host) -> bool {
         match workload {
             Workload::Program => self.has_given_up[host.index],
-            Workload::Disk | Workload::Web => self.history.of(workload).failures[host.index] > 1,
+            Workload::Disk | Workload::Web => {
+                let seen = self.history.of(workload);
+                seen.failures[host.index] > 1 && !seen.may_be_shared[host.index]
+            }
         }
     }
 
@@ -180,7 +210,12 @@ impl Handover {
         let History { plan, master, .. } = self.history;
         let is_preferred = if plan.has_position {
             let rank = |node: usize| (self.positions[node], configs::priority(node));
+            // The first writes of a master show only in its next sample.
+            let has_just_begun_to_write =
+                self.history.now.since(self.history.last_without_disk) <= SAMPLE_INTERVAL;
             rank(target.index) > rank(master)
+                || (has_just_begun_to_write
+                    && configs::priority(target.index) > configs::priority(master))
         } else {
             target.index < master
         };
@@ -246,13 +281,14 @@ impl Handover {
         {
             return Err("mastership moves for a service that only alerts");
         }
-        if !self.working().any(Workload::is_service) {
+        let has_working_service = self.working().any(Workload::is_service);
+        if !has_working_service && !self.has_job {
             bus.count("a move that interrupts no service");
             return Ok(());
         }
         let looks_better = self.looks_better(target);
         let down_for = seen.longest_outage.map(|it| history.now.since(it.began));
-        if !looks_better && down_for < Some(TRY_AFTER) {
+        if has_working_service && !looks_better && down_for < Some(TRY_AFTER) {
             return Err("a doubtful node is tried too early");
         }
         let Some(outage) = seen.shortest_outage else { return Ok(()) };
@@ -263,12 +299,10 @@ impl Handover {
                 && failed_at[target.index] > Some(outage.began.after(REACTION))
                 && failed_at[target.index] > failed_at[history.master]
         };
-        if self.working().any(has_broken) {
-            return Err("a workload that works returns to a node that broke it in this outage");
-        }
         let is_repaired = looks_better && Some(target.changed_at) > seen.failed_at[target.index];
         let was_reported = workload.is_service() || self.has_given_up[target.index];
-        if !history.has_failed(workload, target.index, outage) || !was_reported || is_repaired {
+        let was_tried = history.has_failed(workload, target.index, outage) && was_reported;
+        if !(was_tried || self.working().any(has_broken)) || is_repaired {
             return Ok(());
         }
         bus.count("a second try beside a working service");
@@ -277,7 +311,11 @@ impl Handover {
         // which `check_rotation` forbids to pass over.
         let wait = if looks_better || has_better_rival { age } else { harmful_wait(age) };
         if history.now.since(self.last_move) + REACTION < wait {
-            return Err("a workload that works is interrupted for another try too soon");
+            return Err(if has_working_service {
+                "a workload that works is interrupted for another try too soon"
+            } else {
+                "a job is killed for another try too soon"
+            });
         }
         Ok(())
     }
