@@ -1,4 +1,5 @@
-//! Whether the services and the `master` hook have come up on the new master, after a handover.
+//! Whether the services and the `master` hook have come up on the new master after a handover, or
+//! one service after its start or restart.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -7,6 +8,7 @@ use quorate_config::settings::names;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{HandoverReport, StatusReport};
+use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
@@ -28,6 +30,8 @@ pub(crate) struct Takeover {
     master: String,
     /// Each service that is not stopped.
     services: BTreeMap<String, AwaitedService>,
+    /// The only service that is watched; none after a handover.
+    only: Option<String>,
     hook: MasterHook,
     /// Why the wait has ended before each had come up or failed.
     end: Option<EarlyEnd>,
@@ -39,8 +43,12 @@ struct AwaitedService {
     /// Since when it has been reported in that state.
     seen: Stopwatch,
     is_decided: bool,
-    /// Whether it has run on the new master, and has been started again since.
-    was_restarted: bool,
+    /// How often it has been started again since it first ran on that master.
+    restarts: u32,
+    /// How many of those restarts are no failure by themselves.
+    restarts_allowed: u32,
+    /// Why it has crashed. The reason of a first crash may be gone before it is seen.
+    crash: Option<ServiceFailure>,
 }
 
 enum MasterHook {
@@ -66,39 +74,75 @@ impl Takeover {
         socket: &ResolvedPath,
         handover: &HandoverReport,
         limit: Duration,
+        note: impl FnMut(&str),
+    ) -> Self {
+        let takeover = Self {
+            master: handover.master.clone().unwrap_or_default(),
+            services: BTreeMap::new(),
+            only: None,
+            hook: MasterHook::Unknown,
+            end: None,
+        };
+        takeover.poll(socket, handover.term.unwrap_or(0), limit, note)
+    }
+
+    /// Waits at most `limit` until `service`, which has just begun to run, has stayed up or failed.
+    pub(crate) fn watch(
+        socket: &ResolvedPath,
+        service: ServiceReport,
+        limit: Duration,
+        note: impl FnMut(&str),
+    ) -> Self {
+        let name = service.name.clone();
+        let master = service.node.clone().unwrap_or_default();
+        // Another operator or script may restart it too. A program that crashes does so again.
+        let awaited =
+            AwaitedService { report: Some(service), restarts_allowed: 1, ..AwaitedService::new() };
+        let takeover = Self {
+            master,
+            services: [(name.clone(), awaited)].into(),
+            only: Some(name),
+            hook: MasterHook::Done,
+            end: None,
+        };
+        takeover.poll(socket, 0, limit, note)
+    }
+
+    /// Reads the status until nothing is open. Reports from before `term` do not count.
+    fn poll(
+        mut self,
+        socket: &ResolvedPath,
+        term: u64,
+        limit: Duration,
         mut note: impl FnMut(&str),
     ) -> Self {
-        let master = handover.master.clone().unwrap_or_default();
-        let services = BTreeMap::new();
-        let hook = MasterHook::Unknown;
-        let mut takeover = Self { master, services, hook, end: None };
         let began = Stopwatch::start();
         let mut is_explained = false;
         loop {
             match client::status(socket, ANSWER_LIMIT) {
-                Ok(status) => takeover.observe(&status, handover.term.unwrap_or(0)),
-                Err(error) => takeover.end = Some(EarlyEnd::NoStatus(error.to_string())),
+                Ok(status) => self.observe(&status, term),
+                Err(error) => self.end = Some(EarlyEnd::NoStatus(error.to_string())),
             }
-            let awaits_hook = match &takeover.hook {
+            let awaits_hook = match &self.hook {
                 MasterHook::Unknown => !began.left_of(WATCH_FOR).is_zero(),
                 MasterHook::Pending => true,
                 MasterHook::Failing(_, since) => !since.left_of(WATCH_FOR).is_zero(),
                 MasterHook::Unfenced | MasterHook::Done => false,
             };
             let is_open =
-                awaits_hook || takeover.services.values().any(|it| it.is_watched(&takeover.master));
-            if !is_open || takeover.end.is_some() || began.left_of(limit).is_zero() {
-                return takeover;
+                awaits_hook || self.services.values().any(|it| it.is_watched(&self.master));
+            if !is_open || self.end.is_some() || began.left_of(limit).is_zero() {
+                return self;
             }
-            let open = Some(takeover.awaited()).filter(|it| !it.is_empty());
+            let open = Some(self.awaited()).filter(|it| !it.is_empty());
             let open = open.or_else(|| {
-                Some(format!("{} to outlive the last failure", takeover.unstable_services()?))
+                Some(format!("{} to outlive the last failure", self.unstable_services()?))
             });
             if let Some(open) = open
                 && began.left_of(EXPLAIN_AFTER).is_zero()
                 && !std::mem::replace(&mut is_explained, true)
             {
-                note(&format!("waiting for {open} on {}", takeover.master));
+                note(&format!("waiting for {open} on {}", self.master));
             }
             pause(POLL_EVERY);
         }
@@ -107,7 +151,10 @@ impl Takeover {
     fn observe(&mut self, status: &StatusReport, term: u64) {
         let is_wanted =
             |it: &&ServiceReport| it.state != ServiceState::Stopped && status.suspended.is_none();
-        let wanted: Vec<_> = status.services.iter().filter(is_wanted).collect();
+        let mut wanted: Vec<_> = status.services.iter().filter(is_wanted).collect();
+        if let Some(only) = &self.only {
+            wanted.retain(|it| it.name == *only);
+        }
         self.services.retain(|name, _| wanted.iter().any(|it| it.name == *name));
         // Until this node knows the new master, it reports the services of the old one.
         let known = status.master.as_ref().filter(|it| it.term >= term);
@@ -115,23 +162,39 @@ impl Takeover {
             known.filter(|it| it.id != self.master).map(|it| EarlyEnd::MovedOn(it.id.clone()));
         // The status of a master that is stopping says nothing about its hook.
         let is_acting = known.is_some_and(|it| it.id == self.master) && status.stopping.is_none();
-        self.observe_hook(status, is_acting);
+        if self.only.is_none() {
+            self.observe_hook(status, is_acting);
+        }
+
+        // The services that have failed during a start get a new start after it (R176).
+        if wanted.iter().any(|report| self.has_finished_start(report)) {
+            self.services.retain(|_, awaited| !awaited.has_failed());
+        }
+
         for report in wanted {
-            let new = || AwaitedService {
-                report: None,
-                seen: Stopwatch::start(),
-                is_decided: false,
-                was_restarted: false,
-            };
-            let awaited = self.services.entry(report.name.clone()).or_insert_with(new);
+            let awaited =
+                self.services.entry(report.name.clone()).or_insert_with(AwaitedService::new);
             // A service that runs is watched for as long as others are starting.
             // Mastership may move on for another reason, such as a failback.
             let is_leaving = self.end.is_some() || report.state == ServiceState::Stopping;
-            let has_worked = is_leaving && awaited.is_decided && !is_on_trial(report, &self.master);
+            let has_worked = is_leaving
+                && awaited.is_decided
+                && awaited.restarts == 0
+                && !is_on_trial(report, &self.master);
             if known.is_some() && !awaited.has_failed() && !has_worked {
                 awaited.observe(report, &self.master);
             }
+            if awaited.has_crashed() && awaited.crash.is_none() {
+                awaited.crash = report.on(&self.master).and_then(|it| it.last_failure.clone());
+            }
         }
+    }
+
+    fn has_finished_start(&self, new: &ServiceReport) -> bool {
+        let awaited = self.services.get(&new.name).filter(|it| !it.has_failed());
+        let old = awaited.and_then(|it| it.report.as_ref());
+        old.is_some_and(|old| old.state == ServiceState::Starting)
+            && new.state == ServiceState::Running
     }
 
     fn observe_hook(&mut self, status: &StatusReport, is_master: bool) {
@@ -218,7 +281,10 @@ impl Takeover {
         let failure = |(name, it): (&String, &AwaitedService)| {
             let report = it.report.as_ref()?;
             let why = match &self.end {
-                _ if it.was_restarted => format!("it has not stayed up on {master}"),
+                _ if it.has_crashed() => match &it.crash {
+                    Some(crash) => format!("it has not stayed up on {master}: {}", crash.detail()),
+                    None => format!("it has not stayed up on {master}"),
+                },
                 _ if it.is_decided => report.outage()?,
                 Some(EarlyEnd::MovedOn(next)) => {
                     let own = report.nodes.iter().find(|it| it.node == *master);
@@ -248,20 +314,34 @@ impl Takeover {
 }
 
 impl AwaitedService {
+    fn new() -> Self {
+        Self {
+            report: None,
+            seen: Stopwatch::start(),
+            is_decided: false,
+            restarts: 0,
+            restarts_allowed: 0,
+            crash: None,
+        }
+    }
+
     fn observe(&mut self, new: &ServiceReport, master: &str) {
         if self.report.as_ref().is_none_or(|old| (old.state, &old.since) != (new.state, &new.since))
         {
             self.seen = Stopwatch::start();
             // A crash and the restart after it may fall between two reports.
             let old = self.report.as_ref().filter(|it| it.state == ServiceState::Running);
-            self.was_restarted = old.is_some_and(|it| it.node == new.node)
-                && matches!(new.state, ServiceState::Starting | ServiceState::Running);
+            if old.is_some_and(|it| it.node == new.node)
+                && matches!(new.state, ServiceState::Starting | ServiceState::Running)
+            {
+                self.restarts += 1;
+            }
         }
         let is_steady = self.seen.left_of(STEADY_FOR).is_zero();
         let is_there = new.node.as_deref() == Some(master);
         let is_lacking = new.nodes.iter().any(|it| it.node == master && it.digest.is_none());
         self.is_decided = match new.state {
-            _ if self.was_restarted => true,
+            _ if self.has_crashed() => true,
             ServiceState::Failed => is_there,
             ServiceState::Running => is_there && is_steady,
             ServiceState::Idle => is_lacking && is_steady,
@@ -273,14 +353,22 @@ impl AwaitedService {
         self.report = Some(new.clone());
     }
 
+    fn has_crashed(&self) -> bool {
+        self.restarts > self.restarts_allowed
+    }
+
     fn has_failed(&self) -> bool {
-        self.was_restarted
+        self.has_crashed()
             || self.is_decided && self.report.as_ref().is_some_and(|it| it.outage().is_some())
     }
 
-    /// Whether it may yet come up or crash. It also has to outlive its last failure there (R252).
+    /// Whether it may yet come up, crash, or show why it has crashed. It also has to outlive its
+    /// last failure there (R252).
     fn is_watched(&self, master: &str) -> bool {
         let is_early = !self.seen.left_of(WATCH_FOR).is_zero();
+        if self.has_crashed() {
+            return is_early && self.crash.is_none();
+        }
         !self.has_failed() && (!self.is_decided || is_early || self.is_on_trial(master))
     }
 

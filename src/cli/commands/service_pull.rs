@@ -129,7 +129,7 @@ impl Pull<'_> {
             self.note_other_services(&selected, &names, console);
         }
         self.note_mistakes(master, console);
-        self.warn_of_conflicts(&selected, console);
+        self.warn_of_risks(&selected, console);
         // Removals come first: a new service may have the address or the unit of a removed one.
         let (removed, wanted): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_removed);
         let removal = self.remove(&removed, console);
@@ -211,9 +211,19 @@ impl Pull<'_> {
         }
     }
 
-    fn warn_of_conflicts(&self, selected: &BTreeSet<String>, console: &mut Console<'_>) {
+    fn warn_of_risks(&self, selected: &BTreeSet<String>, console: &mut Console<'_>) {
         for name in selected {
-            let own = services::find(&self.status, name).and_then(|it| it.on(&self.status.node));
+            let service = services::find(&self.status, name);
+            let own = service.and_then(|it| it.on(&self.status.node));
+            if own.is_some_and(|it| it.differs)
+                && let Some(failure) = service.and_then(|it| it.failure_of_wanted())
+            {
+                console.note(&format!(
+                    "warning: the new definition of {name} has failed on {}: {}",
+                    failure.node,
+                    printable(&failure.detail())
+                ));
+            }
             if own.is_some_and(|it| it.conflicts) {
                 console.note(&format!(
                     "warning: the file of {name} on this node conflicts with a change on another \

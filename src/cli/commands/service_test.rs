@@ -179,10 +179,11 @@ fn failures(status: &StatusReport, name: &str) -> Vec<String> {
     found
 }
 
-/// The finding that the service failed when this node last ran it.
+/// The finding that the service failed when this node last ran it, unless the cause was shared.
 fn last_failure<'a>(status: &'a StatusReport, name: &str) -> Option<&'a Finding> {
     let own = status.findings.iter().filter(|it| it.is_on(&status.node));
-    own.filter(|it| it.is(Code::StartFailed)).find(|it| it.service.as_deref() == Some(name))
+    let mut failures = own.filter(|it| it.is(Code::StartFailed) && it.needs_action());
+    failures.find(|it| it.service.as_deref() == Some(name))
 }
 
 fn refuse_if_running(socket: &ResolvedPath, name: &str) -> Result<(), Failure> {

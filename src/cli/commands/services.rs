@@ -43,6 +43,7 @@ use crate::edit::change::Change;
 use crate::init_service::{self, InitService};
 use crate::input;
 use crate::query::selection::{SELECTING, Selection};
+use crate::takeover::Takeover;
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::service_difference;
 use crate::terminal::style::{Style, Tone};
@@ -143,7 +144,8 @@ pub(super) const STOP: CommandSpec = CommandSpec {
 pub(super) const START: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
     flags: &[DRY_RUN, WAIT],
-    about: "Waits up to two minutes until the service is running.",
+    about: "Waits up to two minutes until the service is running, and fails if the service\n\
+            crashes within five seconds after that.",
     exits: SWITCHING,
     access: Access::Remote,
     examples: "quorate service start web",
@@ -153,7 +155,8 @@ pub(super) const START: CommandSpec = CommandSpec {
 pub(super) const RESTART: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
     about: "The master stops the steps and starts them again. It keeps the addresses and\n\
-            mastership. Waits up to two minutes until the service is running.",
+            mastership. Waits up to two minutes until the service is running, and fails if\n\
+            the service crashes within five seconds after that.",
     exits: &[SWITCHING[0], UNREACHABLE, NO_ANSWER, DENIED],
     access: Access::Remote,
     examples: "quorate service restart web",
@@ -700,7 +703,7 @@ pub(super) fn missing_pull(status: &StatusReport, id: &str) -> Option<String> {
         if node.problem == Some(ServiceProblem::Missing) && !service.pending {
             return Some(format!("lacks the service {name}"));
         }
-        (node.differs && service.wanted.is_some())
+        (node.differs && service.wanted.is_some() && service.failure_of_wanted().is_none())
             .then(|| format!("has an outdated definition of {name}"))
     };
     let gaps: Vec<_> = status.services.iter().filter_map(gap).collect();
@@ -843,11 +846,10 @@ fn await_state(
         let service = known(socket, name)?;
         let is_new = before.is_none() || service.since != before;
         if is_new && service.state == wanted {
-            let place = match service.node {
-                Some(node) if wanted == ServiceState::Running => format!(" on {node}"),
-                Some(_) | None => String::new(),
-            };
-            console.print(&format!("{name} is {}{place}\n", wanted.word()))?;
+            if wanted == ServiceState::Running {
+                return watch_for_crash(socket, service, console);
+            }
+            console.print(&format!("{name} is {}\n", wanted.word()))?;
             return Ok(Exit::Done);
         }
         let reason = service.reason.map(|why| format!(": {why}")).unwrap_or_default();
@@ -863,4 +865,26 @@ fn await_state(
         }
         pause(POLL_EVERY);
     }
+}
+
+/// A program counts as running as soon as it is started, so `service` has yet to stay up.
+fn watch_for_crash(
+    socket: &ResolvedPath,
+    service: ServiceReport,
+    console: &mut Console<'_>,
+) -> Outcome {
+    let name = service.name.clone();
+    let node = service.node.clone().unwrap_or_default();
+    let watch = Takeover::watch(socket, service, CHANGE_WITHIN, |words| console.note(words));
+    watch.outcome()?;
+
+    if watch.success().is_none() {
+        let stopped = || format!("{name} was stopped again; see quorate service list");
+        return Err(Failure::new(Exit::TryAgain, watch.unconfirmed().unwrap_or_else(stopped)));
+    }
+    console.print(&format!("{name} is running on {node}\n"))?;
+    if let Some(doubt) = watch.unconfirmed() {
+        console.note(&doubt);
+    }
+    Ok(Exit::Done)
 }

@@ -1,0 +1,139 @@
+//! What the commands report when a release or a definition is broken, and services that need others.
+
+use std::fs::{self, File};
+
+use quorate_config::wire::services::ServiceState;
+
+use super::ServiceCluster;
+use crate::support::command::{Outcome, Running};
+use crate::support::polling::eventually;
+
+fn ask(scene: &ServiceCluster, index: usize, line: &str) -> Outcome {
+    scene.node(index).ask(&line.split(' ').collect::<Vec<_>>())
+}
+
+/// The text without the line breaks that `status` and `service list` insert.
+fn unwrapped(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn start_and_restart_fail_with_the_cause_if_the_program_crashes_after_a_moment() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start(
+        "run: {command: [/bin/sh, -c, 'test -e STEP.broken || exec sleep 1000; sleep 0.5; exit 7']}\n\
+         on_fail: alert",
+    );
+    let running = format!("web is running on {}\n", scene.name(master));
+    assert_eq!(ask(&scene, master, "service restart web").printed(), running);
+
+    scene.order("step.broken");
+    let restart = ask(&scene, master, "service restart web");
+    ask(&scene, master, "service stop web").printed();
+    let start = ask(&scene, (master + 1) % 3, "service start web");
+    for outcome in [restart, start] {
+        assert_eq!(outcome.code, 1, "{}", outcome.stderr);
+        assert!(!outcome.stdout.contains("is running"), "{}", outcome.stdout);
+        assert!(outcome.stderr.contains("code 7"), "{}", outcome.stderr);
+    }
+}
+
+#[test]
+fn a_restart_by_somebody_else_does_not_fail_a_restart_that_is_still_watching() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start("run: {command: [STEP, a, stay]}");
+    let before = scene.until(master, "it runs", |web| web.since.is_some()).since;
+
+    let node = scene.node(master);
+    let log = File::create(scene.file("restart.log")).unwrap();
+    let mut first = Running::start(&node.prefix, node.line(&["service", "restart", "web"]), log);
+    scene.until(master, "it runs again", |web| {
+        web.state == ServiceState::Running && web.since != before
+    });
+    ask(&scene, (master + 1) % 3, "service restart web").printed();
+
+    assert_eq!(first.wait(), 0, "{:?}", fs::read_to_string(scene.file("restart.log")));
+}
+
+#[test]
+fn a_new_definition_that_fails_is_to_be_corrected_and_not_pulled() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start("run: {command: [STEP, a, stay]}");
+    let source = scene.name(old);
+    ask(&scene, old, "service set web run.command=[/bin/false]").printed();
+    let web = scene.until(old, "the old definition runs on another node", |web| {
+        web.state == ServiceState::Running && web.node.as_deref() != Some(source)
+    });
+    let master = (0..3).find(|index| web.node.as_deref() == Some(scene.name(*index))).unwrap();
+    scene.until(master, "the failure is known", |web| web.failure_of_wanted().is_some());
+
+    let advice = unwrapped(&ask(&scene, master, "service list").printed());
+    assert!(advice.contains(&format!("the new one has failed on {source}")), "{advice}");
+    assert!(!advice.contains("run quorate service pull"), "{advice}");
+    let pull = ask(&scene, master, "service pull --dry-run");
+    assert!(pull.stderr.contains("the new definition of web has failed"), "{}", pull.stderr);
+
+    // The printed way back makes the old definition the wanted one again.
+    assert!(advice.contains(&format!("set web --force on {}", scene.name(master))), "{advice}");
+    ask(&scene, master, "service set web --force").printed();
+    ask(&scene, old, "service pull --yes").printed();
+    assert_eq!(scene.await_ready(), master);
+}
+
+/// R176
+#[test]
+fn a_transfer_succeeds_although_a_service_fails_until_a_slow_one_has_started() {
+    let mut scene = ServiceCluster::new();
+    let database = "run: {start: [/bin/sh, -c, 'while test -e STEP.slow; do sleep 0.05; done; \
+                    touch STEP.$QUORATE_NODE']}";
+    (0..3).for_each(|index| scene.define(index, "database", database));
+    let old = scene
+        .start("run: {command: [/bin/sh, -c, 'test -e STEP.$QUORATE_NODE && exec sleep 1000']}");
+    let new = (old + 1) % 3;
+    let name = scene.name(new);
+    scene.order("step.slow");
+
+    let node = scene.node(new);
+    let log = File::create(scene.file("transfer.log")).unwrap();
+    let mut transfer = Running::start(&node.prefix, node.line(&["transfer", name]), log);
+    eventually("the move away is due, and waits only for the end of the start", || {
+        let next_step = scene.status(new)?.ranking.next_step;
+        next_step.filter(|step| step.to.is_some() && step.left_ms.is_none())
+    });
+    fs::remove_file(scene.file("step.slow")).unwrap();
+
+    assert_eq!(transfer.wait(), 0, "{:?}", fs::read_to_string(scene.file("transfer.log")));
+    assert_eq!(scene.await_ready(), new);
+}
+
+/// R98
+#[test]
+fn a_lag_limit_bars_no_failover_once_the_service_with_the_position_is_removed() {
+    let mut scene = ServiceCluster::new();
+    (0..3).for_each(|index| scene.define(index, "data", "position: {command: [/bin/echo, '500']}"));
+    let master = scene.start("run: {command: [STEP, a, stay]}");
+    let followers = [(master + 1) % 3, (master + 2) % 3];
+    ask(&scene, master, "set election.max_lag=0 election.max_lag_on_failover=0").printed();
+    for follower in followers {
+        eventually("the position of the master is known", || {
+            scene
+                .status(follower)
+                .filter(|status| status.ranking.successor_within_lag == Some(true))
+        });
+    }
+
+    ask(&scene, master, "service remove data").printed();
+    for follower in followers {
+        ask(&scene, follower, "service pull --yes").printed();
+        eventually("the follower has no position and no finding about the lag", || {
+            let status = scene.status(follower).filter(|status| status.freshness.is_none())?;
+            status.ranking.lag_blocker.is_none().then_some(())
+        });
+    }
+    let lost = scene.name(master).to_owned();
+    scene.kill_everything(master);
+
+    scene.until(followers[0], "web runs on another node", |web| {
+        web.state == ServiceState::Running && web.node.as_ref() != Some(&lost)
+    });
+}
