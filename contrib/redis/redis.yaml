@@ -14,4 +14,4 @@ check:
 health:
   - {command: [/usr/local/bin/quorate-redis, health, /etc/quorate/redis.conf], every: 1s, timeout: 20s}
   - {command: [/usr/local/bin/quorate-redis, audit, /etc/quorate/redis.conf], every: 5s, timeout: 20s, on_fail: alert}
-position: {command: [/usr/local/bin/quorate-redis, position, /etc/quorate/redis.conf], interval: 1s}
+position: {command: [/usr/local/bin/quorate-redis, position, /etc/quorate/redis.conf], interval: 1s, timeout: 10s}
