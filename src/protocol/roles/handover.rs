@@ -35,6 +35,8 @@ pub(crate) struct Plan {
     pub(crate) reason: StopReason,
     /// Whether an operator wants this successor even if its data is behind.
     pub(crate) is_forced: bool,
+    /// Whether it may be a second try that is due only because no job runs (R200).
+    pub(crate) assumes_no_job: bool,
     /// How long this node does not stand afterwards, unless no other node can lead.
     pub(crate) hold_off: Option<Duration>,
     /// Who is told whether it begins, or `None` if the master itself planned it.
@@ -51,6 +53,7 @@ impl Plan {
             choices: None,
             reason,
             is_forced: false,
+            assumes_no_job: false,
             hold_off: None,
             asker: None,
             since: now,
@@ -73,11 +76,12 @@ impl Plan {
         !self.is_forced && !voter.is_leaving && lag_limit(voter, &self.reason).is_some()
     }
 
-    /// Whether it is a failback, and a job runs that it would interrupt or wait for (R180).
+    /// Whether a job runs that cancels this plan. A failback waits for the end of the job (R180). A
+    /// second try is decided again, now that it would kill the job (R200).
     pub(crate) fn yields_to_job(&self, voter: &NodeState) -> bool {
-        self.reason == StopReason::Failback
-            && voter.runs_job
-            && voter.keeps(Rule::FailbackAwaitsJobs)
+        let is_failback =
+            self.reason == StopReason::Failback && voter.keeps(Rule::FailbackAwaitsJobs);
+        voter.runs_job && (is_failback || self.assumes_no_job)
     }
 
     /// Whether it was requested so recently that the next replies may remove the obstacle. Scripts

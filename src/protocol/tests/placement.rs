@@ -150,6 +150,26 @@ fn a_job_delays_a_second_try_until_it_ends_but_delays_no_first_try() {
     assert_eq!(cluster.acting(), Some(A));
 }
 
+/// R200
+#[test]
+fn a_job_that_begins_while_a_second_try_awaits_its_replies_delays_that_try() {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.world.feed(C, Input::RunsJob(true));
+    assert_eq!(masters(&moves(&mut cluster, [ALL; 3], MINUTE * 4)), [B, C]);
+
+    cluster.set_delay(Duration::from_millis(10));
+    cluster.world.feed(C, Input::RunsJob(false));
+    cluster.await_that("the second try is planned", |cluster| {
+        let role = &cluster.world.machines[C].node.as_ref().unwrap().role;
+        matches!(role, crate::node::Role::Master(master) if master.plan.is_some())
+    });
+    cluster.world.feed(C, Input::RunsJob(true));
+    cluster.assert_only_acting(C, SECOND * 10);
+
+    cluster.world.feed(C, Input::RunsJob(false));
+    cluster.await_master(A);
+}
+
 /// A cluster whose `cache` has failed its `health` on all nodes for an hour. `A` was master until a
 /// moment ago, and `B` is master now.
 fn after_an_hour_down() -> TestCluster {

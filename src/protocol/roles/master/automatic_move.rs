@@ -8,7 +8,7 @@ use crate::data::types::{Moment, NodeId};
 use crate::roles::handover::Plan;
 use crate::state::node_state::NodeState;
 use crate::state::selection::failback;
-use crate::state::selection::placement::{self, Placement};
+use crate::state::selection::placement::{self, Placement, Prospect};
 
 impl Master {
     /// Plans and reports at once: a crashed service may be restarted before the next heartbeat, and
@@ -54,8 +54,13 @@ impl Master {
                 let is_leaving = voter.fitness.unfitness == Some(Unfitness::Leaving);
                 let reason =
                     if is_leaving { StopReason::RunnerLeaving } else { StopReason::Unhealthy };
-                self.plan =
-                    Some(Plan { choices: Some(choices), ..Plan::unasked(None, reason, now) });
+                let has_retry =
+                    choices.iter().any(|it| matches!(it.prospect, Prospect::Retry { .. }));
+                self.plan = Some(Plan {
+                    choices: Some(choices),
+                    assumes_no_job: has_retry && !voter.runs_job,
+                    ..Plan::unasked(None, reason, now)
+                });
             }
         }
     }
