@@ -327,14 +327,16 @@ impl ServiceReport {
 
     /// The failure that keeps a node from running the wanted definition, if no node runs that.
     pub fn failure_of_wanted(&self) -> Option<&ServiceFailure> {
-        let mut sources = self.nodes.iter().filter(|it| it.digest == self.wanted);
+        let sources = self.nodes.iter().filter(|it| it.digest == self.wanted);
         let runs_it = |node: &ServiceNodeReport| {
             node.state == Some(ServiceState::Running) && node.obstacle.is_none()
         };
         if self.wanted.is_none() || sources.clone().any(runs_it) {
             return None;
         }
-        sources.find_map(|node| node.last_failure.as_ref().filter(|_| node.obstacle.is_some()))
+
+        let mut hindered = sources.filter(|node| node.obstacle.is_some());
+        hindered.find_map(|node| node.last_failure.as_ref())
     }
 
     /// Why it has failed on the master.

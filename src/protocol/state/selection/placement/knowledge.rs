@@ -415,7 +415,7 @@ impl NodeState {
 
     /// The time of this node's last new service file matters only during an outage.
     pub(crate) fn reported_redefinition(&self) -> Option<Moment> {
-        self.placement.redefined_at.filter(|_| self.placement.history.has_outage())
+        if self.placement.history.has_outage() { self.placement.redefined_at } else { None }
     }
 
     /// What `master` will do about its outage, by this node's clocks.
