@@ -25,6 +25,8 @@ pub struct ServiceSample {
     pub condition: ServiceCondition,
     /// Whether the master lacks its file.
     pub is_missing: bool,
+    /// Whether it is down only because no node acts as master.
+    pub awaits_master: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,6 +56,8 @@ impl ServiceSample {
         match (&self.condition, &next.condition) {
             // A failed service stays down while it is stopped for a move.
             (Down(_), Stopping) => (self.clone(), since),
+            // It also keeps its reason, because the next master may open the incident at once.
+            (Down(_), Down(_)) if next.awaits_master => (self.clone(), since),
             (Starting | Down(_), Starting | Down(_) | Stopping)
             | (Stopping, Stopping)
             | (Running, Running) => (next, since),

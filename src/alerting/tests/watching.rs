@@ -160,7 +160,7 @@ fn a_service_that_does_not_finish_starting_or_stopping_is_an_outage() {
     for condition in [ServiceCondition::Starting, ServiceCondition::Stopping] {
         let mut world = settled(config(3, 0));
         let master = world.master_node().unwrap();
-        let web = ServiceSample { name: "web".into(), is_missing: false, condition };
+        let web = web_sample(condition);
         let mut news = Vec::new();
         for _ in 0..5 {
             let now = world.now(master).local;
@@ -176,11 +176,7 @@ fn a_service_that_does_not_finish_starting_or_stopping_is_an_outage() {
 fn the_alert_about_a_service_names_the_next_try_and_a_later_try_rings_no_second_time() {
     let mut world = settled(config(3, 0));
     let master = world.master_node().unwrap();
-    let web = ServiceSample {
-        name: "web".into(),
-        is_missing: false,
-        condition: ServiceCondition::Down("no".into()),
-    };
+    let web = web_sample(ServiceCondition::Down("no".into()));
     let now = world.now(master).local;
     world.watchers[master].roster.observe_services(vec![web], now);
     world.watchers[master].roster.next_step = Some("quorate will try n1 at noon".into());
@@ -206,12 +202,18 @@ fn a_former_master_that_may_hold_something_is_one_incident_at_once_and_until_it_
     assert!(!world.told[1].incident.explanation().contains("fence-confirm"));
 }
 
+fn web_sample(condition: ServiceCondition) -> ServiceSample {
+    ServiceSample { name: "web".into(), is_missing: false, awaits_master: false, condition }
+}
+
 fn observe_web(world: &mut WatchedWorld, condition: &ServiceCondition) {
+    observe_on_all_nodes(world, &web_sample(condition.clone()));
+}
+
+fn observe_on_all_nodes(world: &mut WatchedWorld, service: &ServiceSample) {
     for node in 0..world.watchers.len() {
-        let web =
-            ServiceSample { name: "web".into(), is_missing: false, condition: condition.clone() };
         let now = world.now(node).local;
-        world.watchers[node].roster.observe_services(vec![web], now);
+        world.watchers[node].roster.observe_services(vec![service.clone()], now);
     }
 }
 
@@ -275,6 +277,27 @@ fn the_time_of_a_failed_service_goes_on_while_it_moves() {
         news.extend(world.news(4));
     }
     assert_eq!(news, ["service web down"]);
+}
+
+/// M25
+#[test]
+fn an_incident_that_opens_between_two_masters_names_the_failure_of_the_service() {
+    let failed = ServiceCondition::Down("it has failed".into());
+    let between_masters = ServiceSample {
+        awaits_master: true,
+        ..web_sample(ServiceCondition::Down("there is no master".into()))
+    };
+    let cases = [(failed, "it has failed"), (ServiceCondition::Running, "there is no master")];
+
+    for (earlier, reason) in cases {
+        let mut world = settled(config(3, 0));
+        observe_web(&mut world, &earlier);
+        assert_eq!(world.news(8), NOTHING);
+
+        observe_on_all_nodes(&mut world, &between_masters);
+        assert_eq!(world.news(30), ["service web down"]);
+        assert_eq!(world.last_reason(), reason);
+    }
 }
 
 /// R278

@@ -161,5 +161,6 @@ pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -
     };
     let is_missing = service.node.is_none()
         && service.nodes.iter().any(|it| it.problem == Some(ServiceProblem::Missing));
-    ServiceSample { name: service.name.as_str().into(), condition, is_missing }
+    let awaits_master = service.node.is_none() && !is_missing;
+    ServiceSample { name: service.name.as_str().into(), condition, is_missing, awaits_master }
 }

@@ -144,8 +144,18 @@ fn after_a_power_cut_of_all_nodes_one_message_has_the_length_of_the_outage() {
 #[test]
 fn when_no_node_can_start_the_service_the_alert_says_that_it_is_down() {
     let Some(scene) = Scene::new() else { return };
+    // An alert that is sent during a move has other words, so it waits for the last move.
+    scene.web.node(0).ask(&["silence", "--all", "--for", "1h"]).printed();
     NODES.iter().for_each(|node| scene.web.order(&format!("fail-{node}-a-start")));
     assert_ne!(scene.web.node(0).ask(&["service", "restart", "web"]).code, 0);
+    for count in 1..=NODES.len() {
+        scene.web.until(0, "web fails on the next node", |web| {
+            web.nodes.iter().filter(|node| node.last_failure.is_some()).count() >= count
+        });
+    }
+    assert!(scene.all().is_empty());
+
+    scene.web.node(0).ask(&["silence", "--all", "--end"]).printed();
     assert_snapshot("outages/failed_start", &without_nodes(&scene.message("web is DOWN")));
 }
 
