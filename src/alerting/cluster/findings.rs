@@ -4,7 +4,7 @@
 //! Every voter keeps the times, so that they survive changes of master. A finding that comes and
 //! goes adds up its time, and counts as over only after it has stayed away.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +25,9 @@ const ABSENCE_MIN: Duration = Duration::from_secs(6);
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 /// A voter that returns gets this time to refute what was assumed during its silence.
 const RETURN_WITHIN: Duration = Duration::from_secs(10);
+/// After its last failure on the master, a service has to start and to work for a minute. A node
+/// then finds that its own failed run was shared, and reports that (R177).
+const EXCUSED_WITHIN: Duration = Duration::from_secs(90);
 /// A longer pause between two samples means that this process did not run.
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
@@ -50,6 +53,8 @@ pub struct FindingSample {
     pub is_outage: bool,
     /// For how long it opens no incident, even if `watch.nodes` is shorter.
     pub delay_min: Duration,
+    /// Whether it is about a failed run of a service on a former master.
+    pub is_failed_run: bool,
 }
 
 impl FindingSample {
@@ -76,6 +81,8 @@ pub struct FindingTimes {
     /// The voters whose findings are known, and since when.
     known: Vec<(Name, LocalTime)>,
     observed: LocalTime,
+    /// When each service has last failed on each master.
+    failures: BTreeMap<Name, BTreeMap<Name, LocalTime>>,
 }
 
 impl FindingTimes {
@@ -100,6 +107,25 @@ impl FindingTimes {
             known.push((node, since));
         }
         self.known = known;
+    }
+
+    /// Notes that `service` is failing on `master`. That may be over before the next sample.
+    pub fn note_failure(&mut self, service: Name, master: Name, now: LocalTime) {
+        self.failures.entry(service).or_default().insert(master, now);
+    }
+
+    /// Whether `tracked` is about a failed run in a recent outage that `master` has shared (R177).
+    fn may_be_excused(&self, tracked: &Tracked, master: &Name, now: LocalTime) -> bool {
+        let service = service_of(&tracked.sample.subject);
+        let Some(failures) = service.and_then(|name| self.failures.get(&name)) else {
+            return false;
+        };
+
+        // A new master may fail before the finding about the former one arrives.
+        let is_shared =
+            failures.get(master).is_some_and(|time| time.after(FORGOTTEN_AFTER) > tracked.since);
+        let is_recent = failures.values().any(|time| now.since(*time) < EXCUSED_WITHIN);
+        tracked.sample.is_failed_run && is_shared && is_recent
     }
 
     fn track(&mut self, sample: FindingSample, now: LocalTime) {
@@ -172,7 +198,10 @@ pub(crate) fn update_incidents(
     for tracked in times.causes().filter(|it| it.lasted >= it.sample.delay_min) {
         let is_open = record.has_open_incident(&tracked.sample.subject);
         let lasted = if is_open { tracked.lasted } else { tracked.subject_lasted };
-        if lasted >= delay && !is_covered(record, roster, &tracked.sample) {
+        if lasted >= delay
+            && !is_covered(record, roster, &tracked.sample)
+            && !times.may_be_excused(tracked, &roster.node, now.local)
+        {
             report(record, roster, tracked, now);
         }
     }

@@ -83,6 +83,7 @@ fn finding(subject: Subject) -> Vec<FindingSample> {
         is_cause: true,
         is_outage: false,
         delay_min,
+        is_failed_run: false,
     }]
 }
 
@@ -336,6 +337,49 @@ fn a_finding_about_a_service_that_is_down_waits_for_the_end_of_that_outage() {
     observe_web(&mut world, &ServiceCondition::Down("it has failed".into()));
     assert_eq!(world.news(120), ["service web down"]);
     observe_web(&mut world, &ServiceCondition::Running);
+    assert_eq!(world.news(25), ["service web up", "finding start-failed of web down"]);
+}
+
+fn fail_web_on(world: &mut WatchedWorld, master: usize) {
+    for node in 0..world.watchers.len() {
+        let now = world.now(node).local;
+        world.watchers[node].roster.findings.note_failure("web".into(), node_name(master), now);
+    }
+}
+
+/// The end of an outage in which `web` has failed last on node 2, and perhaps on the master.
+fn after_failed_run(is_shared: bool) -> WatchedWorld {
+    let mut world = settled(config(3, 0));
+    world.watchers[2].findings = finding(Subject::Finding("start-failed of web".into()));
+    world.watchers[2].findings[0].is_failed_run = true;
+    if is_shared {
+        let master = world.master_node().unwrap();
+        fail_web_on(&mut world, master);
+    }
+    observe_web(&mut world, &ServiceCondition::Down("it has failed".into()));
+    assert_eq!(world.news(120), ["service web down"]);
+
+    fail_web_on(&mut world, 2);
+    observe_web(&mut world, &ServiceCondition::Running);
+    world
+}
+
+/// R177
+#[test]
+fn a_failed_run_that_the_master_has_shared_is_told_only_if_it_is_not_excused() {
+    let mut world = after_failed_run(true);
+    assert_eq!(world.news(65), ["service web up"]);
+    world.watchers[2].findings.clear();
+    assert_eq!(world.news(60), NOTHING);
+
+    let mut world = after_failed_run(true);
+    assert_eq!(world.news(100), ["service web up", "finding start-failed of web down"]);
+}
+
+/// R177
+#[test]
+fn a_failed_run_that_no_master_has_shared_is_told_at_the_recovery() {
+    let mut world = after_failed_run(false);
     assert_eq!(world.news(25), ["service web up", "finding start-failed of web down"]);
 }
 

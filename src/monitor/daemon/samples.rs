@@ -67,6 +67,7 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             is_cause: root.id == finding.id && is_reported && !is_excused,
             is_outage: family.any(|it| it.effect == Effect::Outage),
             delay_min: delay_of(status, finding),
+            is_failed_run: finding.is(Code::StartFailed),
         })
     };
     let troubles = all.iter().filter(|it| it.needs_action() && !it.node.iter().any(is_observer));
