@@ -30,6 +30,9 @@ REPORTED_WITHIN = 180
 # 10 s, and a failover, a restart or the first verdict of a new master may come on top.
 DETECTED_WITHIN = 30
 OPTIONS = "every: 5s, timeout: 2s, confirm: 500ms, public: true"
+# An outage is dated at most 2 * (timeout + confirm) * (fails + 1) before its verdict (alerting.md),
+# and its date is rounded down to a second.
+DATED_EARLY_MAX = 2 * (2 + 0.5) * (2 + 1) + 1
 BRIEF_FAULTS = ["killed", "partitioned", "stopped", "restarted", "uplink"]
 LOG_TIME = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")
 TARGETS = [f"target-{index}" for index in range(50)]
@@ -351,7 +354,7 @@ class Chaos:
             for incident in incidents if name in self.outages else []:
                 # The outage with which flapping begins gets another incident if it lasts.
                 if not any(
-                    start - 2 < incident.since < stop + 2 * LONG
+                    start - DATED_EARLY_MAX < incident.since < stop + 2 * LONG
                     for start, stop in (spans if incident.is_flapping else unused)
                 ):
                     yield f"{name}: an incident without an outage of its own"

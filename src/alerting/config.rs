@@ -224,7 +224,7 @@ impl CheckPolicy {
     }
 
     /// The longest time in which a node that probes at once confirms a change.
-    pub(crate) fn confirmation_time(&self) -> Duration {
+    pub fn confirmation_time(&self) -> Duration {
         (self.timeout + self.confirm) * (self.fails.max(self.rises) + 1)
     }
 }

@@ -21,7 +21,7 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::ReportTable;
 use crate::record::{Record, SendAttempt};
 use crate::sending::dispatch::{Dispatcher, PermitRequest};
-use crate::sending::{delivery, dispatch, notify, outcome};
+use crate::sending::{cuts, delivery, dispatch, notify, outcome};
 use crate::time::Now;
 
 /// A master whose changes have not been committed for this long cannot alert.
@@ -130,6 +130,7 @@ impl Coordinator {
         dispatch::clear_sender_failures(record, config);
 
         notify::add_recipients(record, config, windows, now.wall);
+        cuts::merge_sides(record, now.wall);
         self.dispatcher.follow_voters(&self.voters, reports, roster, now);
         self.dispatcher.step(record, config, windows, now);
         self.is_mute = are_all_contacts_failing(record, config);

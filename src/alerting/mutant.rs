@@ -164,8 +164,26 @@ pub enum MonitorRule {
     FailureAfterReturn,
     /// M31: a node that sees a failure soon probes again.
     FailingInterval,
-    /// M31: a node's success against its own address is no vote while another node has one.
+    /// M31: it does so ever more rarely.
+    GrowingInterval,
+    /// M31: it does not if the target has refused it, or the probe runs a program.
+    CostlyProbes,
+    /// M31: a node repeats a failed probe after it was cut off.
+    ProbeAfterReturn,
+    /// M31: after planned work, the alert about a rarely probed check waits for new probes.
+    ProbeAfterPlannedWork,
+    /// M31: a node's success against its own address is no vote while the others cannot connect.
     OwnAddress,
+    /// M31: against any other kind of failure, that success is a vote.
+    OnlyShutOut,
+    /// M31: so it is until the others have failed to connect at a later turn too.
+    ShutOutLasts,
+    /// M23: a beat may come early by its grace.
+    EarlyBeat,
+    /// R278: a short run does not restart the clock of a service's outage.
+    CrashLoop,
+    /// M10: a contact that a cut-off side has alerted is not told of the same cut again.
+    OneAlertPerCut,
     /// M5: a dependency explains nothing about a check that has succeeded since it failed.
     SuccessRefutes,
     /// M28: the failures during a short outage of the uplink are neither told nor flapping.

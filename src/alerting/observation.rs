@@ -54,8 +54,12 @@ pub struct ProbeResult {
     pub has_answer: bool,
     /// Whether the probe has succeeded at an address of the node's own machine (M31).
     pub is_own_address: bool,
-    /// Whether the target has asked for fewer requests. This is not sent to other nodes.
-    pub is_rate_limited: bool,
+    /// Whether the probe has failed because no connection or reply came from the target's address
+    /// (M31). A name that does not resolve is another kind of failure.
+    pub cannot_connect: bool,
+    /// Whether more frequent probes would do harm: the target has refused the request, or the probe
+    /// runs a program (M31). This is not sent to other nodes.
+    pub keeps_interval: bool,
     /// Figures for Prometheus. Each node exports its own, so they are not sent to others.
     pub measurements: Vec<Measurement>,
 }
@@ -77,6 +81,9 @@ struct EncodedResult<'a> {
     has_answer: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_own_address: bool,
+    /// Releases up to 0.12 omit it. Any of their failures without an answer may be of this kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cannot_connect: Option<bool>,
 }
 
 impl Serialize for ProbeResult {
@@ -91,6 +98,7 @@ impl Serialize for ProbeResult {
             certificate_expiry: self.certificate_expiry,
             has_answer: self.has_answer,
             is_own_address: self.is_own_address,
+            cannot_connect: (self.outcome == ProbeOutcome::Down).then_some(self.cannot_connect),
         }
         .serialize(serializer)
     }
@@ -99,12 +107,14 @@ impl Serialize for ProbeResult {
 impl From<EncodedResult<'_>> for ProbeResult {
     fn from(it: EncodedResult<'_>) -> Self {
         let outcome = if it.is_warning { ProbeOutcome::Warning } else { it.outcome };
+        let is_unanswered = outcome == ProbeOutcome::Down && !it.has_answer;
         Self {
             latency_us: it.latency_us,
             detail: it.detail.into(),
             certificate_expiry: it.certificate_expiry,
             has_answer: it.has_answer,
             is_own_address: it.is_own_address,
+            cannot_connect: it.cannot_connect.unwrap_or(is_unanswered),
             ..Self::new(outcome, it.reason)
         }
     }
@@ -131,7 +141,8 @@ impl ProbeResult {
             certificate_expiry: None,
             has_answer: false,
             is_own_address: false,
-            is_rate_limited: false,
+            cannot_connect: false,
+            keeps_interval: false,
             measurements: Vec::new(),
         }
     }

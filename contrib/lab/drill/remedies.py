@@ -25,6 +25,7 @@ REPAIRS = {
     "address-unanswered": {"vlan"},
     "vote-relayed": {"route"},
     "targets-down": {"closed port"},
+    "targets-impaired": {"closed port"},
     "service-down": {"start"},
     "start-failed": {"start"},
     "held-back": {"health", "start"},

@@ -24,7 +24,7 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use crate::checks::verdict::CheckVerdict;
 use crate::cluster::roster::Roster;
 use crate::cluster::voters::VACANCY_MIN;
-use crate::config::CheckPolicy;
+use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::SILENT_AFTER;
 use crate::record::identity::{Renames, rename_keys};
@@ -35,8 +35,8 @@ use crate::time::{Now, in_words};
 const RECORD_INTERVAL: Duration = Duration::from_secs(600);
 /// Most starts and log lines of one check that are recorded within that time.
 const PROGRESS_MAX: u8 = 10;
-/// A beat counts for a time of its schedule that is this close: the job's clock may be ahead.
-const EARLY_MAX: Duration = Duration::from_secs(5);
+/// A beat may be this early whatever its grace is: no two clocks are equal.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// What is expected of a job, beyond the period and the grace of its check.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -98,10 +98,29 @@ impl fmt::Display for BeatSchedule {
     }
 }
 
-/// The time of the schedule that follows a beat at `beat`. None without a schedule, or its zone.
-pub fn due_after(check: &CheckPolicy, beat: WallTime) -> Option<WallTime> {
+/// The first slot of the schedule that is clearly after `time`. None without a schedule, or its zone.
+pub fn next_slot(check: &CheckPolicy, time: WallTime) -> Option<WallTime> {
     let calendar = check.beat.schedule.as_ref()?.calendar.as_ref()?;
-    calendar.next_after(beat.after(EARLY_MAX.min(check.every / 4)))
+    calendar.next_after(time.after(CLOCK_TOLERANCE.min(check.every / 4)))
+}
+
+/// The slot whose beat is due after a beat at `beat`. None without a schedule, or its zone.
+///
+/// The job's clock may be ahead. So a beat counts for a slot that follows within the grace, and
+/// within a quarter of the shortest time between two slots (M23).
+fn due_after(check: &CheckPolicy, beat: WallTime) -> Option<WallTime> {
+    let CheckMode::Beat(grace) = check.mode else { return None };
+    let slot = next_slot(check, beat)?;
+    let lead = slot.since(beat);
+    if lead > grace.min(check.every / 4) || !keeps(MonitorRule::EarlyBeat) {
+        return Some(slot);
+    }
+
+    // With a long grace, the same beat may be a late one of the slot before. It is taken as that if
+    // the next beat of an early job would be in time anyway, so that a skipped run is still told.
+    let following = next_slot(check, slot)?;
+    let may_be_late = following.before(lead) <= slot.after(grace);
+    Some(if may_be_late { slot } else { following })
 }
 
 /// Why a check is down whose job has reported no failure.
@@ -120,7 +139,7 @@ pub(crate) fn reason(check: &CheckPolicy) -> String {
 #[derive(Clone, Debug)]
 pub(crate) struct Beats {
     took_over: Now,
-    latest: BTreeMap<Name, Now>,
+    latest: BTreeMap<Name, Arrival>,
     /// The waits of the checks that have had no beat during this mastership.
     waits: BTreeMap<Name, Wait>,
     /// The progress of the jobs that have reported a start or a log line.
@@ -129,6 +148,14 @@ pub(crate) struct Beats {
     follows_vacancy: bool,
     /// Whether all voters maintain [`SubjectState::beat_bound`], if that is known.
     knows_bounds: Option<bool>,
+}
+
+/// The last beat of a check.
+#[derive(Clone, Copy, Debug)]
+struct Arrival {
+    seen: Now,
+    /// Whether it belongs to a missed run, however close the next slot is.
+    is_overdue: bool,
 }
 
 /// A wait that may have begun before this mastership.
@@ -249,7 +276,12 @@ impl Beats {
         failure: Option<Arc<str>>,
         now: Now,
     ) {
-        self.latest.insert(name.clone(), now);
+        // After a missed run, only a job that was early before is taken to be early again (M23).
+        let was_early =
+            state.beat.is_some_and(|beat| due_after(check, beat) != next_slot(check, beat));
+        let is_overdue = state.is_failing && state.beat_failure.is_none() && !was_early;
+        self.latest.insert(name.clone(), Arrival { seen: now, is_overdue });
+
         state.beat_started = None;
         if let Some(run) = self.runs.get_mut(name) {
             run.started = None;
@@ -266,7 +298,7 @@ impl Beats {
 
     /// When the last beat of the check `name` has arrived during this mastership.
     pub(crate) fn last_arrival(&self, name: &Name) -> Option<LocalTime> {
-        self.latest.get(name).map(|it| it.local)
+        self.latest.get(name).map(|it| it.seen.local)
     }
 
     /// The job has started. Until its result, further starts gain no time: the job may be
@@ -380,14 +412,19 @@ impl Beats {
         now: Now,
     ) -> Option<NextBeat> {
         let last_change = state.changes.last().copied();
-        if let Some(&seen) = self.latest.get(name) {
+        if let Some(&Arrival { seen, is_overdue }) = self.latest.get(name) {
             if state.is_failing && last_change.is_some_and(|failed| seen.wall < failed) {
                 return None;
             }
             if state.beat.is_some() {
+                let due = if is_overdue {
+                    next_slot(check, seen.wall)
+                } else {
+                    due_after(check, seen.wall)
+                };
                 return Some(NextBeat {
                     wait: Wait { from: seen.wall, seen },
-                    due: due_after(check, seen.wall),
+                    due,
                     last: LastBeat::Known,
                 });
             }
@@ -398,7 +435,7 @@ impl Beats {
             }
             return Some(NextBeat {
                 wait: self.wait(name, state.since, now),
-                due: due_after(check, state.since),
+                due: next_slot(check, state.since),
                 last: LastBeat::Never,
             });
         };
@@ -410,7 +447,7 @@ impl Beats {
         let covered = recorded.after(RECORD_INTERVAL);
         let latest = self.latest_possible(state, covered);
         let due_by_record = due_after(check, recorded);
-        let due_by_latest = due_after(check, latest).map(|due| due.min(covered));
+        let due_by_latest = next_slot(check, latest).map(|due| due.min(covered));
         let is_late_by_record = now.wall.since(due_by_record.unwrap_or(recorded)) > limit;
         let last = if is_late_by_record && keeps(MonitorRule::AssumedBeatIsUnknown) {
             LastBeat::Assumed

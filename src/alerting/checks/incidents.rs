@@ -39,6 +39,8 @@ pub(crate) struct IncidentTracker {
 pub(crate) struct Ballot<'a> {
     pub(crate) tally: Tally,
     pub(crate) reports: Vec<&'a NodeReport>,
+    /// The node that has the target's address, if it has reached the target during the failure.
+    pub(crate) host: Option<&'a Name>,
 }
 
 /// The votes on the two kinds of incident of one subject.
@@ -320,7 +322,10 @@ impl IncidentTracker {
         let decided = self.last_decision(subject);
         let (tally, reports) = evidence.tally(name, check, subject.nodes(check), decided, seen_by);
         let is_unseen = self.unseen.count(subject, check, &tally, now.local);
-        let ballot = Ballot { tally, reports };
+        let host = evidence
+            .host_of(name)
+            .filter(|host| reports.iter().any(|failure| host.probed >= failure.confirmed()));
+        let ballot = Ballot { tally, reports, host: host.map(|report| &report.node) };
         let verdict = if state.is_failing {
             tally.verdict_if_down(check)
         } else {
@@ -531,12 +536,19 @@ fn open_incident<'a>(
     is_planned: bool,
     now: WallTime,
 ) -> &'a mut Incident {
-    let SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports } } = votes;
+    let SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports, host } } =
+        votes;
     let state = &record.states[subject];
     // While warnings count as outages, the reason of a real failure goes first.
     let worst = reports.iter().min_by_key(|report| report.outcome().is_up());
     let reason = if let Some(report) = worst {
-        report.observation.result.reason.as_str().into()
+        let failure = &report.observation.result.reason;
+        match host {
+            Some(host) => {
+                format!("{failure}; {host} has that address, and reaches it itself").into()
+            }
+            None => failure.as_str().into(),
+        }
     } else if let Some(failure) = &state.beat_failure {
         failure.clone()
     } else if matches!(check.mode, CheckMode::Beat(_)) {
@@ -591,6 +603,9 @@ fn continue_incident(
     let incident = &mut record.incidents[index];
     let goes_on = state.has_problem(is_warning);
     let changes = state.problem_changes(is_warning);
+    if !is_warning && let Some(failure) = &state.beat_failure {
+        incident.reason = failure.clone();
+    }
     if goes_on && incident.is_planned && !is_planned && keeps(MonitorRule::Overrun) {
         incident.is_planned = false;
         incident.overran = Some(now);

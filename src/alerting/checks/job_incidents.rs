@@ -89,6 +89,7 @@ fn report(record: &mut Record, name: &Name, run: &JobRun, now: Now) {
     let open = record.open_incidents_mut().find(|it| it.subject == subject);
     match (open, run.failure_with_output()) {
         (Some(open), None) if run.outcome == JobOutcome::Succeeded => open.ended = Some(now.wall),
+        (Some(open), Some(reason)) => open.reason = reason.into(),
         (None, Some(reason)) if has_room => {
             record.begin_incident(subject, reason.into(), now.wall);
         }

@@ -69,7 +69,7 @@ pub fn is_outsider(state: &SubjectState, check: &CheckPolicy, report: &NodeRepor
 pub(crate) fn awaits_first_probe(
     state: &SubjectState,
     check: &CheckPolicy,
-    Ballot { tally, reports }: &Ballot<'_>,
+    Ballot { tally, reports, .. }: &Ballot<'_>,
     now: LocalTime,
 ) -> bool {
     let longest = (check.timeout + check.confirm) * check.rises;

@@ -18,7 +18,7 @@ use crate::record::{Incident, IncidentCause};
 pub(super) fn follow(
     incident: &mut Incident,
     check: &CheckPolicy,
-    Ballot { tally, reports }: &Ballot<'_>,
+    Ballot { tally, reports, .. }: &Ballot<'_>,
     partly_since: WallTime,
     now: WallTime,
 ) {

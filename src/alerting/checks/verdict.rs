@@ -178,9 +178,9 @@ impl<'a> Evidence<'a> {
         self.outsiders.get(name).is_none_or(|nodes| !nodes.contains(node))
     }
 
-    /// The node whose success comes from its own address. If there are several, each machine has
+    /// The success that comes from its node's own address. If there are several, each machine has
     /// such an address, like that of a Docker bridge, and their results are equal (M31).
-    fn host_of(&self, name: &Name) -> Option<&'a Name> {
+    pub(crate) fn host_of(&self, name: &Name) -> Option<&'a NodeReport> {
         let mut hosts = self.reports.of(name).iter().filter(|it| {
             it.observation.result.is_own_address
                 && self.vote(it) == ProbeOutcome::Up
@@ -190,7 +190,7 @@ impl<'a> Evidence<'a> {
         if hosts.next().is_some() || !keeps(MonitorRule::OwnAddress) {
             return None;
         }
-        Some(&host.node)
+        Some(host)
     }
 
     /// Counts the votes of `nodes`, and returns the fresh reports of a failure with them. Only a
@@ -207,12 +207,14 @@ impl<'a> Evidence<'a> {
     ) -> (Tally, Vec<&'a NodeReport>) {
         let mut tally = Tally::default();
         let mut failures = Vec::new();
-        // The host of the target comes last, and votes only if no other node is able to (M31).
-        let host = self.host_of(name);
+        let mut shut_out = 0;
+        // The host of the target comes last. It has no vote if every failure is that of a node which
+        // is shut out, because a firewall lets a machine connect to itself (M31).
+        let host = self.host_of(name).map(|report| &report.node);
         let others = nodes.iter().filter(|node| Some(*node) != host && self.has_vote(name, node));
         for node in others.chain(host.filter(|host| nodes.contains(host))) {
             tally.assigned += 1;
-            if Some(node) == host && tally.able > 0 {
+            if Some(node) == host && shut_out > 0 && shut_out == tally.down {
                 continue;
             }
             let report = self.reports.of_node(name, node);
@@ -244,6 +246,7 @@ impl<'a> Evidence<'a> {
                         tally.recovered += usize::from(is_fresh && saw_beginning);
                     } else {
                         tally.down += 1;
+                        shut_out += usize::from(report.is_shut_out());
                         if is_fresh && self.knows_dependencies(check, report, decided) {
                             failures.push(report);
                         }
@@ -368,7 +371,8 @@ impl<'a> Evidence<'a> {
 
     /// Whether at least half of the assigned nodes have reached the target during `failure`.
     fn is_contradicted(&self, name: &Name, check: &CheckPolicy, failure: &NodeReport) -> bool {
-        let host = self.host_of(name);
+        let host = self.host_of(name).filter(|_| failure.observation.result.cannot_connect);
+        let host = host.map(|report| &report.node);
         let successes = self
             .current_reports(name, check)
             .filter(|it| self.vote(it) == ProbeOutcome::Up && Some(&it.node) != host)

@@ -100,6 +100,6 @@ impl WarningTracker {
             // Only a probe from after the outage of the dependency may raise the warning.
             self.0.insert(subject.clone(), now.local);
         }
-        Ballot { tally, reports }
+        Ballot { tally, reports, host: None }
     }
 }

@@ -8,7 +8,7 @@ use quorate_protocol::time::LocalTime;
 
 use crate::cluster::blackout::Downtime;
 use crate::cluster::findings::FindingTimes;
-use crate::cluster::services::{ServiceCondition, ServiceSample};
+use crate::cluster::services::{ServiceCondition, ServiceSample, TrackedService};
 
 /// A shorter mastership has judged nothing.
 const TENURE_MIN: Duration = Duration::from_secs(2);
@@ -119,8 +119,7 @@ pub struct Roster {
     pub(crate) small: Vec<Name>,
     /// For how long this process has run without a lease holder.
     pub(crate) vacant_for: Duration,
-    /// The services, each with the time since which it has been running, or has not.
-    pub(crate) services: Vec<(ServiceSample, LocalTime)>,
+    pub(crate) services: Vec<TrackedService>,
     /// The findings of the assessment.
     pub findings: FindingTimes,
     /// The last downtimes of this node and of the reachable voters.
@@ -189,16 +188,15 @@ impl Roster {
         let mut services = Vec::new();
         for new in samples {
             services.push(match self.service(&new.name) {
-                Some((old, since)) => old.followed_by(*since, new, now),
-                None => (new, now),
+                Some(old) => old.followed_by(new, now),
+                None => TrackedService::new(new, now),
             });
         }
         self.services = services;
     }
 
-    /// The service `name`, and since when it has been running, or has not.
-    pub(crate) fn service(&self, name: &str) -> Option<&(ServiceSample, LocalTime)> {
-        self.services.iter().find(|(service, _)| *service.name == *name)
+    pub(crate) fn service(&self, name: &str) -> Option<&TrackedService> {
+        self.services.iter().find(|service| *service.sample.name == *name)
     }
 
     pub(crate) fn has_service(&self, name: &Name) -> bool {
@@ -207,14 +205,14 @@ impl Roster {
 
     /// Whether a service is down that no operator has stopped or is working on.
     pub(crate) fn misses_a_service(&self) -> bool {
-        self.services.iter().any(|(it, _)| matches!(it.condition, ServiceCondition::Down(_)))
+        self.services.iter().any(|it| matches!(it.sample.condition, ServiceCondition::Down(_)))
     }
 
     /// Whether `voter` was the last master, and maintenance keeps its services from moving.
     pub(crate) fn has_lost_services_with(&self, voter: &KnownVoter) -> bool {
         self.master.is_none()
             && self.previous.as_ref().is_some_and(|it| it.lease_holder == voter.name)
-            && self.services.iter().any(|(it, _)| it.condition == ServiceCondition::Maintained)
+            && self.services.iter().any(|it| it.sample.condition == ServiceCondition::Maintained)
     }
 
     /// The daemon of `voter` is about to exit, on request.

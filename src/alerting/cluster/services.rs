@@ -8,6 +8,7 @@ use quorate_protocol::time::LocalTime;
 use crate::cluster::blackout;
 use crate::cluster::roster::Roster;
 use crate::config::MonitorConfig;
+use crate::mutant::{MonitorRule, keeps};
 use crate::record::{Incident, Record, Subject};
 use crate::time::Now;
 
@@ -23,10 +24,20 @@ const STEADY_AFTER: Duration = Duration::from_secs(15);
 pub struct ServiceSample {
     pub name: Name,
     pub condition: ServiceCondition,
-    /// Whether the master lacks its file.
-    pub is_missing: bool,
-    /// Whether it is down only because no node acts as master.
-    pub awaits_master: bool,
+    pub cause: OutageCause,
+}
+
+/// Why a service is not running.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OutageCause {
+    /// It has failed on the master.
+    Failure,
+    /// No node acts as master.
+    NoMaster,
+    /// The master lacks its file.
+    MissingFile,
+    /// Any other cause, or none.
+    Other,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,42 +55,64 @@ pub enum ServiceCondition {
     Stopped,
 }
 
-impl ServiceSample {
-    /// The state of this service after the `next` sample, and since when it has had that state.
-    pub(crate) fn followed_by(
-        &self,
-        since: LocalTime,
-        next: Self,
-        now: LocalTime,
-    ) -> (Self, LocalTime) {
-        use ServiceCondition::{Down, Running, Starting, Stopping};
-        match (&self.condition, &next.condition) {
+/// A service over time.
+#[derive(Clone, Debug)]
+pub(crate) struct TrackedService {
+    pub(crate) sample: ServiceSample,
+    /// Since when it has been running, or has not.
+    since: LocalTime,
+    /// Its first failure that no steady run has followed.
+    first_failure: Option<LocalTime>,
+}
+
+impl TrackedService {
+    pub(crate) fn new(sample: ServiceSample, now: LocalTime) -> Self {
+        let first_failure = (sample.cause == OutageCause::Failure).then_some(now);
+        Self { sample, since: now, first_failure }
+    }
+
+    /// This service after the `next` sample.
+    pub(crate) fn followed_by(&self, next: ServiceSample, now: LocalTime) -> Self {
+        use ServiceCondition::{Down, Maintained, Running, Starting, Stopped, Stopping};
+        let mut since = match (&self.sample.condition, &next.condition) {
             // A failed service stays down while it is stopped for a move.
-            (Down(_), Stopping) => (self.clone(), since),
+            (Down(_), Stopping) => return self.clone(),
             // It also keeps its reason, because the next master may open the incident at once.
-            (Down(_), Down(_)) if next.awaits_master => (self.clone(), since),
+            (Down(_), Down(_)) if next.cause == OutageCause::NoMaster => return self.clone(),
             (Starting | Down(_), Starting | Down(_) | Stopping)
             | (Stopping, Stopping)
-            | (Running, Running) => (next, since),
-            _ => (next, now),
+            | (Running, Running) => self.since,
+            _ => now,
+        };
+
+        // A run that is too short to end an outage does not restart its clock either (R278). Only
+        // failures count, so that two handovers in a row are no outage.
+        let is_settled = self.is_steady(now) || matches!(next.condition, Maintained | Stopped);
+        let mut first_failure = self.first_failure.filter(|_| !is_settled);
+        let has_failed = next.cause == OutageCause::Failure && matches!(next.condition, Down(_));
+        if has_failed && keeps(MonitorRule::CrashLoop) {
+            since = since.min(*first_failure.get_or_insert(now));
         }
+        Self { sample: next, since, first_failure }
+    }
+
+    fn is_steady(&self, now: LocalTime) -> bool {
+        self.sample.condition == ServiceCondition::Running && now.since(self.since) >= STEADY_AFTER
     }
 }
 
 /// Ends an incident about the service `name` if that runs steadily, and withdraws the incident if
 /// the service was stopped or removed.
 pub(crate) fn end_if_settled(open: &mut Incident, name: &str, roster: &Roster, now: Now) {
-    let Some((service, since)) = roster.service(name) else {
+    let Some(service) = roster.service(name) else {
         open.withdraw(now.wall);
         return;
     };
-    if service.condition == ServiceCondition::Stopped {
+    if service.sample.condition == ServiceCondition::Stopped {
         open.withdraw(now.wall);
-    } else if service.condition == ServiceCondition::Running
-        && now.local.since(*since) >= STEADY_AFTER
-    {
+    } else if service.is_steady(now.local) {
         let is_outage = matches!(open.subject, Subject::Service(_));
-        let ended = if is_outage { now.wall_at(*since).max(open.since) } else { now.wall };
+        let ended = if is_outage { now.wall_at(service.since).max(open.since) } else { now.wall };
         open.ended = Some(ended);
     }
 }
@@ -105,8 +138,8 @@ pub(crate) fn update_incidents(
     if config.watch.notify.is_empty() {
         return;
     }
-    for (service, since) in &roster.services {
-        open_if_due(record, roster, service, *since, now);
+    for service in &roster.services {
+        open_if_due(record, roster, &service.sample, service.since, now);
     }
 }
 
@@ -153,14 +186,14 @@ fn open_if_due(
 }
 
 fn find_down<'a>(name: &Name, roster: &'a Roster) -> Option<&'a ServiceSample> {
-    let mut services = roster.services.iter().map(|(service, _)| service);
-    services.find(|it| it.name == *name && matches!(it.condition, ServiceCondition::Down(_)))
+    let service = &roster.service(name)?.sample;
+    matches!(service.condition, ServiceCondition::Down(_)).then_some(service)
 }
 
 fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
     let name = &service.name;
     let node = &roster.node;
-    let repair = if service.is_missing {
+    let repair = if service.cause == OutageCause::MissingFile {
         format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
     } else {
         format!("run quorate service test {name} on {node}")

@@ -19,6 +19,8 @@ use crate::observation::{Observation, ProbeOutcome, ProbeResult};
 pub const BATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// A node from which no batch has come for this long is cut off.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(5);
+/// A node that cannot connect for less than this has probably met a restart of the target.
+const SHUT_OUT_AFTER: Duration = Duration::from_secs(10);
 
 /// What a node has observed since its last batch.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -55,6 +57,8 @@ pub struct NodeReport {
     pub probed: LocalTime,
     /// That node's last observation of a failure, unless `observation` is a failure itself.
     pub earlier_failure: Option<Observation>,
+    /// When a probe last differed from the one before it in [`ProbeResult::cannot_connect`].
+    connectivity_changed: LocalTime,
     revision: u64,
 }
 
@@ -74,12 +78,25 @@ impl NodeReport {
         now <= self.probed.after(check.validity())
     }
 
+    /// Whether the node could not connect to the target, and still could not at a later turn (M31).
+    pub(crate) fn is_shut_out(&self) -> bool {
+        let since = self.confirmed().max(self.connectivity_changed);
+        let has_lasted =
+            self.probed.since(since) >= SHUT_OUT_AFTER || !keeps(MonitorRule::ShutOutLasts);
+        let cannot_connect = self.observation.result.cannot_connect
+            || self.outcome() == ProbeOutcome::Down && !keeps(MonitorRule::OnlyShutOut);
+        cannot_connect && has_lasted
+    }
+
     /// Takes the next observation of the same node. Returns the previous outcome.
     fn replace(&mut self, new: Observation, probed: LocalTime, revision: u64) -> ProbeOutcome {
         let before = self.outcome();
         let old = mem::replace(&mut self.observation, new);
         self.probed = probed;
         self.revision = revision;
+        if self.observation.result.cannot_connect != old.result.cannot_connect {
+            self.connectivity_changed = probed;
+        }
         if self.outcome() == ProbeOutcome::Down {
             self.earlier_failure = None;
         } else if before == ProbeOutcome::Down {
@@ -143,6 +160,7 @@ impl ReportTable {
                         observation,
                         probed,
                         earlier_failure: None,
+                        connectivity_changed: LocalTime(0),
                         revision,
                     };
                     reports.nodes.insert(place, new);
@@ -197,10 +215,15 @@ impl ReportTable {
         self.heard.iter().find(|it| it.node == *node).map(|it| it.last)
     }
 
+    /// Since when batches from `node` have arrived without a break.
+    pub fn heard_since(&self, node: &str) -> Option<LocalTime> {
+        self.heard.iter().find(|it| *it.node == *node).map(|it| it.since)
+    }
+
     /// Whether `report` is a failure from a time in which its node was cut off (M31).
     pub(crate) fn is_failure_during_cut(&self, report: &NodeReport) -> bool {
         report.outcome() == ProbeOutcome::Down
-            && self.heard.iter().any(|it| it.node == report.node && report.probed < it.since)
+            && self.heard_since(&report.node).is_some_and(|since| report.probed < since)
             && keeps(MonitorRule::FailureAfterReturn)
     }
 

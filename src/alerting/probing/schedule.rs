@@ -13,9 +13,13 @@ use crate::time::Now;
 
 /// The shortest time between two probes out of turn.
 const EARLY_PROBE_PAUSE: Duration = Duration::from_secs(10);
-/// The longest interval while this node reports a failure. It is the default interval, so failing
-/// checks cost no more than as many ordinary ones (M31).
-const FAILING_INTERVAL: Duration = Duration::from_secs(30);
+/// The longest interval at the beginning of a failure. It is the default interval, so failing checks
+/// cost no more than as many ordinary ones (M31).
+pub(crate) const FAILING_INTERVAL: Duration = Duration::from_secs(30);
+/// Later, the interval is at most the age of the failure divided by this.
+const INTERVALS_PER_AGE: u32 = 10;
+/// After a cut, the connections in both directions are back within this time of each other.
+const RECONNECTED_WITHIN: Duration = Duration::from_secs(10);
 
 /// The probes of one check on this node.
 #[derive(Clone, Debug)]
@@ -99,6 +103,19 @@ impl ProbeSchedule {
         }
     }
 
+    /// This node hears the master again since `returned`. The master ignores a failure from before
+    /// that time, so the probe is repeated unless its turn comes soon anyway (M31).
+    pub fn repeat_failure_after_cut(&mut self, check: &CheckPolicy, returned: LocalTime) {
+        let is_failing =
+            self.observation().is_some_and(|own| own.result.outcome == ProbeOutcome::Down);
+        if is_failing
+            && self.interval(check) > FAILING_INTERVAL
+            && keeps(MonitorRule::ProbeAfterReturn)
+        {
+            self.probe_early(returned.after(RECONNECTED_WITHIN));
+        }
+    }
+
     /// The probe has ended. Returns what to report, unless it has to be confirmed first (M2).
     pub fn finish(
         &mut self,
@@ -149,16 +166,25 @@ impl ProbeSchedule {
 
     /// The present interval between the probes of this node.
     pub fn interval(&self, check: &CheckPolicy) -> Duration {
-        if self.awaits_recovery() { check.every.min(FAILING_INTERVAL) } else { check.every }
+        self.failing_interval().map_or(check.every, |interval| interval.min(check.every))
     }
 
-    /// Whether this node reports a failure, and so probes more often (M31). A target that limits
-    /// its rate is exempt: more probes would only prolong its refusal.
-    fn awaits_recovery(&self) -> bool {
-        let Some(Observation { result, .. }) = &self.confirmed else { return false };
-        result.outcome == ProbeOutcome::Down
-            && !result.is_rate_limited
-            && keeps(MonitorRule::FailingInterval)
+    /// The longest interval, if this node reports a failure and may look for its end early (M31).
+    /// The interval grows by doubling, so that the nodes keep their places within it.
+    fn failing_interval(&self) -> Option<Duration> {
+        let Observation { result, probed, confirmed, .. } = self.confirmed.as_ref()?;
+        let is_costly = result.keeps_interval && keeps(MonitorRule::CostlyProbes);
+        if result.outcome != ProbeOutcome::Down || is_costly || !keeps(MonitorRule::FailingInterval)
+        {
+            return None;
+        }
+
+        let limit = probed.since(*confirmed) / INTERVALS_PER_AGE;
+        let mut interval = FAILING_INTERVAL;
+        while interval * 2 <= limit && keeps(MonitorRule::GrowingInterval) {
+            interval *= 2;
+        }
+        Some(interval)
     }
 
     /// This node's next place in the interval. One that is less than a tenth of the interval away
@@ -167,7 +193,8 @@ impl ProbeSchedule {
         let every_ms = as_ms(self.interval(check)).max(1);
         let share_ms = every_ms * self.place / check.nodes.len() as u64;
         let left_ms = every_ms - (now.wall.0 + self.offset_ms + share_ms) % every_ms;
-        let may_skip = !self.awaits_recovery() || left_ms + every_ms <= as_ms(FAILING_INTERVAL);
+        let may_skip =
+            self.failing_interval().is_none_or(|limit| left_ms + every_ms <= as_ms(limit));
         let skipped_ms = if may_skip && left_ms < every_ms / 10 { every_ms } else { 0 };
         LocalTime(now.local.0 + left_ms + skipped_ms)
     }

@@ -119,6 +119,15 @@ impl Record {
         self.contacts.iter().filter_map(|contact| contact.connected).max()
     }
 
+    /// The checks whose incidents have outlasted planned work since the `earlier` record (M22).
+    pub fn overrun_since(&self, earlier: &Self) -> BTreeSet<&Name> {
+        let is_new = |incident: &&Incident| {
+            incident.overran.is_some()
+                && earlier.incident(incident.number).is_none_or(|known| known.overran.is_none())
+        };
+        self.open_incidents().filter(is_new).filter_map(|it| it.subject.check()).collect()
+    }
+
     /// The incidents that have not ended.
     pub fn open_incidents(&self) -> impl Iterator<Item = &Incident> {
         self.incidents.iter().filter(|incident| incident.ended.is_none())

@@ -26,8 +26,8 @@ use crate::policy::{causes, silences};
 use crate::record::{
     BacklogPlan, ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry,
 };
-use crate::sending::notify;
 use crate::sending::outcome::{QUICK_COPIES, RETRY_FOR, TOGETHER_FOR};
+use crate::sending::{cuts, notify};
 
 /// `otherwise` gets what has failed for this long (N12). Of the three minutes in which an alert has
 /// to arrive, the rest is for detection (30 s), the first attempt (15 s), the voters that cannot
@@ -40,6 +40,8 @@ const NEW_PAUSE_MAX: Duration = Duration::from_secs(5);
 const TOGETHER_MAX: Duration = Duration::from_secs(30);
 /// The shortest time in which the nodes probe again after a server has become reachable (N17).
 pub(crate) const PROBING_MIN: Duration = Duration::from_secs(5);
+/// A connection that takes longer, with the commits around it, has probably waited for the line.
+const CONNECTION_WITHIN: Duration = Duration::from_secs(5);
 /// Alertmanager expects a resolved alert again for this long (its `docs/alerts_api.md`).
 const RESOLVED_REFRESHED_FOR: Duration = Duration::from_secs(5 * 60);
 
@@ -136,24 +138,45 @@ impl<'a> Outbox<'a> {
     /// The message to begin now, if any.
     pub(crate) fn next_message(&self) -> Option<OpenMessage> {
         let mut waiting = self.waiting();
-        if self.contact.combine.is_none() {
-            return self.choose(&waiting);
+        let is_held = |it: &Waiting<'_>| {
+            cuts::awaits_other_side(self.record, it.incident, it.recipient, self.now)
+        };
+        // The whole backlog waits, so that it shares one message with the other side's recovery.
+        if self.contact.combine.is_some() && waiting.iter().any(is_held) {
+            waiting.retain(|it| it.retry.is_none());
         }
-        let uplink = self.uplink_outage.and_then(|number| self.record.incident(number));
-        let Some(uplink) = uplink else { return self.choose(&waiting) };
-        // A server behind the uplink is reached at the very moment when that outage ends (M28).
+        waiting.retain(|it| !is_held(it));
+
+        // A server behind the uplink is reached at the very moment when that outage ends (M28). The
+        // loss of a voter may have the same cause, which a slow connection reveals (M10).
         if self.awaits_probes() {
-            waiting.retain(|it| it.incident.number != uplink.number);
+            let usual = self.contact.combine.unwrap_or_default() + CONNECTION_WITHIN;
+            let was_slow = |it: &Waiting<'_>| self.state.connected > Some(it.since.after(usual));
+            waiting
+                .retain(|it| !self.is_about_uplink(it) && !(self.may_be_cut(it) && was_slow(it)));
         }
         let mut message = self.choose(&waiting)?;
-        if message.notices.contains(&(uplink.number, NoticeKind::Down))
-            && message.only.is_none()
-            && self.state.connected.is_none_or(|connected| connected < uplink.since)
+        let needs_connection = |it: &Waiting<'_>| {
+            (self.is_about_uplink(it) || self.may_be_cut(it))
+                && message.notices.contains(&(it.incident.number, NoticeKind::Down))
+                && self.state.connected.is_none_or(|connected| connected < it.incident.since)
+        };
+        if message.only.is_none()
+            && waiting.iter().any(needs_connection)
             && keeps(MonitorRule::ConnectFirst)
         {
             message.plan = BacklogPlan::Connect;
         }
         Some(message)
+    }
+
+    fn is_about_uplink(&self, notices: &Waiting<'_>) -> bool {
+        self.contact.combine.is_some() && self.uplink_outage == Some(notices.incident.number)
+    }
+
+    /// Whether these notices report an open outage that may end with the return of the line.
+    fn may_be_cut(&self, notices: &Waiting<'_>) -> bool {
+        notices.is_open_outage() && cuts::may_be_due_to_cut(self.record, notices.incident)
     }
 
     /// Whether a voter has only just connected, so that the nodes are still probing (N17).

@@ -17,7 +17,7 @@ use crate::config::{ContactPolicy, MonitorConfig};
 use crate::message::{Receipt, SendFailure, SendFailureKind, SendOutcome};
 use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::ReportTable;
-use crate::record::{AttemptId, ContactState, OpenMessage, Record, SendAttempt};
+use crate::record::{AttemptId, BacklogPlan, ContactState, OpenMessage, Record, SendAttempt};
 use crate::sending::delivery::Outbox;
 use crate::sending::outcome::Recording;
 use crate::time::Now;
@@ -158,7 +158,8 @@ impl Dispatcher {
             Recording { record, index, contact, senders: &self.senders, now: now.wall };
         for mut message in lost {
             let assignment = message.attempt.take().and_then(|it| self.assignments.remove(&it.id));
-            let may_have_been_sent = assignment.as_ref().is_none_or(|it| it.permitted.is_some());
+            let may_have_been_sent = message.plan != BacklogPlan::Connect
+                && assignment.as_ref().is_none_or(|it| it.permitted.is_some());
             if may_have_been_sent {
                 message = recording.abandon(message);
             }

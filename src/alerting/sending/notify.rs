@@ -12,6 +12,7 @@ use crate::checks::uplink;
 use crate::config::{ContactPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
 use crate::policy::{causes, retention, silences};
+use crate::probing::schedule::FAILING_INTERVAL;
 use crate::record::{ENDED_KEPT, Incident, NoticeKind, Recipient, Record, Retry, UNDELIVERED_MAX};
 
 /// Whether an open `incident` does not describe its check at present, and so is neither repeated nor
@@ -55,6 +56,7 @@ pub(crate) fn add_recipients(
             || is_acknowledged(incident)
             || is_dormant(record, incident)
             || silences::is_silenced(record, incident, windows, now)
+            || awaits_probes_after_planned_work(config, incident, now)
         {
             continue;
         }
@@ -77,6 +79,23 @@ pub(crate) fn add_recipients(
             }
         }
     }
+}
+
+/// Whether the planned work on `incident` has just ended, and its last probes may be much older.
+/// The nodes probe again at that moment, and the target may have recovered long ago (M31).
+fn awaits_probes_after_planned_work(
+    config: &MonitorConfig,
+    incident: &Incident,
+    now: WallTime,
+) -> bool {
+    let Some(work_ended) = incident.overran else { return false };
+    let Some(check) = incident.subject.check().and_then(|name| config.checks.get(name)) else {
+        return false;
+    };
+    let is_rarely_probed = !check.nodes.is_empty() && check.every > FAILING_INTERVAL;
+    is_rarely_probed
+        && now.since(work_ended) < check.confirmation_time()
+        && keeps(MonitorRule::ProbeAfterPlannedWork)
 }
 
 /// The notices that `recipient` has yet to get, in order, each with the time from which it is due.

@@ -34,9 +34,13 @@ fn with_job(change: impl FnOnce(&mut CheckPolicy)) -> World {
 }
 
 fn scheduled(every_s: u64) -> World {
+    scheduled_with_grace(every_s, GRACE_S)
+}
+
+fn scheduled_with_grace(every_s: u64, grace_s: u64) -> World {
     with_job(|job| {
         (job.mode, job.every) =
-            (CheckMode::Beat(Duration::from_secs(GRACE_S)), Duration::from_secs(every_s));
+            (CheckMode::Beat(Duration::from_secs(grace_s)), Duration::from_secs(every_s));
         let expression = format!("@every {every_s}");
         let zone = "UTC".into();
         let calendar = Some(Arc::new(Every(every_s)) as Arc<dyn Calendar>);
@@ -99,6 +103,71 @@ fn a_scheduled_job_is_late_a_grace_after_its_time_and_a_clock_that_is_ahead_does
     world.beat();
     world.is_at(3000, CheckState::Up);
     assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+}
+
+/// M23
+#[test]
+fn a_job_whose_clock_is_ahead_is_in_time_and_its_skipped_run_is_told() {
+    shows(&[MonitorRule::EarlyBeat], || {
+        for (grace, lead) in [(45, 20), (45, 29), (10, 9), (100, 10)] {
+            let mut world = scheduled_with_grace(120, grace);
+            for slot in [120, 240, 360] {
+                world.run_for(slot - lead - world.second);
+                world.beat();
+            }
+            world.is_at(480 + grace - 2, CheckState::Up);
+            assert_eq!(world.told(0), NOTHING, "{lead} s early, with a grace of {grace} s");
+            world.is_at(480 + grace + 5, CheckState::Down);
+        }
+    });
+}
+
+/// M23
+#[test]
+fn the_first_run_is_expected_although_the_check_was_added_just_before_its_slot() {
+    let mut world = scheduled_with_grace(1000, 300);
+    world.run_for(900 - world.second);
+    for is_paused in [true, false] {
+        world.edit(|config| check(config, 0).is_paused = is_paused);
+        world.run_for(5);
+    }
+    world.is_at(1000 + 300 + 5, CheckState::Down);
+}
+
+/// M23
+#[test]
+fn a_late_beat_does_not_count_for_the_next_slot() {
+    for (grace, delay) in [(45, 40), (10, 105), (45, 85), (45, 100), (100, 95), (120, 110)] {
+        let mut world = scheduled_with_grace(120, grace);
+        world.run_for(120 + delay - world.second);
+        world.beat();
+        world.is_at(240 + grace - 2, CheckState::Up);
+        world.is_at(240 + grace + 5, CheckState::Down);
+    }
+}
+
+/// M23
+#[test]
+fn an_early_job_is_in_time_again_after_a_skipped_run() {
+    let mut world = scheduled_with_grace(120, 45);
+    for slot in [120, 360, 480, 600] {
+        world.run_for(slot - 20 - world.second);
+        world.beat();
+    }
+    world.is_at(720, CheckState::Up);
+    assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+}
+
+#[test]
+fn a_job_that_fails_anew_gets_the_new_reason_and_no_second_alert() {
+    let mut world = periodic(1000);
+    for reason in ["exit code 1", "exit code 2"] {
+        let failure = Some(reason.into());
+        world.command(MonitorCommand::Beat { check: world.check(0), failure });
+        world.run_for(10);
+        assert_eq!(world.reason(), reason);
+    }
+    assert_eq!(world.told(0), ["t0000 down"]);
 }
 
 /// M23

@@ -8,9 +8,8 @@ use crate::command::MonitorCommand;
 use crate::config::CheckMode;
 use crate::mutant::MonitorRule;
 use crate::observation::{ProbeOutcome, ProbeResult};
-use crate::probing::schedule::ProbeSchedule;
-use crate::tests::sim::world::{check_name, config, true_time};
-use crate::time::Now;
+use crate::record::CheckState;
+use crate::tests::sim::world::{World, check_name, config, true_time};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -54,20 +53,71 @@ fn a_thousand_failing_daily_checks_are_probed_evenly_and_cause_no_commit() {
 
 /// M31
 #[test]
-fn a_target_that_limits_its_rate_keeps_its_interval() {
-    let mut config = config(3, 1, 1);
-    let check = check(&mut config, 0);
-    check.every = DAY;
-    check.fails = 1;
-    let now = Now::default();
-    for is_rate_limited in [false, true] {
-        let mut schedule = ProbeSchedule::new("api", check, &check.nodes[0], now.local).unwrap();
-        schedule.begin(now);
-        let failure = ProbeResult { is_rate_limited, ..ProbeResult::new(ProbeOutcome::Down, "") };
-        schedule.finish(check, failure, now);
-        let pause = schedule.due().unwrap().since(now.local);
-        assert_eq!(pause > Duration::from_secs(30), is_rate_limited);
+fn a_failing_daily_check_is_probed_ever_more_rarely_and_a_costly_one_only_daily() {
+    shows(&[MonitorRule::GrowingInterval, MonitorRule::CostlyProbes], || {
+        let mut config = config(3, 2, 1);
+        config.checks.values_mut().for_each(|it| it.every = DAY);
+        let mut world = World::new(3, config);
+        world.targets.iter_mut().for_each(|it| it.is_down = true);
+        world.targets[1].is_costly = true;
+        world.run_for(DAY.as_secs());
+
+        // Each node confirms its first failure, and has one turn.
+        assert!(world.targets[1].probes.len() <= 3 * 3, "{:?}", world.targets[1].probes);
+        let probes = &world.targets[0].probes;
+        assert!(probes.len() < 3 * 100, "{} probes in a day", probes.len());
+        for pair in probes.windows(2) {
+            assert!(pair[1] - pair[0] <= (pair[0] / 10).max(30), "the pause between {pair:?}");
+        }
+    });
+}
+
+/// M31
+#[test]
+fn the_alert_about_a_closed_port_names_the_host_and_that_about_a_real_outage_does_not() {
+    for is_down in [false, true] {
+        let mut world = settled(2, config(2, 1, 1));
+        world.targets[0].host = Some(0);
+        world.run_for(10);
+        world.targets[0].hidden_from = vec![1];
+        world.targets[0].is_down = is_down;
+        world.run_for(30);
+
+        let reason = &world.committed.incidents[0].reason;
+        assert_eq!(reason.ends_with("; n0 has that address, and reaches it itself"), !is_down);
     }
+}
+
+/// M31
+#[test]
+fn a_node_that_always_gets_an_error_page_pages_nobody_when_it_once_cannot_connect() {
+    let mut config = config(2, 1, 1);
+    check(&mut config, 0).every = Duration::from_secs(30);
+    let mut world = World::new(2, config);
+    world.targets[0].host = Some(0);
+    world.run_for(40);
+    world.targets[0].hidden_from = vec![1];
+    for has_error_page in [true, true, false, true] {
+        world.targets[0].has_error_page = has_error_page;
+        world.run_for(30);
+    }
+    assert_eq!(world.told(0), NOTHING);
+    assert_eq!(world.state(0), CheckState::Partly);
+}
+
+/// M31
+#[test]
+fn a_failure_of_release_0_12_is_one_to_connect_unless_it_has_an_answer() {
+    let read = |keys: &str| {
+        let text = format!(r#"{{"outcome":"down","reason":"","latency_us":0{keys}}}"#);
+        serde_json::from_str::<ProbeResult>(&text).unwrap().cannot_connect
+    };
+    assert!(read(""));
+    assert!(!read(r#","has_answer":true"#));
+
+    let unresolved = ProbeResult::new(ProbeOutcome::Down, "cannot resolve");
+    let sent = serde_json::to_string(&unresolved).unwrap();
+    assert_eq!(serde_json::from_str::<ProbeResult>(&sent).unwrap(), unresolved);
 }
 
 /// M31

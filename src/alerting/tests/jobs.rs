@@ -155,3 +155,15 @@ fn a_failure_is_reported_once_even_if_the_next_run_succeeds_before_the_master_lo
     let record = step(&step(&record, &jobs), &jobs);
     assert_eq!((record.incidents.len(), record.open_incidents().count()), (1, 0));
 }
+
+#[test]
+fn the_incident_of_a_job_that_fails_anew_has_the_new_exit_code() {
+    let mut jobs = JobRecord::default();
+    let mut record = Record::default();
+    for code in [3, 4] {
+        run(&mut jobs, &claim("a", code.into()), Some(code));
+        record = step(&record, &jobs);
+        let [incident] = &record.incidents[..] else { panic!("{:?}", record.incidents) };
+        assert!(incident.reason.contains(&format!("code {code}")), "{}", incident.reason);
+    }
+}

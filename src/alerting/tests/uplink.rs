@@ -51,7 +51,7 @@ fn the_uplink_holds_alerts_back_while_further_voters_try_the_contact() {
     world.run_for(60);
     world.providers[0] = Provider::Accepts;
     world.up_for(0, 60);
-    assert_eq!(world.told(0), ["t0000 down again", "t0000 up again"]);
+    assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
 }
 
 /// M28

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{NOTHING, check, contact, shows};
 use crate::cluster::blackout::Downtime;
 use crate::cluster::findings::FindingSample;
-use crate::cluster::services::{ServiceCondition, ServiceSample};
+use crate::cluster::services::{OutageCause, ServiceCondition, ServiceSample};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::mutant::MonitorRule;
@@ -203,18 +203,21 @@ fn a_former_master_that_may_hold_something_is_one_incident_at_once_and_until_it_
     assert!(!world.told[1].incident.explanation().contains("fence-confirm"));
 }
 
+/// The service `web`. If it is down, it has failed, unless there is no master.
 fn web_sample(condition: ServiceCondition) -> ServiceSample {
-    ServiceSample { name: "web".into(), is_missing: false, awaits_master: false, condition }
+    let cause = match &condition {
+        ServiceCondition::Down(why) if why == "there is no master" => OutageCause::NoMaster,
+        ServiceCondition::Down(_) => OutageCause::Failure,
+        _ => OutageCause::Other,
+    };
+    ServiceSample { name: "web".into(), condition, cause }
 }
 
 fn observe_web(world: &mut WatchedWorld, condition: &ServiceCondition) {
-    observe_on_all_nodes(world, &web_sample(condition.clone()));
-}
-
-fn observe_on_all_nodes(world: &mut WatchedWorld, service: &ServiceSample) {
     for node in 0..world.watchers.len() {
+        let web = web_sample(condition.clone());
         let now = world.now(node).local;
-        world.watchers[node].roster.observe_services(vec![service.clone()], now);
+        world.watchers[node].roster.observe_services(vec![web], now);
     }
 }
 
@@ -267,6 +270,39 @@ fn a_service_that_keeps_crashing_recovers_only_when_it_has_run_for_a_while() {
     assert_eq!(incident.ended.unwrap().since(incident.since), Duration::from_secs(120));
 }
 
+/// R278
+#[test]
+fn a_program_that_crashes_soon_after_each_start_is_told_at_its_first_crash_after_ten_seconds() {
+    shows(&[MonitorRule::CrashLoop], || {
+        for runs_for in [1, 3, 8, 14] {
+            let mut world = settled(config(3, 0));
+            let mut news = Vec::new();
+            while world.second < 10 + 30 {
+                observe_web(&mut world, &ServiceCondition::Down("it has exited".into()));
+                news.extend(world.news(1));
+                observe_web(&mut world, &ServiceCondition::Running);
+                news.extend(world.news(runs_for));
+            }
+            assert_eq!(news, ["service web down"], "with runs of {runs_for} s");
+            assert_eq!(world.news(20), ["service web up"]);
+        }
+    });
+}
+
+/// R278
+#[test]
+fn rare_crashes_and_handovers_in_quick_succession_page_nobody() {
+    for (why, runs_for) in [("it has exited", 16), ("there is no master", 3)] {
+        let mut world = settled(config(3, 0));
+        for _ in 0..10 {
+            observe_web(&mut world, &ServiceCondition::Down(why.into()));
+            assert_eq!(world.news(4), NOTHING, "{why}");
+            observe_web(&mut world, &ServiceCondition::Running);
+            assert_eq!(world.news(runs_for), NOTHING, "{why}");
+        }
+    }
+}
+
 /// M25
 #[test]
 fn the_time_of_a_failed_service_goes_on_while_it_moves() {
@@ -284,10 +320,6 @@ fn the_time_of_a_failed_service_goes_on_while_it_moves() {
 #[test]
 fn an_incident_that_opens_between_two_masters_names_the_failure_of_the_service() {
     let failed = ServiceCondition::Down("it has failed".into());
-    let between_masters = ServiceSample {
-        awaits_master: true,
-        ..web_sample(ServiceCondition::Down("there is no master".into()))
-    };
     let cases = [(failed, "it has failed"), (ServiceCondition::Running, "there is no master")];
 
     for (earlier, reason) in cases {
@@ -295,7 +327,7 @@ fn an_incident_that_opens_between_two_masters_names_the_failure_of_the_service()
         observe_web(&mut world, &earlier);
         assert_eq!(world.news(8), NOTHING);
 
-        observe_on_all_nodes(&mut world, &between_masters);
+        observe_web(&mut world, &ServiceCondition::Down("there is no master".into()));
         assert_eq!(world.news(30), ["service web down"]);
         assert_eq!(world.last_reason(), reason);
     }

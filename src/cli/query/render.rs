@@ -175,7 +175,9 @@ fn facts(report: &StatusReport, causes: &CauseList<'_>, style: Style) -> Vec<Str
     if let Some(next) = &report.ranking.failback {
         lines.push(label("failback", folded(&failback_lines(next), room(style))));
     }
-    lines.push(label("failover", failover(report, style)));
+    if !report.peers.is_empty() || report.master.is_none() {
+        lines.push(label("failover", failover(report, style)));
+    }
     lines.extend(services(report, causes, style).map(|text| label("services", text)));
     if let Some(next) = &report.ranking.next_step {
         let mut text = sanitized(&next.message);

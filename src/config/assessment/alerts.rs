@@ -5,7 +5,7 @@ use crate::settings::names;
 use crate::wire::codes::Code;
 use crate::wire::control::{PeerReport, StatusReport};
 use crate::wire::findings::{Effect, Finding, Weight};
-use crate::wire::monitoring::ObstacleReport;
+use crate::wire::monitoring::{MonitoringReport, ObstacleReport};
 
 impl Assessment<'_> {
     /// A follower that reaches no contact is no risk while another one could report the loss of the
@@ -41,12 +41,14 @@ impl Assessment<'_> {
         if let Some(message) = outdated_voters(self.status) {
             self.add(finding(&ObstacleReport::new(Code::CannotMonitor, Effect::Risk, message)));
         }
-        if monitoring.down > 0 {
-            // A target is no part of the cluster, and has an incident of its own.
-            let down: Vec<&str> = monitoring.down_names.iter().map(String::as_str).collect();
-            let verb = if monitoring.down == 1 { "is" } else { "are" };
-            let message = format!("{} {verb} down", names::abridged(&down, monitoring.down));
+        // A target is no part of the cluster, and has an incident of its own.
+        if let Some(message) =
+            clause(&monitoring.down_names, monitoring.down, "is down", "are down")
+        {
             self.add(Finding::expected(Code::TargetsDown, message, "see quorate incidents"));
+        }
+        if let Some(message) = impaired_targets(monitoring) {
+            self.add(Finding::expected(Code::TargetsImpaired, message, "see quorate check list"));
         }
     }
 
@@ -65,6 +67,24 @@ impl Assessment<'_> {
     }
 }
 
+/// Names the checks that are down for some nodes, and those that have a warning.
+fn impaired_targets(monitoring: &MonitoringReport) -> Option<String> {
+    let MonitoringReport { partly, partly_names, warnings, warning_names, .. } = monitoring;
+    let partly = clause(partly_names, *partly, "is down for some nodes", "are down for some nodes");
+    let warned = clause(warning_names, *warnings, "has a warning", "have warnings");
+    partly.into_iter().chain(warned).reduce(|first, second| format!("{first}, and {second}"))
+}
+
+/// The `first` names of `total` subjects, followed by the predicate that fits their number.
+fn clause(first: &[String], total: usize, of_one: &str, of_several: &str) -> Option<String> {
+    if first.is_empty() {
+        return None;
+    }
+    let first: Vec<&str> = first.iter().map(String::as_str).collect();
+    let predicate = if total == 1 { of_one } else { of_several };
+    Some(format!("{} {predicate}", names::abridged(&first, total)))
+}
+
 /// The finding about something that keeps a node from probing or alerting.
 pub fn finding(obstacle: &ObstacleReport) -> Finding {
     let ObstacleReport { code, message, effect } = obstacle;
@@ -78,8 +98,9 @@ pub fn finding(obstacle: &ObstacleReport) -> Finding {
     };
     let weight = if matches!(code, Code::NoAlerts | Code::ContactBroken | Code::SecretMissing) {
         Weight::Problem
-    } else if matches!(code, Code::NoticesLost | Code::AlertsSilenced) {
-        // The count never decreases, so nothing could clear a warning. A silence is intended.
+    } else if matches!(code, Code::NoticesLost | Code::AlertsSilenced | Code::DependencyMissing) {
+        // The count of lost notices never decreases, so nothing could clear a warning. A silence is
+        // intended, and `needs` is only a suggestion.
         Weight::Notice
     } else {
         Weight::Warning

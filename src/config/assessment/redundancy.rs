@@ -51,7 +51,8 @@ impl<'a> Assessment<'a> {
     pub(super) fn check_redundancy(&mut self) {
         let status = self.status;
         let Some(master) = &status.master else { return };
-        if !status.quorum.ok {
+        // Whoever runs a single machine expects no failover.
+        if !status.quorum.ok || status.peers.is_empty() {
             return;
         }
         let voters = self.voters().count() + usize::from(status.votes());

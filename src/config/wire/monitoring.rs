@@ -19,12 +19,25 @@ pub struct MonitoringReport {
     pub down: usize,
     /// The first five of them: `CHECK`, `CHECK on NODE`, `contact CONTACT` or `node NODE`.
     pub down_names: Vec<String>,
+    /// The number of checks that some nodes with a vote find down, although most do not; missing if 0.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub partly: usize,
+    /// The first five of them; missing if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partly_names: Vec<String>,
+    /// The first five checks that have a warning; missing if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warning_names: Vec<String>,
     /// Why an outage could go unnoticed or unreported now, if it could.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blind_spot: Option<String>,
     /// The node that judges the checks and sends the alerts, also while nothing runs as master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sender: Option<String>,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 /// Something that keeps a node from probing or alerting.

@@ -1,6 +1,7 @@
 //! Commands that add, change and remove an entry of `checks`, `contacts` or `pages`, from
 //! `KEY=VALUE` words. The parser of cluster.yaml decides whether the entry is valid.
 
+use quorate_alerting::config::CheckMode;
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::client::committed;
 use quorate_cli::command::CommandGroup::Monitor;
@@ -15,13 +16,15 @@ use quorate_cli::terminal::console::{Console, Format};
 use quorate_config::settings::keys::Mapping;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::settings::{assignment, spelling};
+use quorate_config::settings::{assignment, cluster, spelling};
+use quorate_protocol::membership::MemberRole;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 
 use super::report;
+use crate::contact::phrases::shell_operand;
 use crate::daemon::control::MonitorRequest;
-use crate::formats::ProbesReport;
+use crate::formats::{ProbesReport, ReportedOutcome};
 use crate::settings::{self, CHECK, CONTACT, Monitoring, review};
 
 /// One of the lists, and how messages name its entries.
@@ -79,8 +82,8 @@ pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
          keys with a dot (expect.status=200), lists of names with commas\n\
          (notify=ops,phone), and anything else as YAML in brackets. every=TIME is the\n\
          interval, group=NAME the heading above it on the pages, and public=true shows\n\
-         it on the public page. All keys are in\n\
-         configuration.md.\n\
+         it on the public page. With alert_partly=true, you are also alerted if only one\n\
+         node fails, such as a witness outside. All keys are in configuration.md.\n\
          Without --json, it then probes the check from all nodes and shows the results,\n\
          which do not change the exit code.",
     exits: EXITS,
@@ -372,7 +375,8 @@ fn new_name(edits: &[YamlEdit]) -> Option<&str> {
 
 /// Shows what each node makes of a check that was just saved, unless it is paused or takes beats.
 fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result<(), Failure> {
-    let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
+    let document = committed(socket)?.body;
+    let settings = settings::parse(&document).map_err(invalid)?;
     let policy = settings.as_ref().and_then(|all| all.config.checks.get(name));
     if let Some(schedule) = policy.and_then(|it| it.beat.schedule.as_ref())
         && schedule.zone == "UTC"
@@ -393,9 +397,35 @@ fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result
         if let Some(command) = super::probe::proposal_of_nodes(&settings, &results) {
             console.note("only some nodes reach the target. If the others are not meant to, run:");
             console.note(&format!("  {command}"));
+        } else if let Some(witness) = outvoted_witness(&document, &settings, &results)? {
+            console.note(&format!(
+                "note: a failure that only {witness} sees causes no alert. If that is your view from \
+                 outside, run:"
+            ));
+            console.note(&format!("  quorate check set {} alert_partly=true", shell_operand(name)));
         }
     }
     Ok(())
+}
+
+/// A witness that reaches the target of `results`, and whose failure alone would be no incident.
+fn outvoted_witness(
+    document: &str,
+    settings: &Monitoring,
+    results: &ProbesReport,
+) -> Result<Option<String>, Failure> {
+    let Some(policy) = settings.config.checks.get(results.check.as_str()) else { return Ok(None) };
+    let is_shared = policy.mode == CheckMode::Majority && policy.target.is_some();
+    if !is_shared || policy.nodes.len() < 2 || policy.alerts_if_partly {
+        return Ok(None);
+    }
+
+    let members = cluster::parse_agreed(document, "cluster.yaml").map_err(invalid)?.members;
+    let is_witness = |node: &str| {
+        members.all().any(|member| member.id.as_str() == node && member.role == MemberRole::Witness)
+    };
+    let mut reached = results.probes.iter().filter(|probe| probe.outcome == ReportedOutcome::Up);
+    Ok(reached.find(|probe| is_witness(&probe.node)).map(|probe| probe.node.clone()))
 }
 
 /// Whether the local time is UTC in both halves of the year.

@@ -128,6 +128,15 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
                 None => format!("{node} has no master"),
             });
         }
+        Subject::Node(_) if notice.kind == NoticeKind::Up && incident.is_withdrawn => {
+            return format!(
+                "{name} was removed, or is no longer watched, after being down for {lasted}"
+            );
+        }
+        // A node that was only cut off has a title.
+        Subject::Node(_) if notice.kind == NoticeKind::Up && title.is_some() => {
+            return title.unwrap_or_default();
+        }
         Subject::Job(_) if notice.kind == NoticeKind::Down => {
             return format!("{name} did not succeed");
         }

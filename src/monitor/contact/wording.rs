@@ -235,8 +235,8 @@ impl<'a> Wording<'a> {
         if self.context.purpose != SendPurpose::Test
             && let Some(first) = open.next()
         {
-            let name = if open.all(|other| other == first) { first } else { "NAME" };
-            advice += &format!("\nTo acknowledge: {}", phrases::ack_command(name));
+            let which = if open.all(|other| other == first) { "" } else { " the first" };
+            advice += &format!("\nTo acknowledge{which}: {}", phrases::ack_command(first));
         }
         advice
     }
@@ -266,7 +266,13 @@ impl<'a> Wording<'a> {
         let has_result = matches!(notice.incident.subject, Subject::Failover | Subject::Quorum(_));
         let label =
             if notice.kind == NoticeKind::Up && !has_result { "; the reason was" } else { "" };
-        let mut line = format!("{sentence}{label}: {}", phrases::cause(notice));
+        let cause = phrases::cause(notice);
+        // The title of a finding is the first clause of its cause.
+        let title = notice.incident.title.as_deref().filter(|title| sentence.starts_with(title));
+        let mut line = match title.and_then(|title| cause.strip_prefix(title)) {
+            Some(details) => format!("{sentence}{details}"),
+            None => format!("{sentence}{label}: {cause}"),
+        };
         if !notice.incident.seen_by.is_empty() {
             line += &format!(" (seen by {})", value(Variable::SeenBy));
         }

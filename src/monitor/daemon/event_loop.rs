@@ -96,6 +96,7 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
         let empty =
             ObservationBatch { revision, sent: monitor.now().local, clock: None, observations };
         monitor.receive(&monitor.node, empty);
+        state.prober.reprobe_after_cut();
         let next_probe = state.prober.start_due(monitor.now());
         let next_step =
             state.mastership.as_mut().map(|it| it.advance(&state.committed, monitor.now()));

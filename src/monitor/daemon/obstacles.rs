@@ -16,7 +16,7 @@ use quorate_protocol::text::Name;
 use quorate_system::time_zone;
 
 use crate::daemon::MonitorView;
-use crate::daemon::report::{current, time};
+use crate::daemon::report::{awaits_verdict_on_failure, current, time};
 use crate::daemon::windows::Windows;
 use crate::settings::cron;
 use crate::settings::secret_files::SecretFile;
@@ -161,7 +161,7 @@ pub(super) fn blind_spot(view: &MonitorView, obstacles: &[ObstacleReport]) -> Op
     view.master.as_ref().and(first).map(|it| it.message.clone())
 }
 
-/// Names the probed checks that are `unknown`, unless a node has yet to probe them once.
+/// Names the probed checks that are `unknown`, unless a first probe or a verdict is still to come.
 fn without_verdict(view: &MonitorView) -> Option<String> {
     let mut unknown = Vec::new();
     for (name, policy) in view.settings.config.checks.iter().filter(|it| !it.1.nodes.is_empty()) {
@@ -172,6 +172,7 @@ fn without_verdict(view: &MonitorView) -> Option<String> {
             };
             let known =
                 view.record.states.get(subject).filter(|it| it.state == CheckState::Unknown);
+            let known = known.filter(|_| !awaits_verdict_on_failure(view, subject));
             known.is_some_and(|known| {
                 view.now.wall.since(known.since) > policy.validity()
                     || !policy.nodes.iter().any(is_awaited)

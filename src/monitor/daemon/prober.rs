@@ -56,6 +56,8 @@ pub(super) struct Prober {
     running_max: usize,
     may_start: LocalTime,
     may_complain: LocalTime,
+    /// Since when the master's reports have arrived without a break.
+    master_heard_since: Option<LocalTime>,
 }
 
 impl Prober {
@@ -71,6 +73,7 @@ impl Prober {
             running_max: affordable.clamp(1, RUNNING_MAX),
             may_start: LocalTime(0),
             may_complain: LocalTime(0),
+            master_heard_since: None,
         }
     }
 
@@ -189,7 +192,7 @@ impl Prober {
     }
 
     /// After a new master or a new verdict only later probes count (M7). So this node soon probes
-    /// again where it disagrees, and where a waiting message may be out of date (N17).
+    /// again where it disagrees, and where a waiting message may be out of date (M31, N17).
     pub(super) fn reprobe_disagreeing(
         &mut self,
         old: &CommittedState,
@@ -200,6 +203,7 @@ impl Prober {
         let has_reconnected =
             new.shown.record.last_connection() > old.shown.record.last_connection();
         let time = now.local.after(DISSENT_DELAY);
+        let overrun = new.shown.record.overrun_since(&old.shown.record);
         let mut failing_here = Vec::new();
         for (name, ProbedCheck { policy, schedule, .. }) in &mut self.checks {
             let Some(schedule) = schedule else { continue };
@@ -224,7 +228,7 @@ impl Prober {
                 || policy
                     .dependencies(self.uplink.as_ref())
                     .any(|it| failing(old, it) && !failing(new, it));
-            if has_reconnected {
+            if has_reconnected || overrun.contains(name) {
                 schedule.probe_early_unless(ProbeOutcome::Up, now.local);
             }
             if is_news {
@@ -239,6 +243,23 @@ impl Prober {
         }
         failing_here.iter().for_each(|name| self.reprobe_dependencies(name, time));
         self.reprobe_for_common_cause(old, new, time);
+    }
+
+    /// Repeats the failed probes when this node hears the master again after a cut (M31).
+    pub(super) fn reprobe_after_cut(&mut self) {
+        let snapshot = self.monitor.driver.snapshot();
+        let Some(master) = &snapshot.lease_holder else { return };
+        let heard_since = self.monitor.reports().heard_since(master.as_str());
+        let Some(returned) = heard_since.filter(|_| heard_since > self.master_heard_since) else {
+            return;
+        };
+
+        self.master_heard_since = heard_since;
+        for ProbedCheck { policy, schedule, .. } in self.checks.values_mut() {
+            if let Some(schedule) = schedule {
+                schedule.repeat_failure_after_cut(policy, returned);
+            }
+        }
     }
 
     /// Probes the checks with long intervals when several others have failed (M30).

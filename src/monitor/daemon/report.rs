@@ -28,8 +28,8 @@ use crate::settings::Check;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Most ended incidents in the report on one check.
 const RECENT_INCIDENTS_MAX: usize = 10;
-/// Most names in the status.
-const DOWN_NAMES_MAX: usize = 5;
+/// Most names in each list of the status.
+const NAMES_MAX: usize = 5;
 
 pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
     let planned = planned_work(view);
@@ -184,10 +184,18 @@ pub(crate) fn uptimes(
 pub fn status(view: &MonitorView, obstacles: &[ObstacleReport]) -> MonitoringReport {
     let mut states = Vec::new();
     let mut down = Vec::new();
+    let mut partly = Vec::new();
+    let mut warned = Vec::new();
     for (_, subject) in subjects(view) {
         let state = state(view, &subject);
         states.push(state.word());
-        down.extend((state == CheckState::Down).then_some(subject));
+        if state == CheckState::Down {
+            down.push(subject);
+        } else if state == CheckState::Partly || awaits_verdict_on_failure(view, &subject) {
+            partly.push(subject);
+        } else if state == CheckState::Warning {
+            warned.push(subject);
+        }
     }
     // A finding is shown by itself.
     let is_down = |it: &Subject| it.check().is_none() && !matches!(it, Subject::Finding(_));
@@ -198,11 +206,36 @@ pub fn status(view: &MonitorView, obstacles: &[ObstacleReport]) -> MonitoringRep
     MonitoringReport {
         states: count_states(&states),
         down: down.len(),
-        down_names: down.iter().take(DOWN_NAMES_MAX).map(Subject::to_string).collect(),
+        down_names: first_names(&down),
         blind_spot: obstacles::blind_spot(view, obstacles),
-        warnings: states.iter().filter(|it| **it == CheckState::Warning.word()).count(),
+        partly: partly.len(),
+        partly_names: first_names(&partly),
+        warnings: warned.len(),
+        warning_names: first_names(&warned),
         sender: text(view.master.as_ref()),
     }
+}
+
+fn first_names(subjects: &[Subject]) -> Vec<String> {
+    subjects.iter().take(NAMES_MAX).map(Subject::to_string).collect()
+}
+
+/// Whether `subject` is `unknown` only because the master has yet to count a new failure. That
+/// waits for the probes of the other nodes, and of the dependencies.
+pub(super) fn awaits_verdict_on_failure(view: &MonitorView, subject: &Subject) -> bool {
+    let Some((name, known)) = subject.check().zip(view.record.states.get(subject)) else {
+        return false;
+    };
+    let Some(policy) = view.settings.config.checks.get(name) else { return false };
+    let is_newly_unknown = view.master.is_some()
+        && known.state == CheckState::Unknown
+        && view.now.wall.since(known.since) < policy.confirmation_time();
+    let sees_failure = |node| {
+        current(view, name, policy, node).is_ok_and(|report| {
+            report.outcome() == ProbeOutcome::Down && !is_outsider(view, name, report)
+        })
+    };
+    is_newly_unknown && subject.nodes(policy).iter().any(sees_failure)
 }
 
 /// The current state of `subject`.

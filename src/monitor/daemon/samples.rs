@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_alerting::cluster::blackout::Downtime;
 use quorate_alerting::cluster::findings::{FindingSample, FindingsSample};
-use quorate_alerting::cluster::services::{ServiceCondition, ServiceSample};
+use quorate_alerting::cluster::services::{OutageCause, ServiceCondition, ServiceSample};
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_config::assessment::{
     Causes, SelfReports, awaits_pull, is_about_obstacle, is_about_probe,
@@ -160,8 +160,17 @@ pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -
         None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
         None => ServiceCondition::Starting,
     };
-    let is_missing = service.node.is_none()
-        && service.nodes.iter().any(|it| it.problem == Some(ServiceProblem::Missing));
-    let awaits_master = service.node.is_none() && !is_missing;
-    ServiceSample { name: service.name.as_str().into(), condition, is_missing, awaits_master }
+    ServiceSample { name: service.name.as_str().into(), condition, cause: outage_cause(service) }
+}
+
+fn outage_cause(service: &ServiceReport) -> OutageCause {
+    if service.state == ServiceState::Failed {
+        OutageCause::Failure
+    } else if service.node.is_some() {
+        OutageCause::Other
+    } else if service.nodes.iter().any(|node| node.problem == Some(ServiceProblem::Missing)) {
+        OutageCause::MissingFile
+    } else {
+        OutageCause::NoMaster
+    }
 }

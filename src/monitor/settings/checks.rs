@@ -115,7 +115,9 @@ const ON: Key = TEXT
 
 keys! {
     struct Schedule {
-        /// The interval between the probes of one node; for a `domain`, 10m unless it is set.
+        /// The interval between the probes of one node; for a `domain`, 10m unless it is set. A
+        /// failing target is probed sooner: every 30 s, and later after a tenth of the failure's age
+        /// at most. A `command`, and a target that answers 401, 403 or 429, keep the interval.
         #[label = "Interval"]
         #[help = "How often each node probes. The default for a domain is 10 minutes."]
         every: Duration = duration(seconds(1), hours(24)).or("30s"),

@@ -241,7 +241,7 @@ fn a_condition_without_evidence_is_a_finding_although_no_node_explains_it() {
 
 #[test]
 fn what_an_operator_has_asked_for_is_shown_and_is_no_incident() {
-    let table: [(Change, &str); 6] = [
+    let table: [(Change, &str); 5] = [
         (
             |it| {
                 (it.status.master, it.status.stopping) = (None, Some("bravo is stopping".into()));
@@ -257,19 +257,19 @@ fn what_an_operator_has_asked_for_is_shown_and_is_no_incident() {
         ),
         (|it| it.status.services[0].state = ServiceState::Stopped, "service-held of web"),
         (|it| *it = Scene::of(of(&["alpha", "bravo"])), "one-failure"),
-        (
-            |it| {
-                *it = Scene::of(of(&["bravo"]));
-                it.status.master.iter_mut().for_each(|master| master.id = "bravo".into());
-            },
-            "one-failure",
-        ),
     ];
     for (change, cause) in table {
         let (level, causes) = Scene::changed(change).verdict();
         assert_eq!((level.as_str(), causes[0].as_str()), ("notice", cause));
         assert_eq!(Scene::changed(change).incidents(), [""; 0]);
     }
+}
+
+#[test]
+fn all_is_well_with_a_cluster_of_one_machine() {
+    let mut scene = Scene::of(of(&["bravo"]));
+    scene.status.master.iter_mut().for_each(|master| master.id = "bravo".into());
+    assert_eq!(scene.verdict(), ("good".into(), Vec::new()));
 }
 
 #[test]
@@ -537,6 +537,23 @@ fn an_alert_that_would_reach_nobody_is_not_hidden_by_a_check_that_is_down() {
         scene.verdict(),
         ("warning".into(), vec!["no-contact".into(), "targets-down".into()])
     );
+}
+
+#[test]
+fn the_summary_names_checks_that_are_partly_down_or_have_a_warning_and_needs_no_action() {
+    let mut scene = Scene::changed(|it| {
+        it.status.monitoring = Some(MonitoringReport {
+            partly: 1,
+            warnings: 2,
+            partly_names: vec!["shop".into()],
+            warning_names: vec!["blog".into(), "mail".into()],
+            ..Default::default()
+        });
+    });
+    let expected = "web is running on alpha; shop is down for some nodes, and blog and mail have warnings; \
+                    see quorate check list";
+    assert_eq!(scene.assessed().summary.unwrap().text, expected);
+    assert_eq!(scene.verdict(), ("notice".into(), vec!["targets-impaired".into()]));
 }
 
 /// M25

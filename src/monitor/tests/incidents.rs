@@ -1,6 +1,10 @@
 //! What the lists of incidents leave out, and what `doctor` concludes from past incidents.
 
 use quorate_alerting::record::{Incident, Subject};
+use quorate_config::assessment;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::findings::{Effect, Weight};
+use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_monitor::daemon::missing_needs;
 use quorate_monitor::daemon::report::is_continued;
 use quorate_monitor::settings;
@@ -57,4 +61,10 @@ fn a_dependency_is_suggested_for_checks_that_have_failed_with_a_service_at_its_a
     assert_eq!(suggestion("", "192.0.2.50", 11, 60), None);
     assert_eq!(suggestion("", "192.0.2.5", 30, 60), None);
     assert_eq!(suggestion("", "192.0.2.5", 11, 25 * 60), None);
+}
+
+#[test]
+fn the_suggestion_of_a_dependency_is_only_a_notice() {
+    let obstacle = ObstacleReport::new(Code::DependencyMissing, Effect::None, String::new());
+    assert_eq!(assessment::alerts::finding(&obstacle).weight, Weight::Notice);
 }

@@ -63,8 +63,10 @@ pub enum FailedAttempt {
     Connect,
     /// No echo reply has arrived.
     Ping,
-    /// A name server has not answered, or has reported its own failure.
+    /// A name server has not answered.
     Query,
+    /// A name server has reported its own failure, or has refused the query.
+    QueryRefused,
     /// A server has answered the offer of TLS with an alert that names no cause.
     TlsRefused,
     /// A server has closed the connection at the offer of TLS.

@@ -18,6 +18,8 @@ pub(crate) fn of(
     port: u16,
 ) -> Result<Vec<SocketAddr>, ClientError> {
     resolver::resolve(client, host, port).map_err(|error| {
+        // An attempt to reach a name server shows nothing about the target.
+        let error = ClientError { attempt: None, ..error };
         let (_, domain) = host.trim_end_matches('.').split_once('.').unwrap_or_default();
         let is_multicast =
             domain.eq_ignore_ascii_case("local") && client.transport.resolvers.is_empty();

@@ -233,7 +233,8 @@ fn accepted(server: SocketAddr, response: DnsResponse) -> Result<DnsResponse, Cl
 }
 
 fn failure(server: SocketAddr, what: &str) -> ClientError {
-    ClientError::remote(format!("name server {server} answers {what}")).of(FailedAttempt::Query)
+    ClientError::remote(format!("name server {server} answers {what}"))
+        .of(FailedAttempt::QueryRefused)
 }
 
 /// Such a message does not show whether the server would answer a query.

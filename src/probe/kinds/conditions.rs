@@ -121,7 +121,10 @@ fn is_conclusive(error: &ClientError, evidence: &Evidence<'_>) -> bool {
             .any(|it| it.metric == "probe_command_exit_code" && it.value != 0.0 && it.value != 3.0),
         ProbeTarget::Process(_) | ProbeTarget::Unit(_) => true,
         // The failure of the usual name servers says nothing about the target.
-        ProbeTarget::Dns(query) => query.server.is_some() && has_failed(FailedAttempt::Query),
+        ProbeTarget::Dns(query) => {
+            query.server.is_some()
+                && (has_failed(FailedAttempt::Query) || has_failed(FailedAttempt::QueryRefused))
+        }
         _ => false,
     }
 }

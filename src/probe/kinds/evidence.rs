@@ -10,8 +10,8 @@ use quorate_protocol::time::WallTime;
 use crate::client::redact::redact;
 use crate::client::stream::ConnectionTrace;
 use crate::client::trust::ChainEnd;
-use crate::client::{ClientError, certificate};
-use crate::settings::probes::Probe;
+use crate::client::{ClientError, FailedAttempt, certificate};
+use crate::settings::probes::{Probe, ProbeTarget};
 
 /// How much of an answer is quoted.
 const QUOTE_BYTES_MAX: usize = 600;
@@ -45,8 +45,8 @@ pub(super) struct Evidence<'a> {
     pub(super) has_answer: bool,
     /// The addresses of which one has answered last.
     pub(super) servers: Vec<SocketAddr>,
-    /// Whether the target has asked for fewer requests.
-    pub(super) is_rate_limited: bool,
+    /// Whether the target has refused the credentials, or has asked for fewer requests.
+    pub(super) is_refused: bool,
     secrets: Vec<String>,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Evidence<'a> {
             is_refuted: false,
             has_answer: false,
             servers: Vec::new(),
-            is_rate_limited: false,
+            is_refused: false,
             unread: None,
             transcript,
             answer,
@@ -76,6 +76,17 @@ impl<'a> Evidence<'a> {
         if !self.warnings.contains(&reason) {
             self.warnings.push(reason);
         }
+    }
+
+    /// Whether `error` means that no connection or reply came from the target's address (M31).
+    pub(super) fn cannot_connect(&self, error: &ClientError) -> bool {
+        use FailedAttempt::{Connect, Ping, Query};
+        let is_unanswered = if matches!(self.probe.target, ProbeTarget::Udp(_)) {
+            self.is_refuted
+        } else {
+            matches!(error.attempt, Some(Connect | Ping | Query))
+        };
+        is_unanswered && !self.has_answer && !error.is_local
     }
 
     /// Keeps `secret` out of all quotations.

@@ -168,7 +168,7 @@ fn begin<'a>(
     let response = &exchange.response;
     // A proxy without a route to the target sends a status of its own.
     evidence.has_answer |= client.transport.proxy.is_none() || response.status < 500;
-    evidence.is_rate_limited = response.status == 429;
+    evidence.is_refused = matches!(response.status, 401 | 403 | 429);
     evidence.phase(PHASES, "processing", response.processing);
     let length = response.header("content-length").and_then(|text| text.parse::<u64>().ok());
     evidence.measure("probe_http_content_length", length.map_or(-1.0, |length| length as f64));

@@ -37,6 +37,7 @@ pub use super::client::ProbeContext;
 pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
     let (finding, evidence, latency) = examine(probe, timeout, context);
     let has_answer = evidence.has_answer || finding.is_ok();
+    let cannot_connect = finding.as_ref().is_err_and(|error| evidence.cannot_connect(error));
     let (outcome, reason) = match finding {
         Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
         Ok(_) if probe.warning == Some(WarningIs::Down) => {
@@ -49,7 +50,8 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     let is_own_address = outcome.is_up() && own_address::has_answered(&evidence);
-    let Evidence { is_rate_limited, certificate_expiry, measurements, .. } = evidence;
+    let keeps_interval = evidence.is_refused || matches!(probe.target, ProbeTarget::Command(_));
+    let Evidence { certificate_expiry, measurements, .. } = evidence;
     let has_answer = has_answer && outcome == ProbeOutcome::Down;
     ProbeResult {
         outcome,
@@ -59,7 +61,8 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
         certificate_expiry,
         has_answer,
         is_own_address,
-        is_rate_limited,
+        cannot_connect,
+        keeps_interval,
         measurements,
     }
     .bounded()

@@ -120,14 +120,14 @@ fn an_error_page_is_an_answer_and_a_timeout_is_none() {
 
 /// M31
 #[test]
-fn only_the_status_429_is_a_rate_limit_and_loopback_is_no_own_address() {
-    for status in [200, 429, 503] {
+fn only_a_refusal_keeps_the_interval_and_loopback_is_no_own_address() {
+    for status in [200, 401, 403, 404, 429, 503] {
         let at = server(move |mut stream| {
             request(&stream);
             write!(stream, "HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n")
         });
         let result = probe(&format!("http: http://{at}")).0;
-        assert_eq!(result.is_rate_limited, status == 429);
-        assert!(!result.is_own_address);
+        assert_eq!(result.keeps_interval, [401, 403, 429].contains(&status));
+        assert!(!result.is_own_address && !result.cannot_connect);
     }
 }

@@ -67,6 +67,19 @@ fn a_dns_check_offers_edns_and_does_without_if_it_is_rejected_or_dropped() {
     }
 }
 
+/// M31
+#[test]
+fn a_silent_name_server_is_a_failure_to_connect_only_if_it_is_the_target() {
+    let silent = name_server(|_| None);
+    let refusing = name_server(|query| Some(response(query, [0x81, 0x85], &[])));
+    let cannot_connect =
+        |keys: String| probe(&format!("{keys}, timeout: 300ms")).down("").0.cannot_connect;
+
+    assert!(cannot_connect(format!("dns: {{name: a.test, server: {silent}}}")));
+    assert!(!cannot_connect(format!("dns: {{name: a.test, server: {refusing}}}")));
+    assert!(!cannot_connect(format!("tcp: a.test:80, resolvers: [\"{silent}\"]")));
+}
+
 #[test]
 fn a_lookup_goes_on_where_the_c_library_does() {
     let context = &node("");

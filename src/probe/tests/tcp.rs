@@ -6,11 +6,11 @@ use super::{answering, probe, server};
 
 #[test]
 fn a_closed_port_a_wrong_answer_and_no_answer_are_down() {
-    probe("tcp: 127.0.0.1:1").down("cannot connect to 127.0.0.1:1");
+    assert!(probe("tcp: 127.0.0.1:1").down("cannot connect to 127.0.0.1:1").0.cannot_connect);
     let ask =
         |it| probe(&format!("tcp: {}, send: \"AUTH s3same\\n\\n\", expect: +OK", answering(it)));
     ask("+OK").up("");
-    ask("").down("without an answer");
+    assert!(!ask("").down("without an answer").0.cannot_connect);
     assert!(ask("-ERR 's3same'").down("lacks \"+OK\"").0.detail.ends_with("< -ERR '<secret>'"));
 }
 

@@ -38,9 +38,9 @@ fn a_reply_is_judged_as_text_or_as_bytes_and_a_lost_request_is_repeated() {
 fn silence_and_a_closed_port_are_down() {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let keys = format!("udp: {}, send: a", socket.local_addr().unwrap());
-    probe(&format!("{keys}, timeout: 200ms")).down("no reply from");
+    assert!(probe(&format!("{keys}, timeout: 200ms")).down("no reply from").0.cannot_connect);
     probe(&format!("{keys}, timeout: 200ms, invert: true")).up("no reply from");
     // The kernel treats the port as closed for all but that peer.
     socket.connect(socket.local_addr().unwrap()).unwrap();
-    probe(&keys).down("refused");
+    assert!(probe(&keys).down("refused").0.cannot_connect);
 }

@@ -83,8 +83,8 @@ function overrideText({ what, node, by, since, until }) {
   return `${parts.filter(Boolean).join(' ')}, until ${until ? moment(until) : 'an operator ends it'}`;
 }
 
-/** Targets that are down do not affect the cluster, but are no planned work either. */
-const toneOf = (code, state) => code === 'targets-down' ? 'down' : state ?? 'paused';
+/** Targets that fail do not affect the cluster, but are no planned work either. */
+const toneOf = (code, state) => ({ 'targets-down': 'down', 'targets-impaired': 'partly' })[code] ?? state ?? 'paused';
 
 const findingEntry = ({ id, code, state, message, advice, consequences = [] }) => h('li.finding', { key: id, 'data-state': toneOf(code, state) },
   h('p', message),

@@ -12,6 +12,17 @@ function named(checks, words) {
   return length > 0 && `${who} ${length > 1 ? 'are' : 'is'} ${words}`;
 }
 
+/** What keeps checks in the state `unknown`. */
+function withoutVerdict() {
+  const unknown = having('unknown'), isFailing = check => check.down_at.length > 0, isJob = check => check.kind === 'beat';
+  return named(unknown.filter(isFailing), 'failing')
+    || named(unknown.filter(check => !isJob(check)), 'not checked at the moment')
+    || named(unknown, 'waiting for a beat');
+}
+
+/** The checks themselves name the targets of these findings. */
+const ABOUT_TARGETS = ['targets-down', 'targets-impaired'];
+
 /** A line for each code of `findings`, in their order. */
 const linesOf = findings => [...grouped(findings, finding => finding.code).values()]
   .map(([{ state, message }, ...more]) => [state, more.length ? `${message} (and ${more.length} more like it)` : message]);
@@ -23,8 +34,7 @@ export function headline() {
   // The node's own headline says what the users of the services notice. The details follow it.
   const led = lines => [[tone, brief], ...lines.filter(([, words]) => words !== brief)];
   if (!store.checks?.checks.length) return brief ? led(linesOf(all)) : [[tone, text], ...linesOf(all.slice(1))];
-  // The checks name the targets that are down.
-  const found = state => linesOf(all.filter(finding => finding.state === state && finding.code !== 'targets-down'));
+  const found = state => linesOf(all.filter(finding => finding.state === state && !ABOUT_TARGETS.includes(finding.code)));
   const withBrief = lines => (brief && found(tone).some(([, words]) => words === lines[0][1]) ? led(lines) : lines);
   const up = having('up'), planned = store.checks.checks.filter(check => check.planned && !['up', 'paused'].includes(check.state));
   const problems = [
@@ -32,11 +42,11 @@ export function headline() {
     ['down', named(having('down'), 'down')],
     ...found('partly'),
     ['partly', named(having('unreachable'), 'unreachable') || named(having('partly'), 'down for some nodes')],
-    ['unknown', named(having('unknown'), 'without a verdict')],
+    ['unknown', withoutVerdict()],
   ].filter(([, words]) => words);
   const fine = up.length ? ['up', up.length > 1 ? `All ${up.length} checks are up` : named(up, 'up')] : ['paused', 'All checks are paused'];
   const lesser = [['warning', named(having('warning'), 'up, with a warning')], ['maintenance', named(planned, 'under planned maintenance')]];
   if (!problems.length) return [lesser.find(([, words]) => words) ?? fine, ...found('maintenance')];
   // The size of the cluster is no news during an outage.
-  return [...withBrief(problems), ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && !['targets-down', 'one-failure'].includes(code)))];
+  return [...withBrief(problems), ...lesser.filter(([state, words]) => state === 'warning' && words), ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && ![...ABOUT_TARGETS, 'one-failure'].includes(code)))];
 }

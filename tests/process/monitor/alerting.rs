@@ -3,6 +3,8 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
+use std::thread;
+use std::time::Duration;
 
 use quorate_alerting::record::BacklogPlan;
 use quorate_monitor::daemon::stored_record::decode_record;
@@ -44,6 +46,25 @@ fn an_outage_is_reported_once_through_an_edit_a_failover_and_a_restart_of_all() 
     let exported = fs::read_to_string(node.state().join("cluster.yaml")).unwrap();
     assert!(!exported.contains(ATTACHMENT_MARK), "{exported}");
     eventually("every node has the event", || node.log().find("läden is up again after"));
+}
+
+#[test]
+fn the_first_line_of_the_status_names_a_check_with_a_warning_as_a_notice() {
+    let mut cluster = Cluster::of(1);
+    cluster.settles();
+    let node = cluster.node("alpha");
+    let slow = StubServer::http(|_| {
+        thread::sleep(Duration::from_millis(300));
+        response(200, "", "")
+    });
+    let check = slow.at("checks: [{name: blog, http: URL, every: 1s, expect: {latency: 1ms}}]\n");
+    let shop = Shop::told_by(node, |_| check);
+    shop.is_told(&["down"]);
+
+    let status = node.ask(&["status"]).printed();
+    assert!(status.starts_with("blog has a warning; see quorate check list"), "{status}");
+    let report: Value = serde_json::from_str(&node.ask(&["status", "--json"]).printed()).unwrap();
+    assert_eq!(report["summary"]["level"], "notice");
 }
 
 #[test]

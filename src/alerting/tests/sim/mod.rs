@@ -208,7 +208,11 @@ fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
     let rules = [
         MonitorRule::FailureAfterReturn,
         MonitorRule::FailingInterval,
+        MonitorRule::ProbeAfterReturn,
+        MonitorRule::ProbeAfterPlannedWork,
         MonitorRule::OwnAddress,
+        MonitorRule::OnlyShutOut,
+        MonitorRule::ShutOutLasts,
         MonitorRule::SuccessRefutes,
         MonitorRule::RunningIsNotLate,
         MonitorRule::FirstStartCounts,

@@ -33,13 +33,18 @@ pub(super) struct Situation {
     play: fn(&mut Run),
 }
 
-pub(super) const SITUATIONS: [Situation; 6] = [
+pub(super) const SITUATIONS: [Situation; 11] = [
     Situation { name: "a node returns from a cut", play: Run::cut_a_node_off },
     Situation { name: "a long interval", play: Run::reboot_during_planned_work },
     Situation { name: "a bad line", play: Run::drop_the_line },
     Situation { name: "a job that varies", play: Run::vary_a_job },
     Situation { name: "a dead dependency", play: Run::drop_pings },
     Situation { name: "a closed port", play: Run::close_a_port },
+    Situation { name: "a follower without a name server", play: Run::stop_a_name_server },
+    Situation { name: "quick restarts on a node", play: Run::restart_a_program },
+    Situation { name: "a reboot with a long interval", play: Run::reboot_a_rarely_probed_target },
+    Situation { name: "long planned work", play: Run::repair_during_long_planned_work },
+    Situation { name: "a costly check and a cut", play: Run::cut_off_the_only_prober },
 ];
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -199,9 +204,98 @@ impl Run {
         }
         self.has_handovers = true;
         self.live(30..120);
+        self.shut_the_clients_out();
+    }
+
+    /// The shop runs on the first node, and the only other voter cannot resolve its name.
+    fn stop_a_name_server(&mut self) {
+        self.host_the_shop();
+        self.world.machines[1].has_no_resolver = true;
+        self.live(60..300);
+        self.world.machines[1].has_no_resolver = false;
+        self.live(1..60);
+        self.shut_the_clients_out();
+    }
+
+    /// The shop runs on the first node, and refuses the other voter for a moment now and then.
+    fn restart_a_program(&mut self) {
+        self.host_the_shop();
+        for _ in 0..5 {
+            self.world.targets[SHOP].glitches[1] = 2;
+            self.live(90..150);
+        }
+        self.shut_the_clients_out();
+    }
+
+    fn host_the_shop(&mut self) {
+        self.world.targets[SHOP].host = Some(0);
+        self.world.targets[SHOP].hidden_from = vec![WITNESS];
+        self.live(30..120);
+    }
+
+    fn shut_the_clients_out(&mut self) {
         self.world.targets[SHOP].hidden_from.push(1);
         self.is_port_closed = true;
         self.expect_alert_within(TOLD_WITHIN);
+    }
+
+    /// The phone rings only for outages of three minutes, and the shop reboots more quickly.
+    fn reboot_a_rarely_probed_target(&mut self) {
+        let every = self.pick(900..1800);
+        self.edit_shop(|shop| shop.every = Duration::from_secs(every));
+        let after = Duration::from_secs(180);
+        self.world.edit(|config| config.contacts.values_mut().for_each(|it| it.after = after));
+        self.has_handovers = false;
+        self.live(30..90);
+
+        self.world.targets[SHOP].is_down = true;
+        self.world.restart(1);
+        self.live(20..90);
+        self.world.targets[SHOP].is_down = false;
+        self.live(200..300);
+        self.break_the_shop(every + after.as_secs());
+    }
+
+    /// A daily check fails during planned work. In half of the runs, the repair succeeds in time.
+    fn repair_during_long_planned_work(&mut self) {
+        self.edit_shop(|shop| shop.every = Duration::from_secs(86_400));
+        self.world.edit(|config| config.contacts.values_mut().for_each(|it| it.combine = None));
+        self.world.targets[SHOP].is_costly = self.pick(0..2) == 0;
+        self.has_handovers = false;
+        self.live(30..90);
+
+        self.world.windows.insert(check_name(SHOP));
+        self.world.targets[SHOP].is_down = true;
+        self.world.restart(1);
+        self.live(2400..3600);
+        let is_repaired = self.pick(0..2) == 0;
+        self.world.targets[SHOP].is_down = !is_repaired;
+        self.live(60..90);
+
+        self.world.windows.clear();
+        if is_repaired {
+            self.live(120..121);
+        } else {
+            self.expect_alert_within(TRUE_FOR);
+        }
+    }
+
+    /// Only one node probes a daily, costly check, and finds its failure while it is cut off.
+    fn cut_off_the_only_prober(&mut self) {
+        self.edit_shop(|shop| {
+            shop.every = Duration::from_secs(86_400);
+            shop.nodes = [world::node_name(1)].into();
+        });
+        self.world.targets[SHOP].is_costly = true;
+        self.has_handovers = false;
+        self.live(30..90);
+
+        self.world.machines[1].is_cut_off = true;
+        self.world.targets[SHOP].is_down = true;
+        self.world.restart(1);
+        self.live(30..120);
+        self.world.machines[1].is_cut_off = false;
+        self.expect_alert_within(TRUE_FOR);
     }
 
     fn pick(&mut self, range: Range<u64>) -> u64 {

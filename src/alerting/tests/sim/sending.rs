@@ -54,6 +54,8 @@ pub(crate) enum Route {
     Missing,
     /// Its connections are never established.
     Dropped,
+    /// Its connections wait, and are established if the route returns before their timeout.
+    Stalled,
     /// Its requests are read by something that neither passes them on nor answers.
     Swallowed,
 }
@@ -77,6 +79,8 @@ pub(crate) struct Sender {
     pub(crate) is_old: bool,
     /// Begun, and written in the next second.
     outgoing: Vec<(SendAttempt, ContactMessage)>,
+    /// For how many seconds those have waited for a stalled route.
+    stalled_for: u64,
     /// Written, and ended at this second.
     running: Vec<(u64, Receipt)>,
     claimed: BTreeSet<AttemptId>,
@@ -141,7 +145,7 @@ impl World {
                     self.machines[node].sender.running.push((end, receipt));
                 }
             }
-            for (attempt, message) in mem::take(&mut self.machines[node].sender.outgoing) {
+            for (attempt, message) in self.take_outgoing(node) {
                 let (seconds, outcome) = self.write(node, &attempt, &message);
                 let receipt = Receipt { attempt: attempt.id, outcome };
                 self.machines[node].sender.running.push((self.second + seconds, receipt));
@@ -149,6 +153,22 @@ impl World {
             let receipts = &mut self.machines[node].sender.receipts;
             receipts.drain(..receipts.len().saturating_sub(MESSAGES_MAX * self.providers.len()));
         }
+    }
+
+    /// The attempts that `node` writes in this second, or that fail now.
+    fn take_outgoing(&mut self, node: usize) -> Vec<(SendAttempt, ContactMessage)> {
+        let sender = &mut self.machines[node].sender;
+        let waiting: Vec<_> = sender.outgoing.iter().map(|(attempt, _)| attempt.id).collect();
+        if sender.route != Route::Stalled || sender.stalled_for >= TIMEOUT || waiting.is_empty() {
+            sender.stalled_for = 0;
+            return mem::take(&mut sender.outgoing);
+        }
+
+        sender.stalled_for += 1;
+        for attempt in waiting {
+            self.permit(node, PermitRequest::Renew(attempt));
+        }
+        Vec::new()
     }
 
     pub(super) fn is_master(&self, node: usize) -> bool {
@@ -211,7 +231,7 @@ impl World {
                 timeout(attempt.answer_within_ms)
             }
             (Route::Works, Provider::Dawdles) => DAWDLE,
-            (Route::Works | Route::Missing, _) => 1,
+            (Route::Works | Route::Missing | Route::Stalled, _) => 1,
         };
         let mut accepted = Vec::new();
         let mut requests = 0;
@@ -219,7 +239,7 @@ impl World {
             requests += 1;
             let answer = match route {
                 Route::Works => self.answer(provider, notices, requests),
-                Route::Missing | Route::Dropped => {
+                Route::Missing | Route::Dropped | Route::Stalled => {
                     return Err(SendFailure::temporary("no route".into()));
                 }
                 Route::Swallowed => return Err(failure(SendFailureKind::Unanswered)),

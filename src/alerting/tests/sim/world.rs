@@ -38,6 +38,8 @@ pub(crate) struct Machine {
     pub(crate) is_behind_peer: bool,
     /// It reaches no target.
     pub(crate) has_no_uplink: bool,
+    /// Its name server is away, so it finds no target.
+    pub(crate) has_no_resolver: bool,
     /// Its probes cannot run.
     pub(crate) cannot_probe: bool,
     /// How far its wall clock is ahead, in milliseconds.
@@ -56,6 +58,8 @@ pub(crate) struct Machine {
     reports: ReportTable,
     pub(crate) sender: Sender,
     was_connected: bool,
+    /// Since when it has heard the master without a break.
+    master_heard_since: Option<LocalTime>,
 }
 
 impl Machine {
@@ -76,6 +80,8 @@ pub(crate) struct Target {
     pub(crate) hidden_from: Vec<usize>,
     /// Its failures are answers, and no timeouts.
     pub(crate) has_error_page: bool,
+    /// Its probes run a program, or its failures are refusals of a password.
+    pub(crate) is_costly: bool,
     /// How many probes fail from now on although it is up, by node.
     pub(crate) glitches: [u8; 5],
     /// It warns unless it is down.
@@ -315,6 +321,7 @@ impl World {
                 self.machines[node].was_connected = self.machines[node].is_connected();
                 if !self.machines[node].is_stopped {
                     self.keep_time(node);
+                    self.reprobe_after_cut(node);
                     self.probe(node);
                     let since = if has_reconnected { LocalTime(0) } else { self.now(node).local };
                     self.report(node, since);
@@ -343,6 +350,35 @@ impl World {
         }
     }
 
+    fn reprobe_after_cut(&mut self, node: usize) {
+        let Some(master) = &self.master else { return };
+        let machine = &mut self.machines[node];
+        let heard_since = machine.reports.heard_since(&node_name(master.node));
+        let Some(returned) = heard_since.filter(|_| heard_since > machine.master_heard_since)
+        else {
+            return;
+        };
+
+        machine.master_heard_since = heard_since;
+        for (check, schedule) in self.config.checks.values().zip(&mut machine.schedules) {
+            if let Some(schedule) = schedule {
+                schedule.repeat_failure_after_cut(check, returned);
+            }
+        }
+    }
+
+    /// Every node probes the checks whose incidents have outlasted planned work in the `next` record.
+    fn reprobe_after_planned_work(&mut self, next: &Record) {
+        for name in next.overrun_since(&self.committed) {
+            for node in 0..self.machines.len() {
+                let now = self.now(node).local;
+                if let Some(schedule) = &mut self.machines[node].schedules[index_of(name)] {
+                    schedule.probe_early_unless(ProbeOutcome::Up, now);
+                }
+            }
+        }
+    }
+
     fn probe(&mut self, node: usize) {
         let now = self.now(node);
         let is_gateway_down = self.targets.first().is_some_and(|it| it.is_down);
@@ -354,6 +390,7 @@ impl World {
             };
             let fails = target.fails_for(node, check, is_gateway_down)
                 || machine.has_no_uplink
+                || machine.has_no_resolver
                 || target.glitches[node] > 0;
             let is_next_to_fail = target.warns && target.fails_by_turns && !fails;
             target.glitches[node] = target.glitches[node].saturating_sub(1);
@@ -363,6 +400,8 @@ impl World {
                 (true, _) => ProbeResult::new(ProbeOutcome::Error, "no socket"),
                 (false, true) => ProbeResult {
                     has_answer: target.has_error_page,
+                    cannot_connect: !target.has_error_page && !machine.has_no_resolver,
+                    keeps_interval: target.is_costly,
                     ..ProbeResult::new(ProbeOutcome::Down, "500\r\nTo: \u{1b}[2J")
                 },
                 (false, false) if target.warns || target.slow_for.contains(&node) => {
@@ -424,6 +463,7 @@ impl World {
         match master.proposal.take() {
             Some(_) if self.are_commits_refused => coordinator.proposal_failed(),
             Some(record) => {
+                self.reprobe_after_planned_work(&record);
                 self.committed = record;
                 coordinator.proposal_committed();
             }

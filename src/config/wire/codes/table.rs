@@ -766,6 +766,9 @@ codes! {
         TargetsDown = "targets-down":
             "Checks are down, or other incidents are open.",
             "See quorate incidents.";
+        TargetsImpaired = "targets-impaired":
+            "Checks are down for some of the nodes that have a vote, or have a warning.",
+            "See quorate check list. With `alert_partly`, one node's failure causes an alert.";
         ContactUnreachable = "contact-unreachable":
             "A voter cannot connect to the server of any default contact.",
             "Check that server and the route to it; quorate contact test CONTACT tries a message.";
@@ -901,7 +904,7 @@ codes! {
              Otherwise set `notify` and upgrade all voters, or set `watch: {nodes: off}`.";
         NoVerdict = "no-verdict":
             "No node can evaluate a check, so an outage of its target would go unnoticed.",
-            "quorate check test NAME shows the result of each node.";
+            "quorate check list shows the reason.";
         ContactBroken = "contact-broken":
             "The latest attempt to deliver a message to a contact failed.",
             "Fix the cause, then run quorate contact test CONTACT on the master.";

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use quorate_alerting::checks::beats::due_after;
+use quorate_alerting::checks::beats::next_slot;
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_monitor::daemon::http::beat_command;
@@ -30,7 +30,7 @@ fn times_of(keys: &str, from: &str) -> String {
     let from = humantime::parse_rfc3339_weak(&format!("2027-{from}:00")).unwrap();
     let mut time = WallTime(as_ms(from.duration_since(UNIX_EPOCH).unwrap()));
     let next = [(); 3].map(|()| {
-        time = due_after(&policy, time).unwrap();
+        time = next_slot(&policy, time).unwrap();
         let at = UNIX_EPOCH + Duration::from_millis(time.0);
         humantime::format_rfc3339_seconds(at).to_string()[5..16].replace('T', " ")
     });

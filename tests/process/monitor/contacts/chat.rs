@@ -44,7 +44,8 @@ fn a_large_outage_has_its_first_reasons_and_then_names_in_order() {
         |number: u64| about(100 - number, &format!("web{number:02}"), &"refused ".repeat(9));
     let text = sent(SLACK, &(0..90).rev().map(notice).collect::<Vec<_>>()).text("/text");
     assert_has(&text, &["90 checks down\nweb00 is down: refused", "\ndown: web", ", web88, web89"]);
-    assert_eq!(text.matches("web").count(), 90);
+    let (notices, _) = text.split_once("To acknowledge").unwrap();
+    assert_eq!(notices.matches("web").count(), 90);
 }
 
 #[test]

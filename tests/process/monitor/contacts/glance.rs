@@ -166,7 +166,10 @@ fn an_alert_has_local_time_the_runbook_and_the_command_that_acknowledges_it() {
     assert_eq!(sent(ALERTMANAGER, &outage).text("/0/annotations/runbook_url"), RUNBOOK);
     assert_eq!(sent(TEAMS, &outage).text("/attachments/0/content/actions/1/url"), RUNBOOK);
     let combined = sent(GOTIFY, &[outage[0].clone(), down(2)]).text("/message");
-    assert_has(&combined, &["- Orders stop. - https://wiki", "quorate ack NAME"]);
+    assert_has(
+        &combined,
+        &["- Orders stop. - https://wiki", "To acknowledge the first: quorate ack 'ann"],
+    );
 }
 
 #[test]

@@ -58,6 +58,9 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
         of(up(number), Subject::Quorum(node.into()), Some("the cluster was down for 5m"))
     };
     let service = of(up(3), Subject::Service("web".into()), None);
+    let mut explained = unready(down(1));
+    explained.incident.reason = "bravo is not eligible to run web: its disk is full".into();
+    let cut = of(up(2), Subject::Node("vps".into()), Some("node vps was only cut off, for 5m"));
     let cases = [
         ("a finding", vec![unready(down(1))]),
         ("its end", vec![unready(up(1))]),
@@ -67,6 +70,8 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
         ("a quorum is back", vec![quorum(1, "alpha"), quorum(2, "bravo"), service]),
         ("with a node", vec![quorum(1, "alpha"), of(up(2), Subject::Node("bravo".into()), None)]),
         ("only a check", vec![down(1)]),
+        ("a finding whose reason begins with its title", vec![explained, down(2)]),
+        ("a node that was only cut off", vec![cut]),
     ];
     let texts = cases.map(|(label, notices)| {
         let mock = StubServer::accepting();
