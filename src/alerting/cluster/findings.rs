@@ -12,7 +12,7 @@ use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::LocalTime;
 
 use crate::cluster::roster::Roster;
-use crate::cluster::services;
+use crate::cluster::services::{self, OutageCause, ServiceSample};
 use crate::config::{MonitorConfig, Severity};
 use crate::policy::causes;
 use crate::record::finding_id::FindingId;
@@ -109,9 +109,16 @@ impl FindingTimes {
         self.known = known;
     }
 
-    /// Notes that `service` is failing on `master`. That may be over before the next sample.
-    pub fn note_failure(&mut self, service: Name, master: Name, now: LocalTime) {
-        self.failures.entry(service).or_default().insert(master, now);
+    /// Notes which `services` are failing, and forgets those that were removed. A failure may be
+    /// over before the next sample of the findings.
+    pub(crate) fn note_failures(&mut self, services: &[ServiceSample], now: LocalTime) {
+        self.failures.retain(|name, _| services.iter().any(|service| service.name == *name));
+
+        for service in services {
+            if let OutageCause::Failure { master } = &service.cause {
+                self.failures.entry(service.name.clone()).or_default().insert(master.clone(), now);
+            }
+        }
     }
 
     /// Whether `tracked` is about a failed run in a recent outage that `master` has shared (R177).

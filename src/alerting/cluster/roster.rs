@@ -185,6 +185,8 @@ impl Roster {
 
     /// Takes the states of all services. It expects them at each change.
     pub fn observe_services(&mut self, samples: Vec<ServiceSample>, now: LocalTime) {
+        self.findings.note_failures(&samples, now);
+
         let mut services = Vec::new();
         for new in samples {
             services.push(match self.service(&new.name) {

@@ -27,11 +27,17 @@ pub struct ServiceSample {
     pub cause: OutageCause,
 }
 
+impl ServiceSample {
+    fn has_failed(&self) -> bool {
+        matches!(self.cause, OutageCause::Failure { .. })
+    }
+}
+
 /// Why a service is not running.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OutageCause {
     /// It has failed on the master.
-    Failure,
+    Failure { master: Name },
     /// No node acts as master.
     NoMaster,
     /// The master lacks its file.
@@ -67,18 +73,24 @@ pub(crate) struct TrackedService {
 
 impl TrackedService {
     pub(crate) fn new(sample: ServiceSample, now: LocalTime) -> Self {
-        let first_failure = (sample.cause == OutageCause::Failure).then_some(now);
+        let first_failure = sample.has_failed().then_some(now);
         Self { sample, since: now, first_failure }
     }
 
     /// This service after the `next` sample.
     pub(crate) fn followed_by(&self, next: ServiceSample, now: LocalTime) -> Self {
         use ServiceCondition::{Down, Maintained, Running, Starting, Stopped, Stopping};
+        let keeps_reason = match next.cause {
+            OutageCause::NoMaster => true,
+            // A master does not run the service while it gives up after a failure.
+            OutageCause::Other => self.sample.has_failed(),
+            OutageCause::Failure { .. } | OutageCause::MissingFile => false,
+        };
         let mut since = match (&self.sample.condition, &next.condition) {
             // A failed service stays down while it is stopped for a move.
             (Down(_), Stopping) => return self.clone(),
             // It also keeps its reason, because the next master may open the incident at once.
-            (Down(_), Down(_)) if next.cause == OutageCause::NoMaster => return self.clone(),
+            (Down(_), Down(_)) if keeps_reason => return self.clone(),
             (Starting | Down(_), Starting | Down(_) | Stopping)
             | (Stopping, Stopping)
             | (Running, Running) => self.since,
@@ -89,7 +101,7 @@ impl TrackedService {
         // failures count, so that two handovers in a row are no outage.
         let is_settled = self.is_steady(now) || matches!(next.condition, Maintained | Stopped);
         let mut first_failure = self.first_failure.filter(|_| !is_settled);
-        let has_failed = next.cause == OutageCause::Failure && matches!(next.condition, Down(_));
+        let has_failed = next.has_failed() && matches!(next.condition, Down(_));
         if has_failed && keeps(MonitorRule::CrashLoop) {
             since = since.min(*first_failure.get_or_insert(now));
         }

@@ -203,21 +203,28 @@ fn a_former_master_that_may_hold_something_is_one_incident_at_once_and_until_it_
     assert!(!world.told[1].incident.explanation().contains("fence-confirm"));
 }
 
-/// The service `web`. If it is down, it has failed, unless there is no master.
+const GIVEN_UP: &str = "it runs nowhere: its last run has failed";
+
+/// The service `web`. If it is down, it has failed on node 1, unless its reason says otherwise.
 fn web_sample(condition: ServiceCondition) -> ServiceSample {
     let cause = match &condition {
         ServiceCondition::Down(why) if why == "there is no master" => OutageCause::NoMaster,
-        ServiceCondition::Down(_) => OutageCause::Failure,
+        ServiceCondition::Down(why) if why != GIVEN_UP => {
+            OutageCause::Failure { master: node_name(1) }
+        }
         _ => OutageCause::Other,
     };
     ServiceSample { name: "web".into(), condition, cause }
 }
 
 fn observe_web(world: &mut WatchedWorld, condition: &ServiceCondition) {
+    observe_service(world, &web_sample(condition.clone()));
+}
+
+fn observe_service(world: &mut WatchedWorld, sample: &ServiceSample) {
     for node in 0..world.watchers.len() {
-        let web = web_sample(condition.clone());
         let now = world.now(node).local;
-        world.watchers[node].roster.observe_services(vec![web], now);
+        world.watchers[node].roster.observe_services(vec![sample.clone()], now);
     }
 }
 
@@ -320,14 +327,21 @@ fn the_time_of_a_failed_service_goes_on_while_it_moves() {
 #[test]
 fn an_incident_that_opens_between_two_masters_names_the_failure_of_the_service() {
     let failed = ServiceCondition::Down("it has failed".into());
-    let cases = [(failed, "it has failed"), (ServiceCondition::Running, "there is no master")];
+    let no_master = ServiceCondition::Down("there is no master".into());
+    let given_up = ServiceCondition::Down(GIVEN_UP.into());
+    let cases = [
+        (&failed, &no_master, "it has failed"),
+        (&failed, &given_up, "it has failed"),
+        (&ServiceCondition::Running, &no_master, "there is no master"),
+        (&no_master, &given_up, GIVEN_UP),
+    ];
 
-    for (earlier, reason) in cases {
+    for (earlier, later, reason) in cases {
         let mut world = settled(config(3, 0));
-        observe_web(&mut world, &earlier);
+        observe_web(&mut world, earlier);
         assert_eq!(world.news(8), NOTHING);
 
-        observe_web(&mut world, &ServiceCondition::Down("there is no master".into()));
+        observe_web(&mut world, later);
         assert_eq!(world.news(30), ["service web down"]);
         assert_eq!(world.last_reason(), reason);
     }
@@ -373,10 +387,9 @@ fn a_finding_about_a_service_that_is_down_waits_for_the_end_of_that_outage() {
 }
 
 fn fail_web_on(world: &mut WatchedWorld, master: usize) {
-    for node in 0..world.watchers.len() {
-        let now = world.now(node).local;
-        world.watchers[node].roster.findings.note_failure("web".into(), node_name(master), now);
-    }
+    let condition = ServiceCondition::Down("it has failed".into());
+    let cause = OutageCause::Failure { master: node_name(master) };
+    observe_service(world, &ServiceSample { name: "web".into(), condition, cause });
 }
 
 /// The end of an outage in which `web` has failed last on node 2, and perhaps on the master.
@@ -413,6 +426,25 @@ fn a_failed_run_that_the_master_has_shared_is_told_only_if_it_is_not_excused() {
 fn a_failed_run_that_no_master_has_shared_is_told_at_the_recovery() {
     let mut world = after_failed_run(false);
     assert_eq!(world.news(25), ["service web up", "finding start-failed of web down"]);
+}
+
+/// R177
+#[test]
+fn a_master_that_keeps_failing_is_told_while_the_failed_run_of_another_node_waits() {
+    let mut world = after_failed_run(true);
+    let master = world.master_node().unwrap();
+    let mut trial = finding(Subject::Finding("service-not-ready of web".into()));
+    trial[0].cause = IncidentCause::new("", "trial", Some(node_name(master)));
+    trial[0].delay_min = Duration::from_secs(90);
+    world.watchers[master].findings = trial;
+
+    let mut news = Vec::new();
+    for _ in 0..3 {
+        news.extend(world.news(50));
+        fail_web_on(&mut world, master);
+        observe_web(&mut world, &ServiceCondition::Running);
+    }
+    assert_eq!(news, ["service web up", "finding service-not-ready of web down"]);
 }
 
 /// M10

@@ -110,16 +110,7 @@ impl Extension for Monitor {
     fn observe_services(&self, services: &[ServiceReport], config: &ClusterConfig) {
         let samples = samples::service_samples(services, config);
         let now = self.now().local;
-        let mut roster = self.watch.roster();
-        roster.observe_services(samples, now);
-
-        for failure in services.iter().filter_map(ServiceReport::failure) {
-            roster.findings.note_failure(
-                failure.service.as_str().into(),
-                failure.node.as_str().into(),
-                now,
-            );
-        }
+        self.watch.roster().observe_services(samples, now);
     }
 
     fn routes(self: Arc<Self>, settings: &HttpSettings) -> Option<Box<dyn HttpRoutes>> {

@@ -164,13 +164,14 @@ pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -
 }
 
 fn outage_cause(service: &ServiceReport) -> OutageCause {
-    if service.state == ServiceState::Failed {
-        OutageCause::Failure
-    } else if service.node.is_some() {
-        OutageCause::Other
-    } else if service.nodes.iter().any(|node| node.problem == Some(ServiceProblem::Missing)) {
-        OutageCause::MissingFile
-    } else {
-        OutageCause::NoMaster
+    let is_missing = service.nodes.iter().any(|node| node.problem == Some(ServiceProblem::Missing));
+
+    match &service.node {
+        Some(master) if service.state == ServiceState::Failed => {
+            OutageCause::Failure { master: master.as_str().into() }
+        }
+        Some(_) => OutageCause::Other,
+        None if is_missing => OutageCause::MissingFile,
+        None => OutageCause::NoMaster,
     }
 }

@@ -156,10 +156,7 @@ fn when_no_node_can_start_the_service_the_alert_says_that_it_is_down() {
     assert!(scene.all().is_empty());
 
     scene.web.node(0).ask(&["silence", "--all", "--end"]).printed();
-    // The incident may have begun while the first master was giving the service up.
-    let alert = without_nodes(&scene.message("web is DOWN"))
-        .replace("it runs nowhere: its last run has failed", "it has failed on NODE");
-    assert_snapshot("outages/failed_start", &alert);
+    assert_snapshot("outages/failed_start", &without_nodes(&scene.message("web is DOWN")));
 }
 
 #[test]
