@@ -151,9 +151,11 @@ impl<'a> Outbox<'a> {
         // loss of a voter may have the same cause, which a slow connection reveals (M10).
         if self.awaits_probes() {
             let usual = self.contact.combine.unwrap_or_default() + CONNECTION_WITHIN;
-            let was_slow = |it: &Waiting<'_>| self.state.connected > Some(it.since.after(usual));
-            waiting
-                .retain(|it| !self.is_about_uplink(it) && !(self.may_be_cut(it) && was_slow(it)));
+            let first_due =
+                waiting.iter().filter(|it| self.may_be_cut(it)).map(|it| it.since).min();
+            let was_slow =
+                first_due.is_some_and(|due| self.state.connected > Some(due.after(usual)));
+            waiting.retain(|it| !(self.is_about_uplink(it) || was_slow && self.may_be_cut(it)));
         }
         let mut message = self.choose(&waiting)?;
         let needs_connection = |it: &Waiting<'_>| {

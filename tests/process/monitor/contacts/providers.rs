@@ -201,7 +201,8 @@ fn thousands_of_incidents_are_one_message_within_the_limits_of_each_service() {
         let (mock, sender) = provider.start();
         sender.delivers(&many(3000));
         let text = (provider.read)(&mock.only());
-        let rest = format!("and {} more", 3000 - text.matches('𝕏').count());
+        let (listing, _) = text.split_once("To acknowledge").unwrap();
+        let rest = format!("and {} more", 3000 - listing.matches('𝕏').count());
         assert_has(&text, &["3000 checks down", "is down: ü", "\ndown: 𝕏", &rest]);
     }
 }
