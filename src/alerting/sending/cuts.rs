@@ -74,7 +74,7 @@ pub(crate) fn merge_sides(record: &mut Record, now: WallTime) {
         let incident = &mut record.incidents[index];
         incident.recipients.retain(|recipient| !informed.contains(&recipient.contact));
         let span = in_words(incident.ended.get_or_insert(now).since(incident.since));
-        let title = format!("{} was only cut off, for {span}", incident.subject);
+        let title = format!("{} was unreachable for {span}", incident.subject);
         incident.title.get_or_insert_with(|| title.into());
     }
 }

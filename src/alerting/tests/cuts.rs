@@ -129,7 +129,7 @@ fn a_cut_that_both_sides_have_reported_ends_in_one_message_without_a_recovered_n
     let [arrival] = &world.arrivals[earlier..] else { panic!("{:?}", world.all_told()) };
     let [quorum, node] = &arrival.message.notices[..] else { panic!("{:?}", world.all_told()) };
     assert_eq!((node.kind, quorum.kind), (NoticeKind::Up, NoticeKind::Up));
-    assert_eq!(node.incident.title.as_deref(), Some("node n2 was only cut off, for 1m 12s"));
+    assert_eq!(node.incident.title.as_deref(), Some("node n2 was unreachable for 1m 12s"));
 }
 
 #[test]

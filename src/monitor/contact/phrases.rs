@@ -133,7 +133,7 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
                 "{name} was removed, or is no longer watched, after being down for {lasted}"
             );
         }
-        // A node that was only cut off has a title.
+        // The incident has a title if the node has reported a cut from its own side.
         Subject::Node(_) if notice.kind == NoticeKind::Up && title.is_some() => {
             return title.unwrap_or_default();
         }

@@ -60,7 +60,7 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
     let service = of(up(3), Subject::Service("web".into()), None);
     let mut explained = unready(down(1));
     explained.incident.reason = "bravo is not eligible to run web: its disk is full".into();
-    let cut = of(up(2), Subject::Node("vps".into()), Some("node vps was only cut off, for 5m"));
+    let cut = of(up(2), Subject::Node("vps".into()), Some("node vps was unreachable for 5m"));
     let cases = [
         ("a finding", vec![unready(down(1))]),
         ("its end", vec![unready(up(1))]),
@@ -71,7 +71,7 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
         ("with a node", vec![quorum(1, "alpha"), of(up(2), Subject::Node("bravo".into()), None)]),
         ("only a check", vec![down(1)]),
         ("a finding whose reason begins with its title", vec![explained, down(2)]),
-        ("a node that was only cut off", vec![cut]),
+        ("a node that has alerted of a cut itself", vec![cut]),
     ];
     let texts = cases.map(|(label, notices)| {
         let mock = StubServer::accepting();

@@ -42,15 +42,21 @@ const turns = (tab, state) => eventually(async () => {
 });
 
 await play({
-  async 'a cluster of one is green while its checks are up, and has its notice in a lesser line'() {
+  async 'a cluster of one is green while its checks are up, and a notice gets a lesser line'() {
     await quorate(alpha, 'contact', 'add', 'old', `webhook=${site.url}/old`, '--default');
     await quorate(alpha, 'contact', 'add', 'new', `webhook=${site.url}/new`);
     await quorate(alpha, 'check', 'add', 'job', 'beat=1h', 'public=true');
     await quorate(alpha, 'beat', 'job');
     await anna.choosePassword();
     await sees(page.locator('#summary[data-state=up]'), 'job is up');
-    await sees(also, await messageOf('one-failure'));
+    await eventually(async () => assert.equal(await also.innerText(), ''));
     green = await icon(page);
+
+    const notice = { id: 'standby', code: 'standby', effect: 'expected', message: 'a node is on standby', advice: 'resume it' };
+    await amend('/status', status => Object.assign(status, { findings: [notice] }));
+    await sees(also, notice.message);
+    assert.equal(await icon(page), green);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
   },
 
   async 'a hidden tab shows an outage, and is not green without current reports'() {
