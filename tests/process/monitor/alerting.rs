@@ -3,8 +3,6 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
-use std::thread;
-use std::time::Duration;
 
 use quorate_alerting::record::BacklogPlan;
 use quorate_monitor::daemon::stored_record::decode_record;
@@ -53,11 +51,8 @@ fn the_first_line_of_the_status_names_a_check_with_a_warning_as_a_notice() {
     let mut cluster = Cluster::of(1);
     cluster.settles();
     let node = cluster.node("alpha");
-    let slow = StubServer::http(|_| {
-        thread::sleep(Duration::from_millis(300));
-        response(200, "", "")
-    });
-    let check = slow.at("checks: [{name: blog, http: URL, every: 1s, expect: {latency: 1ms}}]\n");
+    let blog = StubServer::http(|_| response(200, "", ""));
+    let check = blog.at("checks: [{name: blog, http: URL, every: 1s, expect: {latency: 1us}}]\n");
     let shop = Shop::told_by(node, |_| check);
     shop.is_told(&["down"]);
 
