@@ -27,6 +27,19 @@ impl WatchedWorld {
         }
     }
 
+    /// Cuts the house off for `seconds`, and waits for the messages that follow its return.
+    fn drop_line_and_settle(&mut self, route: Route, seconds: u64) {
+        self.move_to(WITNESS, 1);
+        self.set_route_of_house(route);
+        self.run_for(seconds);
+
+        // The provider is reachable a little sooner than the witness.
+        self.set_route_of_house(Route::Works);
+        self.run_for(2);
+        self.move_to(WITNESS, 0);
+        self.run_for(120);
+    }
+
     fn all_told(&self) -> Vec<String> {
         self.told.iter().map(|it| format!("{} {}", it.incident.subject, it.kind.word())).collect()
     }
@@ -38,15 +51,8 @@ fn a_drop_of_the_line_is_one_alert_and_one_recovery_however_long_it_lasts() {
         for route in [Route::Missing, Route::Stalled] {
             for seconds in 45..150 {
                 let mut world = house_with_witness();
-                world.move_to(WITNESS, 1);
-                world.set_route_of_house(route);
-                world.run_for(seconds);
+                world.drop_line_and_settle(route, seconds);
 
-                // The provider is reachable a little sooner than the witness.
-                world.set_route_of_house(Route::Works);
-                world.run_for(2);
-                world.move_to(WITNESS, 0);
-                world.run_for(120);
                 let expected = ["quorum at n2 down", "quorum at n2 up"];
                 assert_eq!(world.all_told(), expected, "after {seconds} s, {route:?}");
             }
@@ -70,14 +76,8 @@ fn a_drop_of_the_line_is_one_alert_for_a_webhook_too_and_no_contact_is_blamed() 
     for route in [Route::Missing, Route::Stalled] {
         for seconds in 45..240 {
             let mut world = house_with_two_contacts();
-            world.move_to(WITNESS, 1);
-            world.set_route_of_house(route);
-            world.run_for(seconds);
+            world.drop_line_and_settle(route, seconds);
 
-            world.set_route_of_house(Route::Works);
-            world.run_for(2);
-            world.move_to(WITNESS, 0);
-            world.run_for(120);
             let expected = ["quorum at n2 down", "quorum at n2 up"];
             assert_eq!(world.all_told(), expected, "after {seconds} s, {route:?}");
         }
