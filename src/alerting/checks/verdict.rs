@@ -371,7 +371,9 @@ impl<'a> Evidence<'a> {
 
     /// Whether at least half of the assigned nodes have reached the target during `failure`.
     fn is_contradicted(&self, name: &Name, check: &CheckPolicy, failure: &NodeReport) -> bool {
-        let host = self.host_of(name).filter(|_| failure.observation.result.cannot_connect);
+        // The host's own success does not refute that another node cannot connect (M31).
+        let cannot_connect = failure.observation.result.cannot_connect;
+        let host = if cannot_connect { self.host_of(name) } else { None };
         let host = host.map(|report| &report.node);
         let successes = self
             .current_reports(name, check)

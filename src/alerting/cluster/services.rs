@@ -100,7 +100,7 @@ impl TrackedService {
         // A run that is too short to end an outage does not restart its clock either (R278). Only
         // failures count, so that two handovers in a row are no outage.
         let is_settled = self.is_steady(now) || matches!(next.condition, Maintained | Stopped);
-        let mut first_failure = self.first_failure.filter(|_| !is_settled);
+        let mut first_failure = if is_settled { None } else { self.first_failure };
         let has_failed = next.has_failed() && matches!(next.condition, Down(_));
         if has_failed && keeps(MonitorRule::CrashLoop) {
             since = since.min(*first_failure.get_or_insert(now));

@@ -172,11 +172,13 @@ fn without_verdict(view: &MonitorView) -> Option<String> {
             };
             let known =
                 view.record.states.get(subject).filter(|it| it.state == CheckState::Unknown);
-            let known = known.filter(|_| !awaits_verdict_on_failure(view, subject));
-            known.is_some_and(|known| {
-                view.now.wall.since(known.since) > policy.validity()
-                    || !policy.nodes.iter().any(is_awaited)
-            })
+            let Some(known) = known else { return false };
+            if awaits_verdict_on_failure(view, subject) {
+                return false;
+            }
+
+            view.now.wall.since(known.since) > policy.validity()
+                || !policy.nodes.iter().any(is_awaited)
         };
         unknown.extend(Subject::all_of(name, policy).filter(is_unknown).map(|it| it.to_string()));
     }

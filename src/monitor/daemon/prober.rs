@@ -249,12 +249,12 @@ impl Prober {
     pub(super) fn reprobe_after_cut(&mut self) {
         let snapshot = self.monitor.driver.snapshot();
         let Some(master) = &snapshot.lease_holder else { return };
-        let heard_since = self.monitor.reports().heard_since(master.as_str());
-        let Some(returned) = heard_since.filter(|_| heard_since > self.master_heard_since) else {
+        let Some(returned) = self.monitor.reports().heard_since(master.as_str()) else { return };
+        if self.master_heard_since.is_some_and(|known| returned <= known) {
             return;
-        };
+        }
 
-        self.master_heard_since = heard_since;
+        self.master_heard_since = Some(returned);
         for ProbedCheck { policy, schedule, .. } in self.checks.values_mut() {
             if let Some(schedule) = schedule {
                 schedule.repeat_failure_after_cut(policy, returned);

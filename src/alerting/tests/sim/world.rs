@@ -353,13 +353,12 @@ impl World {
     fn reprobe_after_cut(&mut self, node: usize) {
         let Some(master) = &self.master else { return };
         let machine = &mut self.machines[node];
-        let heard_since = machine.reports.heard_since(&node_name(master.node));
-        let Some(returned) = heard_since.filter(|_| heard_since > machine.master_heard_since)
-        else {
+        let Some(returned) = machine.reports.heard_since(&node_name(master.node)) else { return };
+        if machine.master_heard_since.is_some_and(|known| returned <= known) {
             return;
-        };
+        }
 
-        machine.master_heard_since = heard_since;
+        machine.master_heard_since = Some(returned);
         for (check, schedule) in self.config.checks.values().zip(&mut machine.schedules) {
             if let Some(schedule) = schedule {
                 schedule.repeat_failure_after_cut(check, returned);
