@@ -44,7 +44,8 @@ fn a_program_for_backups_runs_beside_the_master_and_moves_with_it() {
         is_written(line(next, &master, term))?;
         is_written(line("charlie", &master, term))
     });
-    assert_eq!(stage.living().len(), 2);
+    // Each program writes its line before it executes `sleep`, and is not found during that step.
+    eventually("exactly two programs are alive", || (stage.living().len() == 2).then_some(()));
     assert!(!written(&stage).iter().any(|line| line.starts_with(&master)));
     stage.cluster.node(&master).ask(&["transfer", next]).printed();
     let later = stage.cluster.settles_on(next, &[&master, "charlie"]);
