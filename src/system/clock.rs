@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use quorate_protocol::types::Moment;
 use rustix::time::{ClockId, Timespec, clock_gettime};
+use tz::UtcDateTime;
 
 /// All clocks at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -106,6 +107,25 @@ pub fn parse_http_date(text: &str) -> Option<u64> {
     let month = MONTHS.iter().position(|name| *name == month)? + 1;
     let time = humantime::parse_rfc3339(&format!("{year}-{month:02}-{day}T{clock}Z")).ok()?;
     Some(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs())
+}
+
+/// Parses a time that begins with its year, by a function of humantime.
+///
+/// On 32-bit processors, humantime refuses dates after January 2038 (`max` in its date.rs), although
+/// all nodes have to read the same documents. So it parses the same day of an early year.
+pub fn parse_in_any_year(
+    text: &str,
+    parse: fn(&str) -> Result<SystemTime, humantime::TimestampError>,
+) -> Option<SystemTime> {
+    let (year, rest) = text.split_at_checked("YYYY".len())?;
+    let year: i32 = year.parse().ok()?;
+    let midnight = |year, month, day| UtcDateTime::new(year, month, day, 0, 0, 0, 0).ok();
+    let is_leap_year = midnight(year, 2, 29).is_some();
+    let early_year = if is_leap_year { 1972 } else { 1970 };
+
+    let early_time = parse(&format!("{early_year}{rest}")).ok()?;
+    let seconds = midnight(year, 1, 1)?.unix_time() - midnight(early_year, 1, 1)?.unix_time();
+    early_time.checked_add(Duration::from_secs(u64::try_from(seconds).ok()?))
 }
 
 /// Measures time from its start, suspend included.

@@ -87,7 +87,7 @@ impl World {
     }
 
     fn pick(&mut self, count: usize) -> usize {
-        usize::try_from(self.rng.bits()).unwrap() % count
+        usize::try_from(self.rng.bits() % count as u64).unwrap()
     }
 
     /// The machines that vote in `cluster`, if they are a majority, and its newest document.

@@ -5,15 +5,16 @@ use std::time::{Duration, SystemTime};
 
 use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 use humantime::{parse_rfc3339, parse_rfc3339_weak};
+use quorate_system::clock::parse_in_any_year;
 
 /// Parses a time with a zone, such as `2026-03-01 23:00:00+01:00`.
 pub fn parse(text: &str) -> Option<SystemTime> {
     let text = text.trim();
     if let Some(utc) = text.strip_suffix(['Z', 'z']) {
-        return parse_rfc3339_weak(utc.trim_end()).ok();
+        return parse_in_any_year(utc.trim_end(), parse_rfc3339_weak);
     }
     let (local, zone) = text.split_at_checked(text.len().checked_sub("+00:00".len())?)?;
-    let local = parse_rfc3339_weak(local.trim_end()).ok()?;
+    let local = parse_in_any_year(local.trim_end(), parse_rfc3339_weak)?;
     let (hours, minutes) = zone.get(1..)?.split_once(':')?;
     let number = |digits: &str, most: u64| {
         let is_number = digits.len() == 2 && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -29,7 +30,7 @@ pub fn parse(text: &str) -> Option<SystemTime> {
 
 /// Whether release 0.2.0 reads this time, too.
 pub(super) fn is_usual(text: &str) -> bool {
-    parse_rfc3339(text).is_ok()
+    parse_in_any_year(text, parse_rfc3339).is_some()
 }
 
 /// The usual form of a time.

@@ -240,7 +240,8 @@ impl ReportPeriod {
 }
 
 fn start_of(month: &str) -> Option<u64> {
-    let start = humantime::parse_rfc3339(&format!("{month}-01T00:00:00Z")).ok()?;
+    let start =
+        clock::parse_in_any_year(&format!("{month}-01T00:00:00Z"), humantime::parse_rfc3339)?;
     Some(start.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs() * 1000)
 }
 

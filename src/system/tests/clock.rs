@@ -1,5 +1,7 @@
 //! The clocks, and the texts of the time of day.
 
+use std::time::UNIX_EPOCH;
+
 use crate::clock;
 
 #[test]
@@ -10,6 +12,23 @@ fn http_has_a_date_of_its_own() {
         (1_835_438_399, "Tue, 29 Feb 2028 11:59:59 GMT"),
     ] {
         assert_eq!(clock::http_date_of(seconds), text);
+    }
+}
+
+#[test]
+fn a_date_after_2038_is_parsed_on_every_processor() {
+    for (text, expected) in [
+        ("1970-01-01T00:00:00Z", Some(0)),
+        ("2028-02-29T11:59:59Z", Some(1_835_438_399)),
+        ("2100-03-01T00:00:00Z", Some(4_107_542_400)),
+        ("9999-12-31T23:59:59Z", Some(253_402_300_799)),
+        ("2100-02-29T00:00:00Z", None),
+        ("1968-12-31T00:00:00Z", None),
+        ("1969-12-31T00:00:00Z", None),
+    ] {
+        let time = clock::parse_in_any_year(text, humantime::parse_rfc3339);
+        let seconds = time.map(|time| time.duration_since(UNIX_EPOCH).unwrap().as_secs());
+        assert_eq!(seconds, expected, "{text}");
     }
 }
 

@@ -18,7 +18,7 @@ const BEAT_EVERY: u64 = 5;
 /// In this many seconds a sound cluster finds every outage.
 const SETTLING: u64 = 45;
 const CALM_MAX: u64 = 1200;
-const MONTH_MS: usize = 30 * 86_400_000;
+const MONTH_MS: u64 = 30 * 86_400_000;
 
 struct Run {
     rng: Rng,
@@ -115,7 +115,8 @@ impl Run {
         let node = master.unwrap_or_else(|| self.below(self.world.machines.len()));
         let kind = self.below(15);
         let is_committed = self.below(2) == 0;
-        let skew = (self.below(2 * MONTH_MS) as i64 - MONTH_MS as i64) >> (self.below(3) * 8);
+        let within_a_month = (self.rng.bits() % (2 * MONTH_MS)) as i64 - MONTH_MS as i64;
+        let skew = within_a_month >> (self.below(3) * 8);
         let world = &mut self.world;
         // A proposal whose master is lost may be committed all the same.
         let pending = world.master.as_ref().and_then(|master| master.proposal.clone());
