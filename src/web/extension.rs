@@ -200,6 +200,7 @@ impl WebInterface {
             }
             other @ (PeerAnswer::Noted
             | PeerAnswer::TimeZone(_)
+            | PeerAnswer::Time(_)
             | PeerAnswer::ServiceFiles(_)
             | PeerAnswer::Refused(_)
             | PeerAnswer::Unavailable(_)) => Err(other.into_failure()),

@@ -105,6 +105,13 @@ impl Tenure {
     }
 }
 
+/// What keeps a node from acting as master, such as a missing watchdog.
+#[derive(Clone, Debug)]
+pub struct OwnObstacle {
+    pub reason: String,
+    pub advice: String,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
     pub(crate) node: Name,
@@ -128,6 +135,8 @@ pub struct Roster {
     pub is_in_maintenance: bool,
     /// What the master will do about a service that is down, and when.
     pub next_step: Option<String>,
+    /// Why this node would not act as master, and what to do about that.
+    pub own_obstacle: Option<OwnObstacle>,
     observed: Option<LocalTime>,
     current: Option<Tenure>,
     /// The last tenure before the current one that was long enough to count.

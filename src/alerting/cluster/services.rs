@@ -186,7 +186,13 @@ fn open_if_due(
     {
         began = began.min(off_since);
     }
-    let advice = if matches!(service.condition, ServiceCondition::Down(_)) {
+
+    // This node has won the election. If there is no master nevertheless, the obstacle is its own.
+    let obstacle = if roster.master.is_none() { roster.own_obstacle.as_ref() } else { None };
+    let reason = obstacle.map_or(reason.to_owned(), |own| format!("{reason}; {}", own.reason));
+    let advice = if let Some(own) = obstacle {
+        own.advice.clone()
+    } else if matches!(service.condition, ServiceCondition::Down(_)) {
         advice_for_outage(service, roster)
     } else {
         format!("if that lasts, read the log of the service runner on {}", roster.node)

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{NOTHING, check, contact, shows};
 use crate::cluster::blackout::Downtime;
 use crate::cluster::findings::FindingSample;
+use crate::cluster::roster::OwnObstacle;
 use crate::cluster::services::{OutageCause, ServiceCondition, ServiceSample};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
@@ -185,6 +186,25 @@ fn the_alert_about_a_service_names_the_next_try_and_a_later_try_rings_no_second_
     assert!(world.told[0].incident.advice.as_ref().unwrap().contains("try n1 at noon"));
     world.watchers[master].roster.next_step = Some("quorate will try n2 at one".into());
     assert_eq!(world.news(30), NOTHING);
+}
+
+#[test]
+fn the_alert_about_a_service_names_what_keeps_the_winner_of_the_election_from_acting() {
+    for has_caretaker in [true, false] {
+        let mut world = settled(config(3, 0));
+        world.has_caretaker = has_caretaker;
+        let reason = "/dev/watchdog cannot be armed".into();
+        world.watchers[0].roster.own_obstacle =
+            Some(OwnObstacle { reason, advice: "load it".into() });
+        observe_web(&mut world, &ServiceCondition::Down("it runs nowhere".into()));
+
+        assert_eq!(world.news(30), ["service web down"]);
+        let explanation = world.told[0].incident.explanation();
+        assert_eq!(
+            explanation == "it runs nowhere; /dev/watchdog cannot be armed; load it",
+            has_caretaker
+        );
+    }
 }
 
 /// R165

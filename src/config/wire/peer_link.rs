@@ -4,6 +4,7 @@
 //! A frame is a line of JSON, followed by raw bytes if the message has any. A request is a variant
 //! of one of several enums, and its name selects the part of the daemon that handles it.
 
+use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Position;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,8 @@ pub enum PeerJobRequest {
     Job(JobChange),
     /// Send the time zone of the machine.
     TimeZone,
+    /// Send the machine's time of day.
+    Time,
 }
 
 /// What every build tells the voters that watch it (M8).
@@ -55,6 +58,7 @@ pub enum PeerAnswer {
     Recorded(Position),
     Noted,
     TimeZone(UtcOffsets),
+    Time(WallTime),
     ServiceFiles(FileAnswer),
     /// It cannot be done, for this reason.
     Refused(String),

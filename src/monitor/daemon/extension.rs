@@ -104,6 +104,7 @@ impl Extension for Monitor {
         roster.findings.observe(sample, now);
         roster.downtimes = samples::downtimes(status, reports);
         roster.next_step = samples::next_step(status);
+        roster.own_obstacle = samples::own_obstacle(status);
         roster.is_in_maintenance = status.has_maintenance();
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_alerting::cluster::blackout::Downtime;
 use quorate_alerting::cluster::findings::{FindingSample, FindingsSample};
+use quorate_alerting::cluster::roster::OwnObstacle;
 use quorate_alerting::cluster::services::{OutageCause, ServiceCondition, ServiceSample};
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_config::assessment::{
@@ -136,6 +137,16 @@ pub(super) fn next_step(status: &StatusReport) -> Option<String> {
     let time = clock::wall_seconds(Duration::from_millis(left_ms));
     let (minute, _) = time.rsplit_once(':')?;
     Some(format!("{} at {} UTC", next.message, minute.replace('T', " ")))
+}
+
+/// The first reason for which this node is held back from being master.
+pub(super) fn own_obstacle(status: &StatusReport) -> Option<OwnObstacle> {
+    let mut findings = status.findings.iter();
+    let held_back = findings.find(|it| it.is(Code::HeldBack) && it.is_on(&status.node))?;
+    Some(OwnObstacle {
+        reason: one_line(&held_back.message, REASON_BYTES_MAX),
+        advice: one_line(&held_back.advice, ADVICE_BYTES_MAX),
+    })
 }
 
 pub(super) fn service_samples(

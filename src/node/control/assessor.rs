@@ -44,6 +44,7 @@ impl Control {
             let mut status = self.plain_status(&view);
             self.services.iter().for_each(|services| services.ping());
             self.examine_if_due(&status, !last.findings.is_empty());
+            self.compare_clocks_if_due(&status);
             let own = self.self_report(&view, &status);
             let is_watched =
                 status.votes() && self.extensions.iter().any(|it| it.watches_cluster());

@@ -18,9 +18,9 @@ use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_config::wire::peer_link::{PeerAnswer, PeerJobRequest};
 use quorate_protocol::jobs::{JOB_RECORD, JobRecord, JobRun};
 use quorate_protocol::text::Name;
-use quorate_protocol::time::as_ms;
+use quorate_protocol::time::{WallTime, as_ms};
 use quorate_protocol::types::NodeId;
-use quorate_system::time_zone;
+use quorate_system::{clock, time_zone};
 
 use super::{Control, busy, refusal};
 use crate::core::driver::Driver;
@@ -128,6 +128,7 @@ fn answer(driver: &Driver, peer: &NodeId, request: PeerJobRequest) -> PeerAnswer
             Ok(Err(why)) => PeerAnswer::Refused(why),
             Err(error) => PeerAnswer::Unavailable(error.to_string()),
         },
+        PeerJobRequest::Time => PeerAnswer::Time(WallTime(clock::wall_ms())),
         PeerJobRequest::TimeZone => match time_zone::offsets() {
             Ok([january, july]) => PeerAnswer::TimeZone(UtcOffsets { january, july }),
             Err(error) => PeerAnswer::Refused(format!("cannot read /etc/localtime: {error}")),

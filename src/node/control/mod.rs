@@ -11,6 +11,7 @@ mod own_findings;
 mod records;
 pub mod report;
 pub mod socket;
+pub mod time_of_day;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -93,6 +94,7 @@ pub struct Control {
     lines: LogThrottle<IpAddr>,
     needs_restart: Mutex<Vec<&'static str>>,
     examination: Mutex<Examination>,
+    clocks: Mutex<time_of_day::ClockComparison>,
 }
 
 impl Control {
@@ -125,6 +127,7 @@ impl Control {
             lines,
             needs_restart: Mutex::default(),
             examination: Mutex::default(),
+            clocks: Mutex::default(),
         }
     }
 

@@ -132,6 +132,7 @@ impl Control {
         let others = [
             Vec::from_iter(carrier),
             files,
+            Vec::from_iter(self.clock_finding()),
             hooks,
             objections,
             past,
@@ -214,7 +215,9 @@ impl Control {
                 ObjectionSource::Hooks => {
                     ("read its log", of_hooks.iter().find(|it| it.needs_action()))
                 }
-                ObjectionSource::Watchdog => ("see timing.md", None),
+                ObjectionSource::Watchdog => {
+                    ("load its driver, also at every boot; see timing.md", None)
+                }
                 ObjectionSource::Processes => ("end these processes, or reboot it", None),
                 // The services have findings of their own.
                 ObjectionSource::ServiceRunner

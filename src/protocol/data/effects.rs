@@ -479,7 +479,9 @@ impl fmt::Display for StopReason {
             Self::Suspended => f.write_str("maintenance stops everything"),
             Self::HookFailed => f.write_str("the master hook failed"),
             Self::ProgramFailed => f.write_str("a program that runs as master keeps exiting"),
-            Self::GuardLost => f.write_str("a supervisor of its programs or hooks exited"),
+            Self::GuardLost => {
+                f.write_str("a supervisor of its programs or hooks exited, or its watchdog failed")
+            }
             Self::NeverActivated => {
                 f.write_str("won the election but could not begin to act in time")
             }

@@ -941,6 +941,10 @@ codes! {
             "The `url` of the web interface leads to an address at which this node does not listen.",
             "Set `web.listen` in node.yaml to all addresses and restart the daemon, or correct the \
              URL and its port with quorate web enable --url.";
+        TimeDiffers = "time-differs":
+            "A voter's time of day has differed from that of the others by more than a minute for \
+             ten minutes. As master, it would run jobs at the wrong time.",
+            "Set its clock, and check that its time daemon reaches a server.";
         TimeZonesDiffer = "time-zones-differ":
             "Nodes that may run jobs have different time zones. After a change of master, a daily \
              job can run twice on one day, or not at all.",

@@ -3,3 +3,4 @@
 pub(crate) mod report;
 pub(crate) mod socket;
 mod any_request;
+mod time_of_day;
