@@ -456,6 +456,8 @@ fn failover(report: &StatusReport, style: Style) -> String {
         ("", false) => style.paint(Tone::Good, "nothing blocks an election"),
         (blockers, _) => {
             let is_risk = report.blockers == report.ranking.risks;
+            // A finding that is listed as a blocker says so itself.
+            let blockers = blockers.trim_start_matches("a failover is at risk: ");
             let text = format!("{}: {blockers}", if is_risk { "at risk" } else { "blocked" });
             style.paint(Tone::Warn, &style.cut(&text, style.columns().saturating_sub(LABEL_WIDTH)))
         }

@@ -36,7 +36,14 @@ pub(super) fn of(status: &StatusReport, predicates: &BTreeMap<String, String>) -
             text = causes.with_consequence(predicate, first);
         }
         headline = headline_with(&impact, first, &headline);
-        text = format!("{}; {}", impact.text, continued(first, &text));
+        // The impact has already said that the service is starting or stopping, and where.
+        let is_repetition = names_the_service
+            && text.strip_prefix("it is ").is_some_and(|state| impact.text.ends_with(state));
+        text = if is_repetition {
+            impact.text
+        } else {
+            format!("{}; {}", impact.text, continued(first, &text))
+        };
     } else if causes.costs_the_master(first) {
         headline = format!("No master: {headline}");
         text = format!("No master: {text}");
