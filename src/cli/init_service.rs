@@ -6,6 +6,7 @@ use std::path::Path;
 
 use quorate_node::runner::unit::{self, RUNIT_DIRECTORIES};
 use quorate_system::init::Init;
+use quorate_system::procfs::{Snapshot, name_of};
 use rustix::fs::{Access, access};
 
 pub(super) const DAEMON: &str = "quorate";
@@ -26,8 +27,16 @@ pub(super) struct InitService {
 }
 
 impl InitService {
+    /// The service `name` of the running init, or else of a runit that runs beside that init.
+    pub(super) fn find(name: &'static str) -> Option<Self> {
+        match running_init().and_then(|init| Self::installed(init, name)) {
+            None if has_runsvdir() => Self::installed(Init::Runit, name),
+            of_init => of_init,
+        }
+    }
+
     /// The service `name`, if its files are installed for `init`.
-    pub(super) fn installed(init: Init, name: &'static str) -> Option<Self> {
+    fn installed(init: Init, name: &'static str) -> Option<Self> {
         let is_installed = match init {
             Init::Systemd => UNIT_DIRECTORIES.iter().any(|it| has(it, &format!("{name}.service"))),
             Init::OpenRc => has("/etc/init.d", name),
@@ -70,6 +79,17 @@ impl InitService {
             Init::Runit => "/var/log/quorate/current",
         }
     }
+}
+
+/// The running init. Other packages bring the directories of runit to machines that do not run it.
+pub(super) fn running_init() -> Option<Init> {
+    Init::running().filter(|init| *init != Init::Runit || has_runsvdir())
+}
+
+fn has_runsvdir() -> bool {
+    runit_directory().is_some()
+        && Snapshot::take()
+            .is_ok_and(|all| all.processes.iter().any(|it| name_of(it.pid) == "runsvdir"))
 }
 
 /// The directory in which runit finds its services: the one with the daemon's, if there is one.

@@ -15,8 +15,6 @@ use quorate_node::setup::init::own_address;
 use quorate_protocol::status::CurrentRole;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
-use quorate_system::init::Init;
-use quorate_system::procfs::{Snapshot, name_of};
 
 use crate::client::{self, ANSWER_LIMIT};
 use crate::init_service::{self, DAEMON, InitService};
@@ -46,27 +44,22 @@ pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService
         let why = format!("the service uses {its}: leave out {}.\n{by_hand}", ours.origin);
         return Err(refuse(Exit::Config, why));
     }
-    let Some(init) = Init::running().filter(|init| *init != Init::Runit || has_runsvdir()) else {
+    if let Some(service) = InitService::find(DAEMON) {
+        return Ok(service);
+    }
+
+    let Some(init) = init_service::running_init() else {
         let why = format!("neither systemd, OpenRC nor runit is running.\n{by_hand}");
         return Err(refuse(Exit::Unreachable, why));
     };
-    InitService::installed(init, DAEMON).ok_or_else(|| {
-        let init = init.word();
-        let program = std::env::current_exe().unwrap_or("PROGRAM".into());
-        let why = format!(
-            "{init} has no service {DAEMON}. Install it, then repeat this command:\n  quorate \
-             init-files {init} --root / --binary {}",
-            program.display()
-        );
-        refuse(Exit::Unreachable, why)
-    })
-}
-
-/// Other packages bring the directories of runit to machines that do not run it.
-fn has_runsvdir() -> bool {
-    init_service::runit_directory().is_some()
-        && Snapshot::take()
-            .is_ok_and(|all| all.processes.iter().any(|it| name_of(it.pid) == "runsvdir"))
+    let init = init.word();
+    let program = std::env::current_exe().unwrap_or("PROGRAM".into());
+    let why = format!(
+        "{init} has no service {DAEMON}. Install it, then repeat this command:\n  quorate \
+         init-files {init} --root / --binary {}",
+        program.display()
+    );
+    Err(refuse(Exit::Unreachable, why))
 }
 
 /// Runs `set_up`, starts the daemon and waits for it. `cluster` is the name or the id of the

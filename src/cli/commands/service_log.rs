@@ -49,8 +49,7 @@ fn with_parts(unit: Unit<'_>) -> String {
 
 fn of_runner(paths: &Paths) -> String {
     if paths.config.path == Path::new(SYSTEM_CONFIG)
-        && let Some(init) = Init::running()
-        && InitService::installed(init, init_service::RUNNER).is_some()
+        && let Some(InitService { init, .. }) = InitService::find(init_service::RUNNER)
     {
         return excerpt(Unit { init, name: init_service::RUNNER });
     }

@@ -643,8 +643,7 @@ fn start_runner(paths: &Paths, console: &mut Console<'_>) {
     if paths.config.path != Path::new(SYSTEM_CONFIG) {
         return;
     }
-    let init = Init::running();
-    let service = init.and_then(|init| InitService::installed(init, init_service::RUNNER));
+    let service = InitService::find(init_service::RUNNER);
     let is_wanted = |service: &InitService| match service.init {
         // The daemon's unit starts it later.
         Init::Systemd => client::status(&paths.socket, ANSWER_LIMIT).is_ok(),
@@ -654,7 +653,7 @@ fn start_runner(paths: &Paths, console: &mut Console<'_>) {
     if let Some(Err(why)) = service.filter(is_wanted).map(InitService::enable) {
         console.note(&format!("cannot start the service {}: {why}", init_service::RUNNER));
     }
-    if init == Some(Init::Runit)
+    if Init::running() == Some(Init::Runit)
         && let Some(advice) = init_service::runit_shutdown_advice()
     {
         console.note(&format!("note: {advice}"));
