@@ -17,14 +17,14 @@ README = Path(__file__).resolve().parents[2] / "README.md"
 BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 
 
-def command(start: str) -> str:
-    """The first command that begins so, without its prompt and its comment."""
-    for block in README.read_text().split("```")[1::2]:
+def command(start: str, page: Path = README) -> str:
+    """The first command of `page` that begins so, without its prompt and its comment."""
+    for block in page.read_text().split("```")[1::2]:
         for line in block.splitlines():
             typed = re.sub(r"^\w+[#$] |\s+# .*", "", line).strip()
             if typed.startswith(start):
                 return typed
-    sys.exit(f"error: the README has no command `{start}`")
+    sys.exit(f"error: {page.name} has no command `{start}`")
 
 
 def monitoring() -> list[str]:

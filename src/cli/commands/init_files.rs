@@ -54,6 +54,7 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
                 include_str!("../embedded/openrc/quorate-services"),
             ),
             settings("etc/conf.d/quorate", include_str!("../embedded/openrc/quorate.confd")),
+            settings("etc/logrotate.d/quorate", include_str!("../embedded/openrc/logrotate")),
         ],
         next: "rc-update add quorate default && rc-service quorate start",
     },
@@ -128,7 +129,8 @@ pub(super) const INIT_FILES: CommandSpec = CommandSpec {
     about: "Prints the init files with which systemd, OpenRC or runit runs the daemon and\n\
             the service runner. With --root, writes the files below DIR, and prints each\n\
             path. Settings that you have changed (/etc/conf.d/quorate,\n\
-            /etc/sv/quorate/conf) are not overwritten. Nothing is started.\n\
+            /etc/logrotate.d/quorate, /etc/sv/quorate/conf) are not overwritten.\n\
+            Nothing is started.\n\
             See install-reference.md.\n\n\
             With `run`, prints or writes an example of a systemd unit that runs your own\n\
             program on the master only. Copy that unit, and adapt the copy.",

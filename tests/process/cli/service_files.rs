@@ -8,9 +8,10 @@ use crate::support::command::{Outcome, QUORATE, Running, run};
 use crate::support::polling::eventually;
 
 /// Every file, its mode, and where the repository has it.
-const FILES: [(&str, &str, u32, &str); 15] = [
+const FILES: [(&str, &str, u32, &str); 16] = [
     ("openrc", "etc/init.d/quorate", 0o755, "openrc/quorate"),
     ("openrc", "etc/conf.d/quorate", 0o644, "openrc/quorate.confd"),
+    ("openrc", "etc/logrotate.d/quorate", 0o644, "openrc/logrotate"),
     ("runit", "etc/sv/quorate/run", 0o755, "runit/run"),
     ("runit", "etc/sv/quorate/finish", 0o755, "runit/finish"),
     ("runit", "etc/sv/quorate/check", 0o755, "runit/check"),

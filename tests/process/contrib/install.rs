@@ -155,6 +155,18 @@ fn what_leads_out_of_the_folder_is_not_followed() {
 }
 
 #[test]
+fn a_logrotate_file_of_the_administrator_is_neither_replaced_nor_purged() {
+    let image = Image::new();
+    let file = image.file("root/etc/logrotate.d/quorate");
+    fs::create_dir_all(image.file("root/etc/logrotate.d")).unwrap();
+    fs::write(&file, "# own\n").unwrap();
+
+    image.install("--init openrc").printed();
+    image.install("--uninstall --purge").printed();
+    assert_eq!(fs::read_to_string(&file).unwrap(), "# own\n");
+}
+
+#[test]
 fn uninstalling_keeps_settings_and_state_until_they_are_to_be_purged() {
     let image = Image::new();
     image.install("--init openrc").printed();
