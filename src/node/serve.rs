@@ -3,6 +3,7 @@
 
 use std::io;
 use std::ops::ControlFlow::Continue;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -118,6 +119,7 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     let paths = &options.paths;
     let started = clock::now();
     child_limits::run_ahead();
+    child_limits::spare_from_oom_killer();
     // This comes first, since most of these signals kill a process that does not catch them.
     let signals = catch_signals()?;
     let Continue(origin) = first_start::ensure_state(paths, &signals)? else { return Ok(()) };
@@ -134,7 +136,8 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     let mut store = load_state::load_state(directory, &settings, keys.pin())?;
     first_start::log_differences(&settings, &store.last().committed.config);
     let identities = load_state::identities(&store);
-    let Continue(crashed) = leftovers::end_all(&identities, &store, &signals) else {
+    let Continue(crashed) = leftovers::end_all(&identities, &store, &paths.socket.path, &signals)
+    else {
         return Ok(());
     };
     let crashed = crashed.map(|recorded| CrashedMaster {
@@ -262,7 +265,7 @@ fn start(
             listeners.start(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
         });
     let turning = move || spawn("rotation", move || rotation.run());
-    let started = asking.and_then(|()| start_threads(&parts, store, records));
+    let started = asking.and_then(|()| start_threads(&parts, store, records, &paths.socket.path));
     started.and_then(|()| turning()).map_err(Failure::from)?;
     Ok(parts)
 }
@@ -305,13 +308,18 @@ fn start_message() -> String {
     format!("daemon of quorate {version} started, process {pid}")
 }
 
-fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) -> io::Result<()> {
+fn start_threads(
+    parts: &Parts,
+    store: StateFile,
+    records: Receiver<Durable>,
+    socket: &Path,
+) -> io::Result<()> {
     if let Some(used) = store.disk_metadata().used_term() {
         let driver = Arc::clone(&parts.driver);
         let disk_metadata = Arc::clone(store.disk_metadata());
         spawn("used-terms", move || used_terms::propose_term(&driver, &disk_metadata, used))?;
     }
-    start_process_record(store.directory(), parts.fitness.survivors(), &parts.driver)?;
+    start_process_record(store.directory(), socket, parts.fitness.survivors(), &parts.driver)?;
     let driver = Arc::clone(&parts.driver);
     let writing = Arc::clone(store.writing());
     spawn("write-timeout", move || {
@@ -712,6 +720,7 @@ fn start_document_store(directory: &StateDir, driver: &Arc<Driver>) -> Result<()
 /// Starts the list of processes under mastership and its thread.
 fn start_process_record(
     directory: &StateDir,
+    socket: &Path,
     survivors: &Arc<Survivors>,
     driver: &Driver,
 ) -> io::Result<()> {
@@ -723,5 +732,6 @@ fn start_process_record(
     });
     let directory = directory.share()?;
     let survivors = Arc::clone(survivors);
-    spawn("processes", move || survivors.record().run(&directory)).map(drop)
+    let socket = socket.to_owned();
+    spawn("processes", move || survivors.record().run(&directory, &socket)).map(drop)
 }

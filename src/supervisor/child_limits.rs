@@ -14,6 +14,9 @@ use crate::oom;
 /// 95% of the round trips between nodes took at most 13 ms, and 104 ms with the value 0: more than
 /// `timing: lan` tolerates.
 const AHEAD: i32 = -10;
+/// The OOM score of the daemon and the runner, as in the systemd units. With -1000, not even a leak
+/// in quorate itself could be ended.
+const SPARED: &str = "-900";
 
 /// Raises the CPU priority of this process, unless it was already set: messages that must be sent
 /// before a lease ends cannot wait for a busy machine. Called before any thread starts.
@@ -22,6 +25,24 @@ pub fn run_ahead() {
         // This needs a privilege; without it, the priority stays.
         let _ = setpriority_process(None, AHEAD);
     }
+}
+
+/// Makes the OOM killer take this process last, unless its score was already set. The kernel counts
+/// the mapped binary too, so on a small machine it would otherwise choose quorate first.
+pub fn spare_from_oom_killer() {
+    if oom_score() == Some(0) {
+        // This needs a privilege; without it, the score stays.
+        let _ = fs::write(oom::SCORE, SPARED);
+    }
+}
+
+/// Whether the children of this process would inherit a protection from the OOM killer.
+pub fn is_spared_from_oom_killer() -> bool {
+    oom_score().is_some_and(|score| score < 0)
+}
+
+fn oom_score() -> Option<i32> {
+    fs::read_to_string(oom::SCORE).ok()?.trim().parse().ok()
 }
 
 /// The limits that the daemon's programs get back.
@@ -85,8 +106,7 @@ pub fn restore_priority() {
 /// Gives this process the normal CPU priority and OOM score again.
 pub fn spare_no_longer() {
     restore_priority();
-    let score = fs::read_to_string(oom::SCORE).unwrap_or_default();
-    if score.trim().starts_with('-') {
+    if is_spared_from_oom_killer() {
         // Raising the score needs no privilege.
         oom::restore_score("0")
             .unwrap_or_else(|why| log::debug!("cannot reset the OOM score: {why}"));

@@ -16,12 +16,13 @@ pub const NO_OLD_RELEASE: &str =
 pub const NO_OOM_SCORE: &str = "lowering oom_score_adj needs CAP_SYS_RESOURCE";
 
 /// The only skips that pass under [`STRICT`]: each of these tests, for this reason.
-pub const EXCUSED: [(&str, &str); 4] = [
+pub const EXCUSED: [(&str, &str); 5] = [
     ("every_cell_of_the_matrix_keeps_its_promise", NO_CELLS),
     ("a_node_whose_build_has_no_services_is_the_last_resort", NO_OLD_RELEASE),
     ("a_slot_starts_once_although_a_master_without_jobs_comes_in_between", NO_OLD_RELEASE),
     // Containers commonly withhold that capability from root.
     ("a_program_is_killed_for_memory_as_before_and_its_supervisor_is_not", NO_OOM_SCORE),
+    ("the_oom_killer_takes_the_daemon_and_the_runner_last_and_their_unit_as_usual", NO_OOM_SCORE),
 ];
 
 /// Notes that the current test, or a part of it, could not run here. Fails where it must run.

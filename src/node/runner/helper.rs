@@ -27,6 +27,8 @@ use crate::runner::{each, vip};
 pub const NAME: &str = "service-step";
 /// This program, even if its file has been replaced.
 pub(super) const PROGRAM: &str = "/proc/self/exe";
+/// The words in front of a command that is to run with the normal OOM score.
+pub(super) const UNSPARED: [&str; 3] = [PROGRAM, NAME, "unspared"];
 /// How long the hook `service` waits before it kills a unit.
 const WITHIN_DEFAULT: Duration = Duration::from_millis(300);
 
@@ -67,6 +69,10 @@ pub fn run(argv: &[OsString]) -> u8 {
     let (hook, outcome) = match argv[..] {
         ["as", user, program, ref arguments @ ..] => {
             print("quorate", &execute(user, program, arguments));
+            return exec::CANNOT_START;
+        }
+        ["unspared", program, ref arguments @ ..] => {
+            print("quorate", &execute_unspared(program, arguments));
             return exec::CANNOT_START;
         }
         [each::NAME, ref argv @ ..] => ("quorate", each::run(argv).map_err(HookFailure::Failed)),
@@ -172,6 +178,13 @@ fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
         Ok(()) => format!("cannot start {program}: {}", command.exec()),
         Err(why) => why,
     }
+}
+
+/// Returns only if the program cannot be executed, with the reason.
+#[expect(clippy::disallowed_methods, reason = "the programs of an init pass through here")]
+fn execute_unspared(program: &str, arguments: &[&str]) -> String {
+    child_limits::spare_no_longer();
+    format!("cannot run {program}: {}", Command::new(program).args(arguments).exec())
 }
 
 fn become_user(user: &str, command: &mut Command) -> Result<(), String> {

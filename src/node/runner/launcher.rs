@@ -51,6 +51,11 @@ impl Launcher {
         Ok(Self { jobs, waker })
     }
 
+    /// What wakes the runner.
+    pub(super) fn waker(&self) -> Arc<Waker> {
+        Arc::clone(&self.waker)
+    }
+
     pub(super) fn submit(&self, job: impl FnOnce() + Send + 'static) {
         let waker = Arc::clone(&self.waker);
         let job = move || {

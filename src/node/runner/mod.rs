@@ -26,6 +26,7 @@ mod probes;
 pub mod helper;
 pub(crate) mod each;
 pub mod unit;
+mod unit_check;
 mod vip;
 mod targets;
 pub mod trial;
@@ -95,6 +96,7 @@ pub enum StartedBy {
 /// Runs until a signal ends it. `paths.state_dir` is the runner's own directory.
 pub fn run(paths: &Paths, started_by: StartedBy) -> Result<(), String> {
     child_limits::run_ahead();
+    child_limits::spare_from_oom_killer();
     let parent = if started_by == StartedBy::Daemon { getppid() } else { None };
     let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
     let writer =

@@ -31,11 +31,12 @@ use crate::probes::{ProbeFinding, process, schedule, unit};
 use crate::runner::helper;
 use crate::runner::launcher::Launcher;
 use crate::runner::unit::Unit;
+use crate::runner::unit::watch::{Look, UnitWatch};
 
 /// The longest interval of a check that has not passed yet.
 const STARTING_INTERVAL: Duration = Duration::from_millis(250);
-/// How often a follower asks its init about the units of the master.
-const UNITS_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the traces of a unit are read.
+pub(super) const UNITS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// When a run of the position command began, and its result.
 pub(super) type Sample = (Moment, Result<u64, String>);
@@ -146,12 +147,59 @@ impl ProbeThread<Vec<String>> {
             log::error!("units that run on this node are not noticed: {why}");
             Vec::new()
         };
+        let mut watches: Vec<_> = units.into_iter().map(UnitWatch::new).collect();
         Self::start(&host.launcher, Vec::new(), unwatched, move |running| {
-            let may_run = |name: &&String| {
-                Init::running().is_some_and(|init| Unit { init, name }.is_stopped() != Ok(true))
-            };
-            let new: Vec<_> = units.iter().filter(may_run).cloned().collect();
+            let before = lock(running).clone();
+            let mut new = Vec::new();
+            for watch in &mut watches {
+                let is_unchanged = watch.look() == Look::Unchanged;
+                let name = watch.name();
+                let is_still_stopped = is_unchanged && !before.iter().any(|unit| unit == name);
+                let may_run = |init| Unit { init, name }.is_stopped() != Ok(true);
+                if !is_still_stopped && Init::running().is_some_and(may_run) {
+                    new.push(name.to_owned());
+                }
+            }
+
             if std::mem::replace(&mut *lock(running), new.clone()) != new {
+                waker.wake();
+            }
+            UNITS_INTERVAL
+        })
+    }
+}
+
+/// The latest look at the traces of a unit.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UnitTraces {
+    /// Since when they have been the same.
+    pub(super) unchanged_since: Moment,
+    pub(super) read: Moment,
+}
+
+impl ProbeThread<Option<UnitTraces>> {
+    /// Watches a unit that should run. The result is none while its traces are inconclusive.
+    pub(super) fn unit_traces(name: &str, launcher: &Launcher) -> Self {
+        let waker = launcher.waker();
+        let mut watch = UnitWatch::new(name.to_owned());
+        let unwatched = |why| {
+            log::warn!("a unit is checked by the programs of its init instead: {why}");
+            None
+        };
+        Self::start(launcher, None, unwatched, move |traces| {
+            let look = watch.look();
+            let read = clock::now();
+            let mut traces = lock(traces);
+            let before = *traces;
+            *traces = match (look, before) {
+                (Look::Inconclusive, _) => None,
+                (Look::Unchanged, Some(known)) => Some(UnitTraces { read, ..known }),
+                (Look::Unchanged | Look::Changed, _) => {
+                    Some(UnitTraces { unchanged_since: read, read })
+                }
+            };
+
+            if look != Look::Unchanged && before.is_some() {
                 waker.wake();
             }
             UNITS_INTERVAL

@@ -38,6 +38,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 
 use crate::runner::helper;
 use crate::runner::launcher::{IdleSupervisor, Launch, Launcher};
+use crate::runner::unit_check::UnitCheck;
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -135,6 +136,8 @@ pub(super) struct StepRun {
     failure: Option<StepFailure>,
     next_check: Option<Moment>,
     failed_checks: u32,
+    /// Set for a unit, once that has started.
+    unit_check: Option<UnitCheck>,
     /// Whether its check has passed, or it has none.
     is_verified: bool,
     backoff: KillBackoff,
@@ -189,6 +192,7 @@ impl StepRun {
             failure: None,
             next_check: None,
             failed_checks: 0,
+            unit_check: None,
             is_verified: false,
             backoff: KillBackoff::default(),
             next_sweep: None,
@@ -483,7 +487,24 @@ impl StepRun {
             if !self.run(Task::Stop, duration::LONGEST, host) {
                 self.disarm(now);
             }
-        } else if self.next_check.take_if(|at| now.may_have_reached(*at)).is_some() {
+        } else {
+            self.check_if_due(now, host);
+        }
+    }
+
+    fn check_if_due(&mut self, now: Moment, host: &StepHost) {
+        if let Step::Unit { name, .. } = &self.applied.step {
+            self.unit_check.get_or_insert_with(|| UnitCheck::start(name, &host.launcher));
+        }
+        let is_urgent = self.unit_check.as_ref().is_some_and(|unit| unit.is_check_urgent(now));
+        if self.next_check.take_if(|at| is_urgent || now.may_have_reached(*at)).is_none() {
+            return;
+        }
+
+        let has_passed = self.is_verified;
+        if self.unit_check.as_mut().is_some_and(|unit| unit.spares_check(has_passed, now)) {
+            self.next_check = Some(now.after(CHECK_EVERY));
+        } else {
             self.run(Task::Check, CHECK_TIMEOUT, host);
         }
     }
@@ -617,11 +638,12 @@ impl StepRun {
         }
         self.next_sweep = Some(now.after(self.backoff.pause(now)));
         if self.backoff.is_report_due(now) {
-            log::error!(
-                "service {}: killed, but still alive: {}",
-                self.applied.context.service,
-                names()
-            );
+            let supervisor = self.pid.map(|pid| format!("its supervisor, process {pid}"));
+            let alive = supervisor.unwrap_or_else(names);
+            if !alive.is_empty() {
+                let service = &self.applied.context.service;
+                log::error!("service {service}: killed, but still alive: {alive}");
+            }
         }
     }
 

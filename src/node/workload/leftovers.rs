@@ -9,6 +9,7 @@
 
 use std::io;
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
@@ -39,13 +40,14 @@ const START_LATER: Duration = Duration::from_secs(60);
 pub(crate) fn end_all(
     nodes: &[Identity],
     store: &StateFile,
+    socket: &Path,
     signals: &Receiver<Signal>,
 ) -> ControlFlow<(), Option<RecordedMaster>> {
     let directory = store.directory();
     let timing = store.last().committed.config.timing;
     // No lease that they granted lasts longer.
     let lease_end = clock::now().after(timing.dead_after() + timing.kill());
-    let recorded = run_record::read(directory);
+    let recorded = run_record::read(directory, socket);
     let Recorded { mut runs, master, .. } = recorded.unwrap_or_else(|why| {
         log::warn!(
             "{why}: processes that an earlier daemon left running as master can be found only by \
@@ -66,7 +68,7 @@ pub(crate) fn end_all(
         }
     }
     if directory.has(run_record::FILE) {
-        run_record::forget(directory);
+        run_record::forget(directory, socket);
     }
     // After an orderly end, the node has voted in a later term or has no quiet period.
     let last = store.last();

@@ -4,11 +4,15 @@
 //! The file is not flushed to disk, since it means nothing after a reboot. A thread of its own
 //! writes it, since a disk can hang. A client gets no grant before it is listed, so the next daemon
 //! knows everybody who may hold one (R80).
+//!
+//! The children of a program may change all the time, which would wear out an SD card. A change of
+//! those alone is written to a second file, beside the control socket, which is usually in memory.
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
+use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -17,7 +21,9 @@ use quorate_protocol::types::Term;
 use quorate_system::clock;
 use quorate_system::procfs::Process;
 use quorate_system::thread::lock;
-use rustix::fs::{AtFlags, Mode, OFlags, chmodat, fstat, openat, renameat, statat, unlinkat};
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, chmodat, fstat, openat, renameat, statat, unlinkat};
+use rustix::io::Errno;
+use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
 use crate::core::lease_holders::HolderId;
@@ -26,8 +32,6 @@ use crate::storage::state_dir::StateDir;
 
 /// The name of the file in the state directory.
 pub(crate) const FILE: &str = "processes.json";
-/// Its name until it is complete.
-const UNFINISHED_FILE: &str = "processes.json.new";
 /// A larger file is not ours: it would list half a million processes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 /// The mode of a file that could not be replaced, and may lack clients.
@@ -57,7 +61,7 @@ pub struct RecordedRun {
 pub(crate) type ClientId = Option<(i32, u64)>;
 
 /// The last mastership of a daemon.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct RecordedMaster {
     pub term: u64,
     /// The daemon's process.
@@ -69,7 +73,7 @@ pub(crate) struct RecordedMaster {
 }
 
 /// The content of the file.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Recorded {
     /// The boot and PID namespace in which the process ids are valid.
     numbered_by: String,
@@ -77,6 +81,17 @@ pub(crate) struct Recorded {
     pub runs: Vec<RecordedRun>,
     /// Set if the daemon has been master. Earlier releases do not write it.
     pub master: Option<RecordedMaster>,
+}
+
+impl Recorded {
+    /// This content without the processes below the supervisors.
+    fn outline(&self) -> Self {
+        let mut outline = self.clone();
+        for run in &mut outline.runs {
+            run.processes.clear();
+        }
+        outline
+    }
 }
 
 /// What the file has to list.
@@ -149,11 +164,13 @@ impl RunRecord {
         state.changes
     }
 
-    /// Writes the file in the state directory `directory` after each change; never returns.
-    pub(crate) fn run(&self, directory: &OwnedFd) {
+    /// Writes the file in the state directory `directory`, or the one beside `socket`, after each
+    /// change; never returns.
+    pub(crate) fn run(&self, directory: &OwnedFd, socket: &Path) {
         let daemon = Process::own().ok().map(|own| own.id()).zip(identify(directory));
         let numbered_by = numbered_by();
         let mut pause = Duration::MAX;
+        let mut stored = None;
         loop {
             let state = self.await_change(pause);
             let master = state.term.zip(daemon).map(|(Term(term), (daemon, directory))| {
@@ -164,7 +181,15 @@ impl RunRecord {
             drop(state);
             pause = Duration::MAX;
             let content = Recorded { numbered_by: numbered_by.clone(), runs, master };
-            if let Err(error) = write(directory, &content) {
+
+            let outline = content.outline();
+            let is_recorded = stored.as_ref() == Some(&outline)
+                && write(CWD, &beside(socket), &content)
+                    .inspect_err(|error| log::debug!("cannot write beside the socket: {error}"))
+                    .is_ok();
+            stored = Some(outline);
+            if !is_recorded && let Err(error) = write(directory, Path::new(FILE), &content) {
+                stored = None;
                 let why = format!("cannot record the processes that run as master: {error}");
                 repeated(Level::Warn, why);
                 // This needs no free space. On a read-only disk no other daemon starts (R5).
@@ -189,23 +214,62 @@ fn identify(directory: impl AsFd) -> Option<(u64, u64)> {
     fstat(directory).ok().map(|found| (found.st_dev, found.st_ino))
 }
 
-fn write(directory: &OwnedFd, content: &Recorded) -> io::Result<()> {
+/// The path of the second file. Several daemons may have their sockets in one directory.
+fn beside(socket: &Path) -> PathBuf {
+    with_suffix(socket, ".processes")
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+fn write(directory: impl AsFd, path: &Path, content: &Recorded) -> io::Result<()> {
     let text = serde_json::to_vec(content)?;
+    let unfinished = with_suffix(path, ".new");
     let flags =
         OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = openat(directory, UNFINISHED_FILE, flags, Mode::RUSR | Mode::WUSR)?;
+    let file = openat(&directory, &unfinished, flags, Mode::RUSR | Mode::WUSR)?;
     File::from(file).write_all(&text)?;
-    Ok(renameat(directory, UNFINISHED_FILE, directory, FILE)?)
+    Ok(renameat(&directory, &unfinished, &directory, path)?)
+}
+
+/// The file beside `socket`; none if there is none. Other users may be able to write to that
+/// directory, and the processes in the file are killed, so the file has to be this user's.
+fn read_beside(socket: &Path) -> io::Result<Option<Recorded>> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = match openat(CWD, beside(socket), flags, Mode::empty()) {
+        Err(Errno::NOENT) => return Ok(None),
+        opened => File::from(opened?),
+    };
+    if fstat(&file)?.st_uid != geteuid().as_raw() {
+        return Err(io::Error::other("it belongs to another user"));
+    }
+    Ok(Some(serde_json::from_reader(BufReader::new(file.take(FILE_BYTES_MAX)))?))
 }
 
 /// What the last daemon with this state directory recorded, if the process ids still refer to the
 /// same processes.
-pub(crate) fn read(directory: &StateDir) -> Result<Recorded, String> {
+pub(crate) fn read(directory: &StateDir, socket: &Path) -> Result<Recorded, String> {
     let text = directory.read(FILE, FILE_BYTES_MAX).map_err(|failure| failure.message)?;
     let Some(text) = text else { return Ok(Recorded::default()) };
     let mut content: Recorded = serde_json::from_slice(&text).map_err(|error| {
         format!("{} is damaged: {error}", directory.path().join(FILE).display())
     })?;
+
+    // Either file may be the later one. One of another mastership has nothing to add.
+    match read_beside(socket) {
+        Ok(Some(mut other)) if other.outline() == content.outline() => {
+            for (run, other) in content.runs.iter_mut().zip(&mut other.runs) {
+                other.processes.retain(|process| !run.processes.contains(process));
+                run.processes.append(&mut other.processes);
+            }
+        }
+        Ok(_) => {}
+        Err(error) => log::warn!("cannot read {}: {error}", beside(socket).display()),
+    }
+
     let is_current = statat(directory, FILE, AtFlags::empty())
         .is_ok_and(|found| Mode::from_raw_mode(found.st_mode) != OUTDATED);
     let knows_boot = content.numbered_by.split_whitespace().count() == 2;
@@ -214,11 +278,13 @@ pub(crate) fn read(directory: &StateDir) -> Result<Recorded, String> {
     Ok(if content.numbered_by == numbered_by() { content } else { Recorded::default() })
 }
 
-/// Removes the file, once nothing in it is alive any more.
-pub(crate) fn forget(directory: &StateDir) {
-    if let Err(error) = unlinkat(directory.as_fd(), FILE, AtFlags::empty()) {
-        // If it remains, it only names dead processes.
-        log::debug!("cannot remove {FILE}: {error}");
+/// Removes both files, once nothing in them is alive any more.
+pub(crate) fn forget(directory: &StateDir, socket: &Path) {
+    for (place, path) in [(directory.as_fd(), PathBuf::from(FILE)), (CWD, beside(socket))] {
+        if let Err(error) = unlinkat(place, &path, AtFlags::empty()) {
+            // If it remains, it only names dead processes.
+            log::debug!("cannot remove {}: {error}", path.display());
+        }
     }
 }
 

@@ -42,6 +42,11 @@ fn record(node: &Node) -> PathBuf {
     node.state().join("processes.json")
 }
 
+/// The file that gets the changes of a program's children.
+fn latest_record(node: &Node) -> PathBuf {
+    format!("{}.processes", node.socket().display()).into()
+}
+
 /// F99: also if its environment could never be read.
 #[test]
 fn what_the_last_daemon_saw_dies_before_the_next_one_takes_part() {
@@ -51,7 +56,9 @@ fn what_the_last_daemon_saw_dies_before_the_next_one_takes_part() {
     let pid = stranger(&stage);
     let file = record(&stage.cluster.nodes[0]);
     eventually("it is written down", || {
-        fs::read_to_string(&file).ok()?.contains(&format!("[{pid},")).then_some(())
+        let lists_it =
+            |path| fs::read_to_string(path).is_ok_and(|text| text.contains(&format!("[{pid},")));
+        (lists_it(&file) || lists_it(&latest_record(&stage.cluster.nodes[0]))).then_some(())
     });
     stage.cluster.node("alpha").signal(Signal::STOP);
     kill_both(&front);
@@ -66,6 +73,19 @@ fn what_the_last_daemon_saw_dies_before_the_next_one_takes_part() {
     stage.cluster.settles();
     let log = stage.cluster.node("alpha").log();
     assert!(log.contains("only by their environment and control group"), "{log}");
+}
+
+#[test]
+fn children_that_keep_changing_cause_no_write_to_the_state_directory() {
+    let stage = RunCluster::of(1);
+    let _front = start(&stage, &[], "alpha", &[], &["sh", "-c", "while :; do sleep 0.3; done"]);
+    let node = &stage.cluster.nodes[0];
+    let latest = || fs::read(latest_record(node)).ok();
+    let first = eventually("a change of the children is recorded", latest);
+    let stored = fs::read(record(node)).unwrap();
+
+    eventually("another change is recorded", || latest().filter(|text| *text != first));
+    assert_eq!(fs::read(record(node)).unwrap(), stored);
 }
 
 /// F36: they do not see that their daemon is dead.

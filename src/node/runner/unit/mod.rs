@@ -12,16 +12,21 @@
 mod systemd;
 mod openrc;
 mod runit;
+pub(super) mod watch;
 
-use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
+use std::{fs, io};
 
+use quorate_supervisor::child_limits::is_spared_from_oom_killer;
 use quorate_system::cgroup::Cgroup;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::init::Init;
 use rustix::process::{Pid, Signal, kill_process};
+
+use crate::runner::helper;
 
 /// The kernel and the init need a moment after a kill. What takes longer is reported.
 const KILLED_WITHIN: Duration = Duration::from_secs(1);
@@ -281,6 +286,12 @@ fn processes_in(group: &Path) -> Result<Vec<i32>, String> {
     }
 }
 
+/// Identifies the present content of a file or directory; none if it does not exist.
+fn stamp(path: impl AsRef<Path>) -> Option<(u64, i64, i64)> {
+    let found = fs::metadata(path).ok()?;
+    Some((found.ino(), found.ctime(), found.ctime_nsec()))
+}
+
 fn signal_all(pids: &[i32], signal: Signal) {
     for pid in pids.iter().copied().filter_map(Pid::from_raw) {
         // It may have ended meanwhile; the next look at the unit decides.
@@ -290,6 +301,9 @@ fn signal_all(pids: &[i32], signal: Signal) {
 
 #[expect(clippy::disallowed_methods, reason = "the programs of an init are started here only")]
 fn command(argv: &[&str]) -> Command {
+    // A script of the init must not inherit the runner's OOM score.
+    let prefix = if is_spared_from_oom_killer() { &helper::UNSPARED[..] } else { &[] };
+    let argv = [prefix, argv].concat();
     let mut command = Command::new(argv[0]);
     command.args(&argv[1..]).env("LC_ALL", "C").stdin(Stdio::null());
     command

@@ -10,11 +10,13 @@ use std::process::{Child, Stdio};
 use quorate_system::init::Init;
 use quorate_system::procfs::{Process, environment_of};
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use rustix::process::Signal;
 
 use super::{
     OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, depends_on_quorate, failure_text,
-    has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
+    has_no_parts, missing, outlives, processes_in, signal_all, stamp, starts_at_boot, stdout,
+    succeeds,
 };
 
 /// The exit codes of `status` (openrc-run(8), sh/supervise-daemon.sh).
@@ -23,6 +25,8 @@ const ERROR: i32 = 1;
 const STOPPED: i32 = 3;
 const CRASHED: i32 = 32;
 const UNSUPERVISED: i32 = 64;
+/// A service has a link in the directory of each state that it is in (`rc_service_state` in librc.c).
+const STATE_DIRECTORIES: [&str; 4] = ["stopping", "starting", "inactive", "started"];
 /// What precedes the name of a service in the path of its control group, by `rc_cgroup_mode` and
 /// by release (sh/rc-cgroup.sh).
 const GROUP_PREFIXES: [&str; 5] = ["openrc.", "unified/openrc.", "", "unified/", "openrc/"];
@@ -55,11 +59,23 @@ pub(super) fn log_file(name: &str) -> Option<PathBuf> {
 
 /// `start` fails while the service is locked, as it is during a restart of quorate.
 fn await_lock(name: &str) -> Result<(), String> {
-    let path = format!("/run/openrc/exclusive/{name}");
+    let path = lock_file(name);
     match File::open(&path).and_then(|file| Ok(flock(&file, FlockOperation::LockShared)?)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         outcome => outcome.map_err(|error| format!("cannot lock {path}: {error}")),
     }
+}
+
+/// Whether OpenRC is starting or stopping the service. It then refuses a `stop`.
+fn is_locked(name: &str) -> bool {
+    File::open(lock_file(name)).is_ok_and(|file| {
+        flock(&file, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK)
+    })
+}
+
+/// openrc-run locks this file while it changes the service (`svc_lock` in shared/misc.c).
+fn lock_file(name: &str) -> String {
+    format!("/run/openrc/exclusive/{name}")
 }
 
 /// The state of the service, and of each part.
@@ -89,7 +105,9 @@ pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {
 }
 
 pub(super) fn expect_installed(name: &str) -> Result<(), String> {
-    let exists = capture(&["rc-service", "--exists", name])?.status.success();
+    // OpenRC also looks in other directories (`rc_service_resolve` in librc.c).
+    let exists = Path::new("/etc/init.d").join(name).exists()
+        || capture(&["rc-service", "--exists", name])?.status.success();
     exists.then_some(()).ok_or_else(|| missing(Init::OpenRc, name))
 }
 
@@ -130,6 +148,10 @@ impl<'a> OpenRcStop<'a> {
 
     fn ask_one(&mut self, name: &str) -> Result<(), String> {
         let Some(script) = self.scripts.get_mut(name) else {
+            // The script is run only once, so it waits for its turn.
+            if is_locked(name) {
+                return Ok(());
+            }
             let mut stop = command(&["rc-service", name, "stop"]);
             let spawned = stop.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
             let script = spawned.map_err(|error| cannot_run("rc-service", &error))?;
@@ -180,24 +202,112 @@ fn kill(name: &str) -> Result<(), String> {
 }
 
 /// The service and its parts, in the order in which they stop.
-fn family(name: &str) -> Result<Vec<String>, String> {
+pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
     Ok([name.to_owned()].into_iter().chain(parts(name)?.into_iter().rev()).collect())
 }
 
 /// Whether its script has dependencies, and neither a command nor a function that starts anything.
 fn is_umbrella(name: &str) -> bool {
-    // An instance such as `net.eth0` also has the settings of `net` (sh/openrc-run.sh).
-    let base = name.split('.').next().unwrap_or(name);
-    let files = [("init.d", name), ("conf.d", name), ("conf.d", base)];
-    let texts =
-        files.map(|(directory, name)| fs::read_to_string(format!("/etc/{directory}/{name}")));
-    let lines = texts.iter().flatten().flat_map(|text| text.lines()).map(str::trim);
     let acts = |line: &str| {
-        ["command", "start", "stop", "supervisor", "source "].iter().any(|it| line.contains(it))
-            || line.starts_with(". ")
+        ["command", "start", "stop", "supervisor"].iter().any(|word| line.contains(word))
     };
-    texts[0].as_ref().is_ok_and(|script| script.contains("openrc-run"))
-        && !lines.filter(|line| !line.starts_with('#')).any(acts)
+    shell_code(name).is_some_and(|code| !code.lines().any(acts))
+}
+
+/// The files that openrc-run reads for the service. An instance such as `net.eth0` also has the
+/// settings of `net` (sh/openrc-run.sh).
+fn shell_files(name: &str) -> [String; 3] {
+    let base = name.split('.').next().unwrap_or(name);
+    [format!("/etc/init.d/{name}"), format!("/etc/conf.d/{name}"), format!("/etc/conf.d/{base}")]
+}
+
+/// The other files that openrc-run reads before it runs the service's script: the settings of all
+/// services, and those of this one for the current runlevel (sh/openrc-run.sh).
+fn further_settings(name: &str) -> Vec<PathBuf> {
+    let mut files = vec![PathBuf::from("/etc/rc.conf")];
+    let entries = fs::read_dir("/etc/rc.conf.d").into_iter().flatten().flatten();
+    files.extend(entries.map(|entry| entry.path()));
+
+    if let Ok(runlevel) = fs::read_to_string("/run/openrc/softlevel") {
+        let [_script, settings @ ..] = shell_files(name);
+        files.extend(settings.map(|file| PathBuf::from(format!("{file}.{}", runlevel.trim()))));
+    }
+    files
+}
+
+/// The code in the [`shell_files`]. None if the script is not one for openrc-run.
+fn shell_code(name: &str) -> Option<String> {
+    let files = shell_files(name);
+    let script = fs::read_to_string(&files[0]).ok()?;
+    if script.contains("openrc-run") { code_in(&files) } else { None }
+}
+
+/// The lines of these files without comments. None if they read further files, so that these lines
+/// are not all of their code.
+fn code_in(files: &[impl AsRef<Path>]) -> Option<String> {
+    let contents: Vec<_> = files.iter().flat_map(fs::read).collect();
+    let texts: Vec<_> = contents.iter().map(|bytes| String::from_utf8_lossy(bytes)).collect();
+    let lines = texts.iter().flat_map(|text| text.lines()).map(str::trim);
+    let lines: Vec<_> = lines.filter(|line| !line.starts_with('#')).collect();
+
+    let reads_file = |line: &&str| {
+        let mut commands = line.split([';', '&', '|', '{']).map(str::trim_start);
+        line.contains("source ")
+            || line.contains("sourcex ")
+            || commands.any(|command| command.starts_with(". ") || command.starts_with("then . "))
+    };
+    (!lines.iter().any(reads_file)).then(|| lines.join("\n"))
+}
+
+/// Whether OpenRC's own function answers `status`, and no supervisor of another init is asked
+/// (`default_status` in sh/openrc-run.sh).
+fn has_default_status(name: &str) -> bool {
+    let Some(code) = shell_code(name) else { return false };
+    let Some(settings) = code_in(&further_settings(name)) else { return false };
+    let words = format!("{code}\n{settings}").replace([' ', '\t', '"', '\''], "");
+
+    let own = ["status(", "status_pre(", "status_post(", "functionstatus"];
+    let foreign = ["supervisor=s6", "supervisor=runit"];
+    !own.iter().chain(&foreign).any(|mark| words.contains(mark))
+}
+
+/// Everything on which [`state`] depends; none if it depends on more than files and known processes.
+pub(super) fn traces(name: &str) -> Option<String> {
+    if !has_default_status(name) {
+        return None;
+    }
+    let files = shell_files(name).map(stamp);
+    let is_in = |state| Path::new("/run/openrc").join(state).join(name).is_symlink();
+    let states = STATE_DIRECTORIES.map(is_in);
+
+    // Of a started service, only the daemons count: their workers come and go.
+    let processes = if is_in("started") {
+        format!("{:?}", daemons(name)?)
+    } else {
+        format!("{:?}", processes(name).ok()?)
+    };
+    Some(format!("{files:?} {states:?} {processes}"))
+}
+
+/// The process of each pid file that OpenRC has recorded for the service, if that process is alive.
+/// None if OpenRC finds a daemon by its command line (`rc_service_daemons_crashed` in librc-daemon.c).
+fn daemons(name: &str) -> Option<Vec<Option<(i32, u64)>>> {
+    let mut pid_files = Vec::from_iter(option(name, "pidfile").filter(|file| !file.is_empty()));
+    for entry in fs::read_dir(format!("/run/openrc/daemons/{name}")).into_iter().flatten() {
+        let record = fs::read_to_string(entry.ok()?.path()).ok()?;
+        let file = record.lines().find_map(|line| line.strip_prefix("pidfile="));
+        pid_files.push(file.filter(|file| !file.is_empty())?.to_owned());
+    }
+
+    let mut daemons = Vec::new();
+    for file in pid_files {
+        let process = match pid_in(name, &file) {
+            Some(pid) => Process::read(pid).ok()?,
+            None => None,
+        };
+        daemons.push(process.filter(|found| !found.is_dead()).map(|found| found.id()));
+    }
+    Some(daemons)
 }
 
 /// The services in these relations to it, also through other services (openrc-run(8)).
@@ -280,9 +390,12 @@ fn option(name: &str, option: &str) -> Option<String> {
 
 /// Whether OpenRC knows its process, and that is gone.
 fn has_dead_pid(name: &str) -> bool {
-    let pid = option(name, "pidfile").and_then(|file| {
-        let text = fs::read_to_string(option(name, "chroot").unwrap_or_default() + &file).ok()?;
-        text.split_whitespace().next()?.parse().ok()
-    });
+    let pid = option(name, "pidfile").and_then(|file| pid_in(name, &file));
     pid.is_some_and(|pid| Process::read(pid).is_ok_and(|found| found.is_none_or(|it| it.is_dead())))
+}
+
+/// The number in a pid `file` of the service.
+fn pid_in(name: &str, file: &str) -> Option<i32> {
+    let text = fs::read_to_string(option(name, "chroot").unwrap_or_default() + file).ok()?;
+    text.split_whitespace().next()?.parse().ok()
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_system::init::Init;
 use quorate_system::procfs::{Process, Snapshot, name_of};
+use rustix::fs::{Mode, OFlags, open};
 use rustix::process::Signal;
 
 use super::{
@@ -44,6 +45,20 @@ pub(super) fn state(name: &str) -> Result<UnitState, String> {
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
     Ok(is_down(name)? && orphans(name)?.is_empty())
+}
+
+/// Everything on which [`state`] and [`is_stopped`] depend; none while no runsv supervises it.
+///
+/// `sv status` opens the pipe `ok` to see that runsv is alive, and then prints the record `status`.
+/// Its last byte is 0 while the service is down (`svstatus_get` in sv.c, `update_status` in runsv.c).
+pub(super) fn traces(name: &str) -> Option<String> {
+    let supervise = directory(name)?.join("supervise");
+    let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    open(supervise.join("ok"), flags, Mode::empty()).ok()?;
+    let status = fs::read(supervise.join("status")).ok()?;
+
+    let orphans = if status.last() == Some(&0) { orphans(name).ok()? } else { Vec::new() };
+    Some(format!("{status:?} {orphans:?}"))
 }
 
 /// The file that runsv(8) starts.

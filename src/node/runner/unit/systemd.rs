@@ -18,7 +18,8 @@ use rustix::process::Signal;
 
 use super::{
     JobOrder, OWN_UNITS, UnitState, UnitStop, capture, depends_on_quorate, failure_text,
-    has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
+    has_no_parts, missing, outlives, processes_in, signal_all, stamp, starts_at_boot, stdout,
+    succeeds,
 };
 use crate::runner::examination::may_be_on_volume;
 
@@ -74,6 +75,24 @@ pub(super) fn states(name: &str) -> Result<Vec<(String, UnitState)>, String> {
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
     Ok(Family::of(name)?.remainder()?.is_none())
+}
+
+/// The full names of the unit and its parts.
+pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
+    Ok(Family::of(name)?.members.into_iter().map(|member| member.name).collect())
+}
+
+/// What changes when the inactive service `name` starts; none for other units.
+///
+/// systemd keeps a link in /run/systemd/units from a service's first process to its end
+/// (`unit_export_state_files` in src/core/unit.c), and each reload replaces the directory of
+/// generated units. No file shows that an active service is stopping, or that a socket listens.
+pub(super) fn traces(name: &str) -> Option<String> {
+    let units = Path::new("/run/systemd/units");
+    let changes = stamp(units)?;
+    let is_active = units.join(format!("invocation:{name}")).is_symlink();
+    let reloads = stamp("/run/systemd/generator");
+    (name.ends_with(".service") && !is_active).then(|| format!("{changes:?} {reloads:?}"))
 }
 
 pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {

@@ -19,6 +19,7 @@ mod sd_notify;
 mod service_hook_inits;
 mod shipped_services;
 mod service_hook;
+mod unit_cost;
 mod unit_logs;
 mod unit_parts;
 

@@ -1,6 +1,7 @@
 //! The hook `service` under three real inits, each in a container of its own. The processes are
 //! counted.
 
+use super::eventually;
 use super::inits::{INITS, Machine, STUBBORN, WILLING, command};
 
 /// Runs a test under every init that there is.
@@ -149,4 +150,24 @@ fn a_service_whose_process_openrc_does_not_know_is_left_to_its_own_stop() {
     machine.write("run/enough", "");
     told(&machine, "shop within 60000 backup backup cluster");
     assert_eq!(machine.count("shop"), 0);
+}
+
+/// OpenRC starts a unit again by itself, for example after a restart of the network.
+#[test]
+fn a_unit_that_openrc_is_starting_is_stopped_by_its_script_once_it_has_started() {
+    let Some(machine) = Machine::alone("openrc") else { return };
+    machine.define("shop", WILLING);
+    // The start lasts until the hook has asked for the status three times.
+    let functions = "status() { echo >>/run/asked; default_status; }\n\
+                     start_post() { : >/run/asked; touch /run/starting\n\
+                     until [ $(wc -l </run/asked) -ge 3 ]; do sleep 0.1; done; }\n\
+                     stop_pre() { touch /run/stopped-by-script; }\n";
+    machine.write("etc/conf.d/shop", functions);
+    machine.write("begin", "#!/bin/sh\nsetsid rc-service shop start >/dev/null 2>&1 &\n");
+    machine.must("/begin");
+    eventually("the unit is starting", || machine.file("run/starting").exists());
+
+    told(&machine, "shop within 60000 backup backup cluster");
+    assert_eq!(machine.count("shop"), 0);
+    assert!(machine.file("run/stopped-by-script").exists());
 }
