@@ -1,7 +1,7 @@
-"""A virtual machine with a hardware watchdog (i6300esb) that takes orders; qemu resets it for real.
+"""A virtual machine that takes orders. It may have a hardware watchdog (i6300esb), which qemu obeys.
 
-Its kernel and its shell are Debian's, unpacked into target/reset and never installed here. Its disk
-outlives a reset, what it only had in memory does not.
+Its kernel, its shell and runit are Debian's, unpacked into target/reset and never installed here. Its
+disk outlives a reset or a power cut, what it only had in memory does not.
 """
 
 import atexit
@@ -21,15 +21,17 @@ UNPACKED = ROOT / "target/reset"
 # In this order; what they need comes first by itself.
 MODULES = ["virtio_pci", "virtio_net", "virtio_blk", "virtio_console"]
 # The file system asks for the sum at run time only.
-MODULES += ["crc32c_generic", "ext4", "i6300esb"]
-MEMORY_MIB = 192
-DISK_MIB = 32
+MODULES += ["crc32c_generic", "ext4", "inet_diag", "tcp_diag"]
+# These are loaded only on request.
+WATCHDOGS = ["i6300esb", "softdog"]
+RUNIT = ["chpst", "runsv", "runsvdir", "sv", "svlogd"]
+DISK_MIB = 512
 # What the machine says when an order is done, followed by the order's exit code.
 DONE = "\x04"
 
 INIT = """#!/bin/sh
 /bin/busybox --install -s /bin
-mkdir -p /proc /sys /dev /run /node
+mkdir -p /proc /sys /dev /run /tmp /node
 mount -t proc none /proc
 mount -t sysfs none /sys
 mount -t devtmpfs none /dev
@@ -40,6 +42,7 @@ ip address add {address}/24 dev eth0
 ip link set eth0 up
 mount -t ext4 /dev/vda /node
 for port in /sys/class/virtio-ports/*; do ln -s "${{port##*/}}" "/dev/$(cat "$port/name")"; done
+[ ! -e /boot.sh ] || sh /boot.sh
 exec 3<>/dev/orders
 printf 'up {done}0\\n' >&3
 while read -r order <&3; do
@@ -55,8 +58,8 @@ def boot_ns():
 
 
 def unpack():
-    """Gets the newest kernel and busybox of this machine's Debian, once."""
-    if (UNPACKED / "busybox").exists():
+    """Gets the newest kernel, busybox and runit of this machine's Debian, once."""
+    if (UNPACKED / "busybox").exists() and (UNPACKED / "runit").exists():
         return
     shutil.rmtree(UNPACKED, ignore_errors=True)
     new = UNPACKED / "new"
@@ -67,14 +70,17 @@ def unpack():
         fail("apt knows no linux-image-amd64: run apt-get update on a Debian of this processor")
     # As root: nobody else may write here.
     download = ["apt-get", "download", "-qq", "-o", "APT::Sandbox::User=root"]
-    run(*download, image[0], "busybox-static", cwd=new)
+    run(*download, image[0], "busybox-static", "runit", cwd=new)
     for package in new.glob("*.deb"):
         run("dpkg", "-x", package, new / "files")
     modules = next(new.glob("files/lib/modules/*"))
     (UNPACKED / "modules").mkdir()
-    for name in in_order(modules):
+    for name in in_order(modules, [*MODULES, *WATCHDOGS]):
         shutil.copy(found(modules, name), UNPACKED / "modules")
     shutil.copy(next(new.glob("files/boot/vmlinuz-*")), UNPACKED / "kernel")
+    (UNPACKED / "runit").mkdir()
+    for name in RUNIT:
+        shutil.copy(next(new.glob(f"files/**/*bin/{name}")), UNPACKED / "runit")
     shutil.copy(new / "files/bin/busybox", UNPACKED / "shell")
     shutil.rmtree(new)
     # The last one, so that its being there says that all are.
@@ -95,8 +101,8 @@ def found(folder, name):
     return file or fail(f"the kernel has no module {name}")
 
 
-def in_order(folder):
-    """The names of the modules, each after those that it needs."""
+def in_order(folder, wanted):
+    """The names of the `wanted` modules, each after those that it needs."""
     order = []
 
     def add(name):
@@ -108,7 +114,7 @@ def in_order(folder):
                 add(need)
         order.append(name)
 
-    for name in MODULES:
+    for name in wanted:
         add(name)
     return order
 
@@ -146,10 +152,14 @@ class Lines(threading.Thread):
 
 
 class Guest:
-    """The machine. `files` are more of (name, mode, bytes) for its memory."""
+    """The machine. `timeout` is that of its hardware watchdog, or None for a machine without one.
+    `files` are more of (name, mode, bytes) for its memory; a `boot.sh` among them runs at each boot."""
 
-    def __init__(self, place, address, timeout, files):
+    def __init__(self, place, address, timeout, files, memory_mib=192):
         self.place = Path(place)
+        self.has_watchdog = timeout is not None
+        self.memory_mib = memory_mib
+        self.hardware_address = f"52:54:00:00:00:{int(address.split('.')[-1]):02x}"
         self.make_disk()
         self.make_memory(address, timeout, files)
         self.qemu = None
@@ -162,7 +172,7 @@ class Guest:
 
     def make_memory(self, address, timeout, files):
         folder = UNPACKED / "modules"
-        order = in_order(folder)
+        order = in_order(folder, [*MODULES, "i6300esb"] if self.has_watchdog else MODULES)
         options = {"i6300esb": f" heartbeat={timeout}"}
         names = {name: found(folder, name) for name in order}
         lines = [f"{names[name].stem}{options.get(name, '')}\n" for name in order]
@@ -185,13 +195,15 @@ class Guest:
     def start(self, tap, patience):
         """Boots it; returns when it takes orders. So long may it take over each."""
         line = ["qemu-system-x86_64", "-accel", "kvm" if has_kvm() else "tcg", "-nodefaults"]
-        line += ["-m", MEMORY_MIB, "-display", "none"]
+        line += ["-m", self.memory_mib, "-display", "none"]
         line += ["-kernel", UNPACKED / "kernel", "-initrd", self.memory]
-        line += ["-append", "console=ttyS0 quiet panic=-1 mitigations=off"]
+        # Without no_timer_check, the kernel panics if this machine is busy during its boot.
+        line += ["-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check"]
         line += ["-serial", f"file:{self.place}/console"]
-        line += ["-device", "i6300esb", "-action", "watchdog=reset"]
+        if self.has_watchdog:
+            line += ["-device", "i6300esb", "-action", "watchdog=reset"]
         line += ["-netdev", f"tap,id=net,ifname={tap},script=no,downscript=no"]
-        line += ["-device", "virtio-net-pci,netdev=net,romfile="]
+        line += ["-device", f"virtio-net-pci,netdev=net,mac={self.hardware_address},romfile="]
         line += ["-drive", f"file={self.disk},format=raw,if=none,id=disk"]
         line += ["-device", "virtio-blk-pci,drive=disk", "-device", "virtio-serial-pci"]
         doors = {name: self.place / name for name in ("orders", "lines", "qmp")}

@@ -7,10 +7,12 @@ from pathlib import Path
 from .process import fail
 
 
-def line(place: Path, address: str, *settings: str) -> list[str]:
-    """The command that starts a backup for `address`, with these further lines in its VRRP instance."""
+def line(place: Path, address: str, *settings: str, before: str = "") -> list[str]:
+    """The command that starts a backup for `address`, with these further lines in its VRRP instance, and
+    the text `before` that."""
     lines = ["state BACKUP", "nopreempt", "interface wire", "virtual_router_id 7", *settings]
-    return line_for(place, "\n".join(["vrrp_instance bench {", *lines, "virtual_ipaddress {", address, "}", "}", ""]))
+    instance = ["vrrp_instance bench {", *lines, "virtual_ipaddress {", address, "}", "}", ""]
+    return line_for(place, "\n".join([before, *instance]))
 
 
 def line_for(place: Path, configuration: str) -> list[str]:
