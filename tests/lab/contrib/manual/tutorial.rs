@@ -1,5 +1,9 @@
 //! Plays the tutorial on three machines with real inits, one of each kind, that share a network.
 //! Nothing of quorate is simulated. A shell stands in for nginx, and a fourth machine for ntfy.
+//!
+//! A hidden line of the page lengthens `timing.stop`. On a busy host, OpenRC needs more than the
+//! default time to stop nginx. The unplugged master then rightly raises an alarm, which `doctor`
+//! shows for an hour.
 
 use std::os::unix::fs::MetadataExt;
 use std::{fs, thread};
