@@ -71,13 +71,15 @@ fn the_past_is_told_with_every_change_of_the_master() {
 fn the_document_is_told_without_keys_disks_invitations_and_comments() {
     let (mut cluster, bravo) = with_master(3);
     let body = cluster.node("alpha").ask(&["show"]).printed();
-    let noted = body.replace("nodes:\n", "# the safe's number is 4711\nnodes:\n");
+    // Not a number: the pages are full of random ids and durations that could contain one.
+    let comment = "confidential";
+    let noted = body.replace("nodes:\n", &format!("# {comment}\nnodes:\n"));
     let file = cluster.place().join("next.yaml");
     std::fs::write(&file, noted).unwrap();
     cluster.node("alpha").ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
     let token = cluster.node("alpha").ask(&["invite"]).printed();
     let body = cluster.node("alpha").ask(&["show"]).printed();
-    assert!(body.contains("4711") && body.contains("invites"), "{body}");
+    assert!(body.contains(comment) && body.contains("invites"), "{body}");
     let page = eventually("bravo has it", || {
         let page = get(&bravo, "/config");
         (page.json()["revision"].as_u64()? == 3).then_some(page)
@@ -88,7 +90,7 @@ fn the_document_is_told_without_keys_disks_invitations_and_comments() {
     let secrets: Vec<&str> = body
         .split(['"', '{', '}', ',', ' '])
         .filter(|word| word.len() > 30 && !page.json()["id"].as_str().unwrap().contains(word))
-        .chain(["4711", token.trim()])
+        .chain([comment, token.trim()])
         .collect();
     assert!(secrets.len() > 7, "keys, disks and an invitation: {secrets:?}");
     for path in ["/", "/config", "/status", "/cluster", "/history", "/master"] {
