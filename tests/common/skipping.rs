@@ -12,7 +12,7 @@ const STRICT: &str = "QUORATE_CI";
 
 pub const NO_CELLS: &str = "the whole matrix runs only with CONTAINMENT=all";
 pub const NO_OLD_RELEASE: &str =
-    "it needs a release before 0.8.0: run contrib/lab/upgrade REVISION";
+    "it needs a release before 0.8.0: run tests/tools/lab/upgrade REVISION";
 pub const NO_OOM_SCORE: &str = "lowering oom_score_adj needs CAP_SYS_RESOURCE";
 
 /// The only skips that pass under [`STRICT`]: each of these tests, for this reason.

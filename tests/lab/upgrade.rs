@@ -1,7 +1,7 @@
 //! Rolling upgrades, node by node, as contrib/doc/upgrade.md says.
 //!
 //! The older build is each of the two previous minor releases, or the revision given to
-//! `contrib/lab/upgrade`. The state files of the first published build are kept here, and must
+//! `tests/tools/lab/upgrade`. The state files of the first published build are kept here, and must
 //! always open.
 
 mod in_use;
@@ -24,7 +24,7 @@ use crate::support::polling::eventually;
 use crate::support::shop::{Shop, has_recorded_delivery};
 use crate::support::skipping::{NO_OLD_RELEASE, skip};
 
-/// The program of the revision that was given to `contrib/lab/upgrade`.
+/// The program of the revision that was given to `tests/tools/lab/upgrade`.
 fn chosen_build() -> Option<PathBuf> {
     std::env::var_os("QUORATE_OTHER_BINARY").map(PathBuf::from)
 }

@@ -2,7 +2,7 @@
 //!
 //! A line is `BOOT_NS EVENT TERM UNTIL_NS NODE PID [KEY=VALUE...]`. After a `begin` or an `extend`,
 //! the node may act until `UNTIL_NS` or until the next line of its process, whichever is first. A
-//! `release` by its next process ends that term too. `contrib/chaos/acting.py` has the same rules.
+//! `release` by its next process ends that term too. `tests/tools/chaos/acting.py` has the same rules.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Fault injection: a library between a daemon and the kernel that breaks its disk and changes its
 //! clocks.
 //!
-//! `contrib/chaos/shim/faults.c` lists the faults.
+//! `tests/tools/chaos/shim/faults.c` lists the faults.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -86,7 +86,7 @@ fn build() -> Result<PathBuf, String> {
     if run(&[], ["sh", "-c", "command -v cc"]).code != 0 {
         return Err("there is no C compiler, `cc`".to_owned());
     }
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("contrib/chaos/shim/faults.c");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/tools/chaos/shim/faults.c");
     let place = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let built = place.join(format!("faults-{}.so", std::process::id()));
     let library = place.join("faults.so");

@@ -133,14 +133,14 @@ fn other_evidence() -> BTreeSet<String> {
     add("sim: mutant ", variants("src/protocol/tests/sim/missing.rs", "enum Missing {"));
     add("sim: script ", strings("src/protocol/tests/sim/scripts.rs", "const SCRIPTS", "\n];\n"));
     for part in ["plan", "children", "hooks"] {
-        add("chaos: ", strings(&format!("contrib/chaos/{part}.py"), "\nKINDS = {", "\n}\n"));
+        add("chaos: ", strings(&format!("tests/tools/chaos/{part}.py"), "\nKINDS = {", "\n}\n"));
     }
     let names = |folder: &str| {
         let files = all_files(folder).into_iter();
         files.map(|file| file.path[folder.len() + 1..].trim_end_matches(".md").to_owned()).collect()
     };
     add("transcript ", names("tests/transcripts"));
-    add("lab: ", names("contrib/lab"));
+    add("lab: ", names("tests/tools/lab"));
     known
 }
 

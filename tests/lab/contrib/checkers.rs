@@ -90,7 +90,7 @@ fn logs_that_cannot_tell_prove_nothing() {
     is_refused(&["10 open 0 0 alpha 7 boot=b\n"], 2, "masterships: 0");
 }
 
-/// The exit code of `contrib/chaos/overlap` that stands for these faults.
+/// The exit code of `tests/tools/chaos/overlap` that stands for these faults.
 fn code_of(faults: &[Fault]) -> i32 {
     let is_violation =
         |fault: &Fault| matches!(fault, Fault::TwoMasters { .. } | Fault::TermDoesNotRise { .. });

@@ -246,7 +246,7 @@ fn edits_from_all_nodes_under_faults_have_one_order() {
     assert!(!lie.is_linearizable());
 }
 
-/// With `EDITS_RECORD=FILE` the records in that file, one a line, as contrib/chaos leaves them.
+/// With `EDITS_RECORD=FILE` the records in that file, one a line, as tests/tools/chaos leaves them.
 #[test]
 fn kept_records_of_edits_have_one_order() {
     let kept =

@@ -1,4 +1,4 @@
-//! Runs the checkers that contrib/chaos uses too: for acting logs, and for the records of programs.
+//! Runs the checkers that tests/tools/chaos uses too: for acting logs, and for the records of programs.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -6,8 +6,8 @@ use std::path::Path;
 use super::host::python;
 use crate::support::command::run;
 
-const OVERLAP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/chaos/overlap");
-const INTERLEAVED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/chaos/interleaved");
+const OVERLAP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/chaos/overlap");
+const INTERLEAVED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/chaos/interleaved");
 
 /// How the checker ended.
 #[derive(Debug)]

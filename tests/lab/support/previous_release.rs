@@ -1,4 +1,4 @@
-//! The programs of earlier releases, built from their commits by `contrib/lab/previous-release`.
+//! The programs of earlier releases, built from their commits by `tests/tools/lab/previous-release`.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -9,7 +9,7 @@ use crate::support::skipping::skip;
 /// The releases from which contrib/doc/upgrade.md promises a rolling upgrade.
 pub(crate) const SUPPORTED: [&str; 2] = ["0.11.0", "0.10.0"];
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/previous-release");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/previous-release");
 /// The script's exit code if git does not have the commit.
 const UNAVAILABLE: i32 = 69;
 

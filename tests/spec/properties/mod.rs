@@ -4,11 +4,11 @@
 //!
 //! ```text
 //! seeds, words ──► mutation (cargo test, seeded)   ──┐
-//!              └─► libFuzzer (contrib/.fuzz, guided)─┴─► Target::check: panics on a broken promise
+//!              └─► libFuzzer (tests/tools/.fuzz, guided)─┴─► Target::check: panics on a broken promise
 //! ```
 //!
 //! A check answers whether the parser took the bytes, so that a search can show that it saw both
-//! sides. `contrib/.fuzz` compiles this folder by its path; the tests in it stay here.
+//! sides. `tests/tools/.fuzz` compiles this folder by its path; the tests in it stay here.
 
 use test_common::{any, sample};
 

@@ -1,7 +1,7 @@
 //! Runs every target on its seeds, on inputs that a fuzzer once found, and on thousands of
 //! mutations of both.
 //!
-//! The mutations are seeded, so each run tries the same. `contrib/.fuzz` searches further.
+//! The mutations are seeded, so each run tries the same. `tests/tools/.fuzz` searches further.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -112,7 +112,7 @@ fn kept() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/spec/properties/kept")
 }
 
-/// Inputs that `contrib/.fuzz` found to reach code nothing else did.
+/// Inputs that `tests/tools/.fuzz` found to reach code nothing else did.
 fn kept_for(target: Target) -> Vec<Vec<u8>> {
     let Ok(folder) = kept().join(target.name).read_dir() else { return Vec::new() };
     let mut paths: Vec<_> = folder.map(|entry| entry.expect("it can be read").path()).collect();

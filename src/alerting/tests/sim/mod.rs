@@ -2,7 +2,7 @@
 //! rules. Election and register are reduced to what the other simulator shows of them: one master
 //! at a time, and a committed record that is never lost.
 //!
-//! `contrib/sim/sweep 1..200001 --monitor` runs many seeds; `MONITOR_SEEDS=7..8` selects seeds for
+//! `tests/tools/sim/sweep 1..200001 --monitor` runs many seeds; `MONITOR_SEEDS=7..8` selects seeds for
 //! `cargo test every_seed`.
 
 pub(crate) mod edits;

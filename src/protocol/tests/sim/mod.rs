@@ -10,7 +10,7 @@
 //! ```
 //!
 //! - `cargo test sim` runs a few hundred seeds and every mutant.
-//! - `contrib/sim/sweep 1..100000` runs many, with progress, and goes on where it was stopped.
+//! - `tests/tools/sim/sweep 1..100000` runs many, with progress, and goes on where it was stopped.
 //! - `SIM_OPERATORS=1 SIM_SEEDS=1..50001 cargo test sim::sweep::a_thousand` runs only the seeds in
 //!   which clusters are founded and recovered by hand.
 //! - `SIM_SEED=17 cargo test sim::replay -- --nocapture` runs one again.

@@ -1,5 +1,5 @@
 //! The recipe for Docker Compose of services.md, with real Docker on machines with systemd.
-//! contrib/lab/compose does the work, and has more faults.
+//! tests/tools/lab/compose does the work, and has more faults.
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
@@ -10,7 +10,7 @@ fn a_former_master_stops_its_containers_whatever_has_become_of_the_compose_file(
     if require(&["mmdebstrap", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none() {
         return;
     }
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/compose");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/compose");
     let faults = ["renamed_service", "typo", "anonymous_volume", "reboot"];
     let printed = run(&[], [script, QUORATE].into_iter().chain(faults)).printed();
     assert!(printed.contains("ok: 4 faults"), "{printed}");

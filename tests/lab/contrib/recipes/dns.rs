@@ -1,4 +1,4 @@
-//! The pair of DNS servers of dns.md, on machines with systemd. contrib/lab/dns does the work.
+//! The pair of DNS servers of dns.md, on machines with systemd. tests/tools/lab/dns does the work.
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
@@ -9,7 +9,7 @@ fn nodes_that_use_their_own_floating_name_server_resolve_names_after_each_fault(
     if require(&["dnsmasq", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none() {
         return;
     }
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/dns");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/dns");
     let printed = run(&[], [script, QUORATE]).printed();
     assert!(printed.contains("ok: 4 faults"), "{printed}");
 }

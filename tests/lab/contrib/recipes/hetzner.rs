@@ -1,4 +1,4 @@
-//! The recipe of contrib/hetzner on three nodes, against a mock of the API. contrib/lab/hetzner
+//! The recipe of contrib/hetzner on three nodes, against a mock of the API. tests/tools/lab/hetzner
 //! does the work, and has more cases.
 
 use super::inits::Machine;
@@ -11,7 +11,7 @@ fn a_floating_ip_follows_the_master_despite_errors_and_a_late_request() {
     if require(&["python3", "nft"]).is_none() || Machine::alone("systemd").is_none() {
         return;
     }
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/hetzner");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/hetzner");
     let printed =
         run(&[], [script, QUORATE, "id_of_another_server", "errors", "late_request"]).printed();
     assert!(printed.contains("ok: 3 cases"), "{printed}");

@@ -1,4 +1,4 @@
-//! A container whose process 1 is a real init, made by contrib/lab/init.
+//! A container whose process 1 is a real init, made by tests/tools/lab/init.
 //!
 //! Where none can be made, the tests are skipped with one visible line.
 
@@ -50,7 +50,7 @@ impl Machine {
     ) -> Option<Self> {
         require(&["ip"])?;
         await_room();
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/init");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/init");
         let mut line = prefix.to_vec();
         line.extend([script, init].map(str::to_owned));
         line.extend(folders.iter().map(|folder| folder.display().to_string()));

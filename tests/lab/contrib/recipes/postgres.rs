@@ -1,5 +1,5 @@
 //! The recipe of contrib/postgres, typed from its page on three machines with systemd.
-//! contrib/lab/postgres does the work, and has many more faults.
+//! tests/tools/lab/postgres does the work, and has many more faults.
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
@@ -12,7 +12,7 @@ fn postgresql_keeps_every_commit_through_a_crowded_transfer_a_lost_primary_and_m
     {
         return;
     }
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/postgres");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/postgres");
     let faults = [
         "full_connections",
         "lagging_standby",

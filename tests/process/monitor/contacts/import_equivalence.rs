@@ -1,4 +1,4 @@
-//! Where gatus, blackbox exporter and QUptime have other rules than quorate. contrib/lab/imports runs
+//! Where gatus, blackbox exporter and QUptime have other rules than quorate. tests/tools/lab/imports runs
 //! the originals on the samples whose names end with `-differences`.
 
 use std::path::Path;

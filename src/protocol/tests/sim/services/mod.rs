@@ -12,7 +12,7 @@
 //! ```
 //!
 //! Clocks, the daemon's disk and membership do not fail here; the simulator of the election covers
-//! those. `contrib/sim/sweep 1..100001 --services` runs many seeds.
+//! those. `tests/tools/sim/sweep 1..100001 --services` runs many seeds.
 //! `SERVICE_SEEDS=7..8 cargo test sim::services::every_seed -- --nocapture` traces one.
 //! With `SERVICE_UNATTENDED=1`, only the unattended seeds run.
 

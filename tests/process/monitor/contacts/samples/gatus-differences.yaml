@@ -1,4 +1,4 @@
-# Endpoints for which gatus has other rules than quorate. contrib/lab/imports/run compares both on this file.
+# Endpoints for which gatus has other rules than quorate. tests/tools/lab/imports/run compares both on this file.
 alerting:
   slack:
     webhook-url: https://chat.example.net/all

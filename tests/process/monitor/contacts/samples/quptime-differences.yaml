@@ -1,4 +1,4 @@
-# Checks for which QUptime has other rules than quorate. contrib/lab/imports/run compares both on this file.
+# Checks for which QUptime has other rules than quorate. tests/tools/lab/imports/run compares both on this file.
 resolvers: [192.0.2.53, ns.example.net]
 checks:
   - {id: c1, name: shop, type: http, target: "https://shop.example.net/", body_match: basket, alert_ids: [mail]}

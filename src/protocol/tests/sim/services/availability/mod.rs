@@ -131,7 +131,7 @@ impl AddAssign for Harm {
     }
 }
 
-/// `contrib/sim/sweep` adds these numbers up.
+/// `tests/tools/sim/sweep` adds these numbers up.
 impl fmt::Display for Harm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(

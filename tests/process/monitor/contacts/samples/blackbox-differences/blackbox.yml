@@ -1,4 +1,4 @@
-# Modules for which the exporter has other rules than quorate. contrib/lab/imports/run compares both on this directory.
+# Modules for which the exporter has other rules than quorate. tests/tools/lab/imports/run compares both on this directory.
 modules:
   http_2xx: {prober: http}
   default: {prober: http, http: {valid_status_codes: [200, 302, 2000], preferred_ip_protocol: ip4}}
