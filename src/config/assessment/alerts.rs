@@ -38,8 +38,8 @@ impl Assessment<'_> {
             }
             self.add(finding);
         }
-        if let Some(message) = outdated_voters(self.status) {
-            self.add(finding(&ObstacleReport::new(Code::CannotMonitor, Effect::Risk, message)));
+        if let Some(obstacle) = outdated_release(self.status) {
+            self.add(finding(&obstacle));
         }
         // A target is no part of the cluster, and has an incident of its own.
         if let Some(message) =
@@ -87,14 +87,11 @@ fn clause(first: &[String], total: usize, of_one: &str, of_several: &str) -> Opt
 
 /// The finding about something that keeps a node from probing or alerting.
 pub fn finding(obstacle: &ObstacleReport) -> Finding {
-    let ObstacleReport { code, message, effect } = obstacle;
+    let ObstacleReport { code, message, title, effect } = obstacle;
     let Some(code) = code.known() else {
-        return Finding::new(
-            Weight::Warning,
-            Code::NewerWords,
-            message,
-            "use the daemon's release",
-        );
+        let advice = "use the daemon's release";
+        let finding = Finding::new(Weight::Warning, Code::NewerWords, message, advice);
+        return Finding { title: title.clone(), ..finding };
     };
     let weight = if matches!(code, Code::NoAlerts | Code::ContactBroken | Code::SecretMissing) {
         Weight::Problem
@@ -105,11 +102,16 @@ pub fn finding(obstacle: &ObstacleReport) -> Finding {
     } else {
         Weight::Warning
     };
-    Finding { effect: *effect, ..Finding::new(weight, code, message, code.row().advice) }
+    let finding = Finding::new(weight, code, message, code.row().advice);
+    Finding { title: title.clone(), effect: *effect, ..finding }
 }
 
 /// Names the voters of a release before 0.5, if there are any, and what follows from it (R44).
 pub fn outdated_voters(status: &StatusReport) -> Option<String> {
+    outdated_release(status).map(|obstacle| obstacle.message)
+}
+
+fn outdated_release(status: &StatusReport) -> Option<ObstacleReport> {
     let outdated = status.peers.iter().filter(|peer| peer.votes() && is_outdated(peer));
     let mut nodes: Vec<&str> = outdated.map(|peer| peer.id.as_str()).collect();
     if predates_monitoring(&status.version) {
@@ -118,11 +120,10 @@ pub fn outdated_voters(status: &StatusReport) -> Option<String> {
     if nodes.is_empty() {
         return None;
     }
-    Some(format!(
-        "a release before 0.5 runs on {}: such a node votes, but neither probes nor becomes \
-         master while cluster.yaml has checks or contacts",
-        names::listed(&nodes)
-    ))
+    let message = format!("a release before 0.5 runs on {}", names::listed(&nodes));
+    let detail = ": such a node votes, but neither probes nor becomes master while cluster.yaml \
+                  has checks or contacts";
+    Some(ObstacleReport::new(Code::CannotMonitor, Effect::Risk, message).with_detail(detail))
 }
 
 fn is_outdated(peer: &PeerReport) -> bool {

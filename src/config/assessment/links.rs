@@ -109,10 +109,10 @@ impl<'a> Assessment<'a> {
             deviant = vec![&self.status.node];
         }
         for id in &deviant {
-            let message =
-                format!("the clock of {id} runs at a different rate, so {id} does not count");
+            let message = format!("the clock of {id} runs at a different rate");
+            let detail = format!(", so {id} does not count");
             let advice = format!("check the time daemon and the hypervisor of {id}");
-            self.add(Finding::fault(Code::ClockOff, message, advice).on(id));
+            self.add(Finding::fault(Code::ClockOff, message, advice).with_detail(&detail).on(id));
         }
         deviant
     }

@@ -87,7 +87,7 @@ impl Assessment<'_> {
              log; or clean up by hand, then {}",
             self.confirmation(id)
         );
-        Some(Finding::outage(code, message, advice))
+        Some(Finding::outage(code, message, advice).with_title(format!("{id} has not cleaned up")))
     }
 
     /// How to confirm that `id` runs nothing. Only the master accepts the confirmation.
@@ -111,7 +111,7 @@ impl Assessment<'_> {
         if let Some(why) = &status.ranking.lag_blocker {
             let advice =
                 "bring the last master back, or accept the loss: quorate transfer NODE --force";
-            return Finding::outage(code, format!("No master: {why}"), advice);
+            return Finding::outage(code, "No master", advice).with_detail(&format!(": {why}"));
         }
         if !status.ranking.automatic {
             let setting =
@@ -123,14 +123,12 @@ impl Assessment<'_> {
         }
         let has_waited = status.since_ms >= 4 * status.dead_after_ms;
         if !has_waited || status.quiet_left_ms.is_some() {
-            return Finding::risk(code, "No master yet: an election is under way", "wait a moment");
+            let finding = Finding::risk(code, "No master yet", "wait a moment");
+            return finding.with_detail(": an election is under way");
         }
         let finding = match status.blockers.first() {
-            Some(why) => Finding::outage(
-                code,
-                format!("No master: {why}"),
-                "quorate explain who shows each node",
-            ),
+            Some(why) => Finding::outage(code, "No master", "quorate explain who shows each node")
+                .with_detail(&format!(": {why}")),
             None => {
                 Finding::outage(code, "No master", "quorate events shows why no election succeeds")
             }

@@ -173,7 +173,8 @@ impl<'a> Assessment<'a> {
         self.found.push(finding);
     }
 
-    /// Adds a finding whose message still lacks its first words, `subject`.
+    /// Adds a finding whose message still lacks its first words, `subject`. A title is not
+    /// changed, so it has to be complete.
     fn add_with_subject(&mut self, subject: &str, mut finding: Finding) {
         let message = format!("{subject} {}", finding.message);
         let predicate = std::mem::replace(&mut finding.message, message);

@@ -1,5 +1,6 @@
 //! The reports of daemons before 0.10, which have sentences in place of states, and no findings.
-//! These are the only texts that are interpreted; their releases no longer change.
+//! Their releases no longer change. The only other texts that are interpreted are those of
+//! [`first_clause`], which an earlier release may have written.
 
 use super::SelfReports;
 use crate::wire::control::{LinkState, StatusReport};
@@ -59,6 +60,14 @@ pub fn interpret(status: &mut StatusReport) {
     {
         status.summary = Some(summary);
     }
+}
+
+/// The title for a problem that is stored or reported only as a sentence: a finding of release
+/// 0.12 or older, a doubt about a node's identity, or an obstacle of the service runner. None if
+/// the sentence has only one clause.
+pub fn first_clause(sentence: &str) -> Option<String> {
+    let ends = [": ", "; ", ", so "].into_iter().filter_map(|it| sentence.find(it));
+    ends.min().map(|end| sentence[..end].to_owned())
 }
 
 fn link_state(link: &str) -> LinkState {

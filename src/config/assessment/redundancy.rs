@@ -59,13 +59,15 @@ impl<'a> Assessment<'a> {
         let mut heirs = self.possible_masters();
         heirs.retain(|id| *id != master.id);
         if voters < 3 || heirs.is_empty() {
-            let message = match voters {
-                1 => format!("{} is the only voter, so nothing takes over if it fails", master.id),
-                2 => "2 voters tolerate no failure".to_owned(),
-                _ => format!("no node but {} may be master", master.id),
-            };
             let advice = "two machines and a witness tolerate one failure";
-            self.add(Finding::expected(Code::OneFailure, message, advice));
+            let expected = |message: &str| Finding::expected(Code::OneFailure, message, advice);
+            let finding = match voters {
+                1 => expected(&format!("{} is the only voter", master.id))
+                    .with_detail(", so nothing takes over if it fails"),
+                2 => expected("2 voters tolerate no failure"),
+                _ => expected(&format!("no node but {} may be master", master.id)),
+            };
+            self.add(finding);
         } else {
             self.check_single_failures(voters);
         }
@@ -168,8 +170,8 @@ impl<'a> Assessment<'a> {
             let finding = if self.survives_loss_of(through, voters) {
                 Finding::new(Weight::Notice, Code::VoteRelayed, cause, advice)
             } else {
-                let message = format!("no node could take over if {through} failed: {cause}");
-                Finding::risk(Code::VoteRelayed, message, advice)
+                let message = format!("no node could take over if {through} failed");
+                Finding::risk(Code::VoteRelayed, message, advice).with_detail(&format!(": {cause}"))
             };
             self.add(finding);
         }
@@ -201,5 +203,6 @@ impl<'a> Assessment<'a> {
 fn failover_risk(why: &str) -> Finding {
     let advice = "repair the replication or the service on the other nodes; quorate explain who \
                   shows each of them";
-    Finding::risk(Code::FailoverRisk, format!("a failover is at risk: {why}"), advice)
+    Finding::risk(Code::FailoverRisk, "a failover is at risk", advice)
+        .with_detail(&format!(": {why}"))
 }

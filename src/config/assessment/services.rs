@@ -93,7 +93,7 @@ impl Assessment<'_> {
                 let finding = Finding::fault(Code::CleanupFailed, subject.message(why), advice);
                 // A unit or a program that is gone cannot be stopped either.
                 let cause = self.find_of(name, id, &[Code::StartWouldFail]);
-                finding.of(name).on(id).because(cause)
+                finding.with_title(subject.title_of_failed_stop()).of(name).on(id).because(cause)
             }
             ServiceProblem::Unreachable => {
                 let link = self.find_on(&self.status.node, &[Code::LinkDead]);
@@ -128,6 +128,7 @@ impl Assessment<'_> {
         if !is_starting && subject.node.state.is_some_and(|it| it != ServiceState::Idle) {
             let advice = format!("correct its `stop`, then run quorate service restart {name}");
             return Finding::risk(Code::CleanupFailed, subject.message(why), advice)
+                .with_title(subject.title_of_failed_stop())
                 .of(name)
                 .on(id);
         }
@@ -159,20 +160,21 @@ impl Assessment<'_> {
         let status = self.status;
         for service in &status.services {
             let name = &service.name;
-            let subject = format!("service {name}:");
+            let title = format!("service {name}");
+            let subject = format!("{title}:");
             let master = status.master.as_ref().map(|it| it.id.as_str());
             let place = service.node.as_deref().or(master).unwrap_or("the master");
             if let Some(mut finding) = self.unavailability(service, place) {
                 if finding.needs_action() {
                     finding = finding.because(self.cause_of_outage(name, place));
                 }
-                self.add_with_subject(&subject, finding.of(name));
+                self.add_with_subject(&subject, finding.with_title(&title).of(name));
             }
             for warning in &service.warnings {
                 let advice = "see service-reference.md";
                 let finding =
                     Finding::new(Weight::Notice, Code::ServiceMayOverlap, warning, advice);
-                self.add_with_subject(&subject, finding.of(name));
+                self.add_with_subject(&subject, finding.with_title(&title).of(name));
             }
         }
     }
@@ -314,7 +316,12 @@ impl ServiceOnNode<'_> {
 
     fn not_ready(self, topic: &str, why: &str, advice: &str) -> Finding {
         let finding = Finding::risk(Code::ServiceNotReady, self.message(why), advice);
-        finding.about(topic).of(&self.service.name).on(&self.node.node)
+        let title = format!("{} is not eligible to run {}", self.node.node, self.service.name);
+        finding.with_title(title).about(topic).of(&self.service.name).on(&self.node.node)
+    }
+
+    fn title_of_failed_stop(self) -> String {
+        format!("{} has failed to stop on {}", self.service.name, self.node.node)
     }
 
     fn message(self, why: &str) -> String {

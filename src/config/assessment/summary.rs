@@ -21,7 +21,7 @@ pub(super) fn of(status: &StatusReport, predicates: &BTreeMap<String, String>) -
         Effect::Expected | Effect::None => SummaryLevel::Notice,
     };
     let predicate = predicates.get(&first.id);
-    let mut headline = first.title();
+    let mut headline = first.title().to_owned();
     let mut text = causes.explanation(first);
     if let Some(loss) = loss_of_former_master(findings, first)
         && let Some(predicate) = predicate

@@ -1,6 +1,6 @@
 //! Whether every voter can vote, its entry in cluster.yaml is true, and it is fit to be master.
 
-use super::Assessment;
+use super::{Assessment, older};
 use crate::wire::codes::Code;
 use crate::wire::control::{PeerReport, StatusReport};
 use crate::wire::findings::{Finding, Weight};
@@ -16,17 +16,20 @@ pub fn disk(status: &StatusReport, writing_ms: Option<u64>) -> Vec<Finding> {
     let node = &status.node;
     let mut found = Vec::new();
     for why in status.withdrawn.iter().chain(&status.identity_problems) {
-        found.push(Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on(node));
+        let finding = Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on(node);
+        found.push(Finding { title: older::first_clause(why), ..finding });
     }
     let fault = disk_fault(status, writing_ms).map(|it| it.on(node));
     found.extend(fault.clone());
     if let Some(room) = &status.room
         && let Some(why) = &room.scarcity
     {
-        let message = format!("the disk of {node} is nearly full: {why}");
+        let message = format!("the disk of {node} is nearly full");
         let advice = format!("free up space on {node}");
         let cause = if room.refusal.is_some() { fault.as_ref() } else { None };
-        found.push(Finding::risk(Code::SpaceLow, message, advice).on(node).because(cause));
+        let finding =
+            Finding::risk(Code::SpaceLow, message, advice).with_detail(&format!(": {why}"));
+        found.push(finding.on(node).because(cause));
     }
     found
 }
@@ -41,12 +44,13 @@ fn disk_fault(status: &StatusReport, writing_ms: Option<u64>) -> Option<Finding>
     if let Some(room) = &status.room
         && let Some(why) = &room.refusal
     {
-        let message = format!("{node} cannot vote, because its disk refuses writes: {why}");
+        let message = format!("{node} cannot vote, because its disk refuses writes");
         let advice = match room.scarcity {
             Some(_) => format!("free up space on {node}"),
             None => format!("make the state directory of {node} writable, as by a remount"),
         };
-        return Some(Finding::fault(Code::DiskBad, message, advice));
+        let finding = Finding::fault(Code::DiskBad, message, advice);
+        return Some(finding.with_detail(&format!(": {why}")));
     }
     if writing_ms.is_some_and(|ms| ms >= WRITE_STALLED_MS) {
         let message = format!("the disk of {node} does not finish a write");
@@ -90,7 +94,8 @@ impl Assessment<'_> {
             Finding::fault(Code::NodeSilent, message, format!("check quorate on {}", peer.id))
         } else if !peer.said.shares_findings {
             let advice = format!("upgrade {0}, or run quorate doctor on {0}", peer.id);
-            Finding::expected(Code::NotReported, format!("{message}: its release is older"), advice)
+            Finding::expected(Code::NotReported, message, advice)
+                .with_detail(": its release is older")
         } else if self.is_settled(peer) {
             Finding::risk(Code::NotReported, message, format!("run quorate doctor on {}", peer.id))
         } else {
@@ -160,9 +165,7 @@ impl Assessment<'_> {
     pub(super) fn check_fitness(&mut self) {
         let status = self.status;
         if let Some(why) = status.objections.first() {
-            let mut finding = self.not_eligible(&status.node);
-            finding.message += &format!(": {why}");
-            self.add(finding);
+            self.add(self.not_eligible(&status.node).with_detail(&format!(": {why}")));
         }
         for peer in self.voters().filter(|it| it.healthy == Some(false)) {
             self.add(self.not_eligible(&peer.id));
@@ -183,15 +186,17 @@ impl Assessment<'_> {
         let status = self.status;
         self.note_overrides();
         if !status.ranking.automatic && !status.has_maintenance() {
-            let message = "auto_failover is off: nothing replaces the master";
-            self.add(Finding::expected(Code::HeldBack, message, "quorate transfer moves it"));
+            let message = "auto_failover is off";
+            let finding = Finding::expected(Code::HeldBack, message, "quorate transfer moves it");
+            self.add(finding.with_detail(": nothing replaces the master"));
         }
         if !status.needs_restart.is_empty() {
             let node = &status.node;
             let keys = status.needs_restart.join("`, `");
-            let message = format!("node.yaml was changed: restart needed for `{keys}`");
+            let detail = format!(": restart needed for `{keys}`");
             let advice = format!("restart quorate on {node}; a master hands over first");
-            self.add(Finding::expected(Code::NeedsRestart, message, advice).on(node));
+            let finding = Finding::expected(Code::NeedsRestart, "node.yaml was changed", advice);
+            self.add(finding.with_detail(&detail).on(node));
         }
         if let Some(next) = &status.ranking.failback {
             let to = &next.to;
@@ -223,16 +228,18 @@ impl Assessment<'_> {
             let end = end.unwrap_or_default();
             let finding = match &entry.node {
                 Some(id) => {
-                    let message = format!(
-                        "{id} is on standby{end}: it is master only if no other node can be"
-                    );
+                    let message = format!("{id} is on standby{end}");
                     let advice = format!("quorate online {id} ends that");
-                    Finding::expected(Code::HeldBack, message, advice).about("standby").on(id)
+                    Finding::expected(Code::HeldBack, message, advice)
+                        .with_detail(": it is master only if no other node can be")
+                        .about("standby")
+                        .on(id)
                 }
                 None if status.suspended.is_some() => continue,
                 None => {
-                    let message = format!("Maintenance{end}: nothing replaces the master");
+                    let message = format!("Maintenance{end}");
                     Finding::expected(Code::HeldBack, message, "quorate maintenance off ends that")
+                        .with_detail(": nothing replaces the master")
                 }
             };
             self.add(finding);
@@ -261,8 +268,14 @@ impl Assessment<'_> {
 /// alert, "this node" would mean the wrong machine.
 fn with_node_name(finding: &Finding) -> Finding {
     let mut finding = finding.clone();
+    if finding.title.is_none() {
+        // Releases up to 0.12 send no title, and their details do not belong in a headline.
+        finding.title = older::first_clause(&finding.message);
+    }
+
     if let Some(node) = &finding.node {
         finding.message = finding.message.replace("this node", node);
+        finding.title = finding.title.map(|title| title.replace("this node", node));
         finding.advice = finding.advice.replace("this node", node);
     }
     finding

@@ -24,6 +24,10 @@ pub struct Finding {
     pub code: Word<Code>,
     /// The problem.
     pub message: String,
+    /// The problem without its details, for a headline; missing if `message` serves as that.
+    /// Releases up to 0.12 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// What to do about it.
     pub advice: String,
     /// Identifies it for as long as it lasts: its code and its subject.
@@ -97,6 +101,7 @@ impl Finding {
             weight,
             code: code.into(),
             message: message.into(),
+            title: None,
             advice: advice.into(),
             id: code.to_string(),
             effect: Effect::None,
@@ -125,6 +130,19 @@ impl Finding {
     /// An operator has asked for it, or it is over soon.
     pub fn expected(code: Code, message: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { effect: Effect::Expected, ..Self::new(Weight::Notice, code, message, advice) }
+    }
+
+    /// Appends `detail`, which begins with its punctuation, to the message. The message so far
+    /// becomes the title, unless the finding already has one.
+    pub fn with_detail(mut self, detail: &str) -> Self {
+        self.title.get_or_insert_with(|| self.message.clone());
+        self.message.push_str(detail);
+        self
+    }
+
+    /// Sets the title of a finding whose message is not built with [`Self::with_detail`].
+    pub fn with_title(self, title: impl Into<String>) -> Self {
+        Self { title: Some(title.into()), ..self }
     }
 
     /// Distinguishes findings with the same code and subject. The subject is added afterwards.
@@ -165,21 +183,9 @@ impl Finding {
         self.node.as_deref() == Some(node)
     }
 
-    /// Its message without the details, for a subject or a headline. No release sends a title with
-    /// its findings, so the title is defined by the form of a message: it is the first clause.
-    pub fn title(&self) -> String {
-        match (&self.service, &self.node) {
-            (Some(service), Some(node)) if self.is(Code::ServiceNotReady) => {
-                format!("{node} is not eligible to run {service}")
-            }
-            (Some(service), Some(node)) if self.is(Code::CleanupFailed) => {
-                format!("{service} has failed to stop on {node}")
-            }
-            _ => {
-                let ends = [": ", "; ", ", so "].into_iter().filter_map(|it| self.message.find(it));
-                self.message[..ends.min().unwrap_or(self.message.len())].to_owned()
-            }
-        }
+    /// The text for a headline or the subject of an alert: its title, or else its whole message.
+    pub fn title(&self) -> &str {
+        self.title.as_deref().unwrap_or(&self.message)
     }
 
     /// Whether somebody has to act.
@@ -237,7 +243,8 @@ impl SelfReport {
         let texts = self.findings.iter_mut().flat_map(|it| {
             let code = if let Word::Unknown(code) = &mut it.code { Some(code) } else { None };
             let subject = it.node.iter_mut().chain(&mut it.service).chain(&mut it.cause);
-            subject.chain(code.into_iter().chain([&mut it.id, &mut it.message, &mut it.advice]))
+            let required = [&mut it.id, &mut it.message, &mut it.advice];
+            subject.chain(code).chain(&mut it.title).chain(required)
         });
         for text in texts.chain(self.dials.values_mut().flatten()).chain(&mut self.moved_to) {
             *text = one_line(text, TEXT_BYTES_MAX);

@@ -48,6 +48,9 @@ pub struct ObstacleReport {
     pub code: Word<Code>,
     /// The problem.
     pub message: String,
+    /// The title of its finding; missing if that has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// What it means for the cluster.
     #[serde(default)]
     pub effect: Effect,
@@ -55,7 +58,15 @@ pub struct ObstacleReport {
 
 impl ObstacleReport {
     pub fn new(code: Code, effect: Effect, message: String) -> Self {
-        Self { code: code.into(), message, effect }
+        Self { code: code.into(), message, title: None, effect }
+    }
+
+    /// Appends `detail`, which begins with its punctuation, to the message. The message so far
+    /// becomes the title, unless the obstacle already has one.
+    pub fn with_detail(mut self, detail: &str) -> Self {
+        self.title.get_or_insert_with(|| self.message.clone());
+        self.message.push_str(detail);
+        self
     }
 }
 

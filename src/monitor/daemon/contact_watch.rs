@@ -128,9 +128,10 @@ impl Monitor {
         let committed = self.committed();
         let evidence = lock(&self.contact_evidence);
         let unreachable = evidence.unreachable.iter().filter(|it| it.0 > 1).map(|(_, why)| {
-            let message = format!("{node} reaches no default contact: {why}");
+            let message = format!("{node} reaches no default contact");
             let advice = "check that server, and the route to it";
             Finding::risk(Code::ContactUnreachable, message, advice)
+                .with_detail(&format!(": {why}"))
         });
         let is_current = |(name, (at, _)): &(&Name, &(WallTime, String))| {
             let state = committed.record.contacts.iter().find(|it| it.name == **name);
@@ -138,9 +139,9 @@ impl Monitor {
                 && state.and_then(|it| it.delivered.last()).is_none_or(|last| last < at)
         };
         let failed = evidence.failed_tests.iter().filter(is_current).map(|(name, (_, why))| {
-            let message = format!("the last test message from {node} to {name} has failed: {why}");
+            let message = format!("the last test message from {node} to {name} has failed");
             let advice = format!("fix the cause, then run quorate contact test {name} on {node}");
-            Finding::risk(Code::ContactBroken, message, advice)
+            Finding::risk(Code::ContactBroken, message, advice).with_detail(&format!(": {why}"))
         });
         unreachable.chain(failed).collect()
     }

@@ -63,15 +63,11 @@ pub(super) fn of_secrets(
     let mut found = Vec::new();
     for SecretFile { owner, path } in files {
         if let Err(why) = context.reveal(&Secret::File(path.clone())) {
-            add(
-                &mut found,
-                Code::SecretMissing,
-                Risk,
-                format!("{owner} cannot work on {node}: {why}"),
-            );
+            let message = format!("{owner} cannot work on {node}");
+            add_with_reason(&mut found, Code::SecretMissing, Risk, message, &why);
         } else if let Some(why) = context.fallbacks.as_ref().and_then(|it| it.files.outage(path)) {
-            let message = format!("{node} cannot read {} of {owner}: {why}", path.display());
-            add(&mut found, Code::SecretMissing, Risk, message);
+            let message = format!("{node} cannot read {} of {owner}", path.display());
+            add_with_reason(&mut found, Code::SecretMissing, Risk, message, &why);
         }
     }
     found
@@ -89,22 +85,20 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     }
     add_probe_errors(view, &mut found);
     if view.master.is_none() {
-        let message = format!(
-            "{} gets no verdicts from a master; without a master, no check is judged and no \
-             outage is reported",
-            view.node
-        );
-        add(&mut found, Code::NoAlerts, Risk, message);
+        let message = format!("{} gets no verdicts from a master", view.node);
+        let detail = "; without a master, no check is judged and no outage is reported";
+        found.push(ObstacleReport::new(Code::NoAlerts, Risk, message).with_detail(detail));
         return found;
     }
     if let Some(message) = without_verdict(view) {
         add(&mut found, Code::NoVerdict, Risk, message);
     }
-    for message in silences(view) {
-        add(&mut found, Code::AlertsSilenced, Expected, message);
+    for (message, why) in silences(view) {
+        add_with_reason(&mut found, Code::AlertsSilenced, Expected, message, why);
     }
-    if let Some((effect, message)) = unwatched_nodes(view) {
-        add(&mut found, Code::NodesUnwatched, effect, message);
+    if let Some((effect, why)) = unwatched_nodes(view) {
+        let message = "no contact is alerted about a lost node".to_owned();
+        add_with_reason(&mut found, Code::NodesUnwatched, effect, message, why);
     }
     for node in &view.record.isolated {
         let message = format!("{node} reaches none of the targets that other nodes reach");
@@ -116,18 +110,15 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
             continue;
         }
         if let Some(FailureStreak { since, reason, .. }) = &contact.failures {
-            let message =
-                format!("messages to {name} have failed since {}: {reason}", time(*since));
-            add(&mut found, Code::ContactBroken, Risk, message);
+            let message = format!("messages to {name} have failed since {}", time(*since));
+            add_with_reason(&mut found, Code::ContactBroken, Risk, message, reason);
         }
         for address in &contact.addresses {
             let FailureStreak { since, reason, .. } = &address.failures;
             let address = &address.address;
-            let message = format!(
-                "mail to {name} has not reached {address} since {}: {reason}",
-                time(*since)
-            );
-            add(&mut found, Code::ContactBroken, Risk, message);
+            let message =
+                format!("mail to {name} has not reached {address} since {}", time(*since));
+            add_with_reason(&mut found, Code::ContactBroken, Risk, message, reason);
         }
         let is_passed_on = contact.failures.is_none() && contact.messages.is_empty();
         if is_passed_on {
@@ -135,10 +126,12 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
                 let node = &sender.node;
                 let at = time(sender.at);
                 let reason = &sender.reason;
-                let message = format!(
-                    "{node} could not send to {name} at {at}, so other voters do: {reason}"
+                let message = format!("{node} could not send to {name} at {at}");
+                let obstacle = ObstacleReport::new(Code::ContactBroken, Risk, message);
+                add_within_limit(
+                    &mut found,
+                    obstacle.with_detail(&format!(", so other voters do: {reason}")),
                 );
-                add(&mut found, Code::ContactBroken, Risk, message);
             }
         }
         if contact.given_up > 0 {
@@ -188,25 +181,30 @@ fn without_verdict(view: &MonitorView) -> Option<String> {
 }
 
 /// What holds back alerts about the cluster, its nodes or its services. A check shows its own
-/// silence.
-fn silences(view: &MonitorView) -> Vec<String> {
+/// silence. Each entry is a message and its reason.
+fn silences(view: &MonitorView) -> Vec<(String, &'static str)> {
     let now = view.now.wall;
     let window = view.windows.next(WHOLE_CLUSTER, now).filter(|(from, _)| *from <= now);
     let window = window.map(|(_, end)| {
-        format!("no alerts are sent until {}: a maintenance window covers everything", time(end))
+        (
+            format!("no alerts are sent until {}", time(end)),
+            "a maintenance window covers everything",
+        )
     });
     let is_check = |name: &Name| view.settings.config.checks.contains_key(name);
     let silences = view.record.silences.iter();
     let silences = silences.filter(|it| now < it.until && !it.check.as_ref().is_some_and(is_check));
     let silences = silences.map(|it| match (&it.check, time(it.until)) {
-        (Some(name), end) => format!("no alerts about {name} are sent until {end}: it is silenced"),
-        (None, end) => format!("no alerts are sent until {end}: everything is silenced"),
+        (Some(name), end) => {
+            (format!("no alerts about {name} are sent until {end}"), "it is silenced")
+        }
+        (None, end) => (format!("no alerts are sent until {end}"), "everything is silenced"),
     });
     window.into_iter().chain(silences).collect()
 }
 
 /// Why a lost voter would go unreported, unless cluster.yaml asks for that.
-fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, String)> {
+fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, &'static str)> {
     let MonitorConfig { contacts, watch, .. } = &view.settings.config;
     let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
     let (effect, why) = if watch.nodes.is_none() || watch.voters.len() < 2 || contacts.is_empty() {
@@ -218,7 +216,7 @@ fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, String)> {
     } else {
         return None;
     };
-    Some((effect, format!("no contact is alerted about a lost node: {why}")))
+    Some((effect, why))
 }
 
 /// One obstacle for each reason, however many checks and nodes it affects.
@@ -241,17 +239,29 @@ fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
     }
     for (reason, lists) in reasons {
         let [nodes, checks] = lists.map(|list| names::abridged(&list, list.len()));
-        add(
-            found,
-            Code::CannotProbe,
-            Effect::None,
-            format!("{nodes} cannot probe {checks}: {reason}"),
-        );
+        let message = format!("{nodes} cannot probe {checks}");
+        add_with_reason(found, Code::CannotProbe, Effect::None, message, reason);
     }
 }
 
 pub(super) fn add(found: &mut Vec<ObstacleReport>, code: Code, effect: Effect, message: String) {
-    if found.iter().filter(|obstacle| obstacle.code == code).count() < PER_CODE_MAX {
-        found.push(ObstacleReport::new(code, effect, message));
+    add_within_limit(found, ObstacleReport::new(code, effect, message));
+}
+
+/// Adds an obstacle whose title is `message`. The `reason` follows it after a colon.
+fn add_with_reason(
+    found: &mut Vec<ObstacleReport>,
+    code: Code,
+    effect: Effect,
+    message: String,
+    reason: &str,
+) {
+    let obstacle = ObstacleReport::new(code, effect, message);
+    add_within_limit(found, obstacle.with_detail(&format!(": {reason}")));
+}
+
+fn add_within_limit(found: &mut Vec<ObstacleReport>, obstacle: ObstacleReport) {
+    if found.iter().filter(|it| it.code == obstacle.code).count() < PER_CODE_MAX {
+        found.push(obstacle);
     }
 }

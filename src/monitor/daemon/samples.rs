@@ -62,7 +62,7 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
         Some(FindingSample {
             subject,
             cause: cause_of(status, finding),
-            title: one_line(&finding.title(), REASON_BYTES_MAX).into(),
+            title: one_line(finding.title(), REASON_BYTES_MAX).into(),
             reason: one_line(&causes.explanation(finding), REASON_BYTES_MAX).into(),
             advice: one_line(&finding.advice, ADVICE_BYTES_MAX).into(),
             is_cause: root.id == finding.id && is_reported && !is_excused,

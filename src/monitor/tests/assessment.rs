@@ -458,11 +458,13 @@ fn the_report_of_a_silent_node_is_not_taken_for_current() {
 
 #[test]
 fn a_report_fits_its_frame_and_obeys_no_peer() {
-    let long = Finding::risk(Code::HookBroken, "\x1b[2J".repeat(999), "\n".repeat(999)).on("alpha");
+    let long = Finding::risk(Code::HookBroken, "\x1b[2J".repeat(999), "\n".repeat(999));
+    let long = long.with_detail(": why").on("alpha");
     let payload = SelfReport { findings: vec![long; 99], ..SelfReport::default() }.encode();
     assert!(payload.len() <= Class::Findings.limit());
     let findings = SelfReport::decode(&payload).unwrap().findings;
     assert!(!findings.is_empty() && !findings[0].message.contains('\x1b'));
+    assert!(findings[0].title.as_ref().is_some_and(|title| !title.contains('\x1b')));
     let about_another = Finding::fault(Code::DiskBad, "it lies", "").on("alpha");
     let scene = Scene::changed(|it| it.report("charlie").findings.push(about_another));
     assert_eq!(scene.verdict().0, "good");
@@ -731,8 +733,9 @@ fn failed_twice(step: Option<&str>, why: &str) -> StatusReport {
         web.problem = Some(ServiceProblem::CannotRun);
         web.obstacle = Some(obstacle.clone());
     }
-    let message = format!("service web failed when bravo last ran it: {why}");
+    let message = "service web failed when bravo last ran it";
     let past = Finding::risk(Code::StartFailed, message, "run quorate service test web on bravo");
+    let past = past.with_detail(&format!(": {why}"));
     scene.report("bravo").findings.push(past.of("web").on("bravo"));
     scene.assessed()
 }
@@ -778,6 +781,27 @@ fn a_finding_that_a_node_has_worded_about_itself_names_that_node() {
     let doubt = Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on("charlie");
     let status = Scene::changed(|it| it.report("charlie").findings.push(doubt)).assessed();
     assert_eq!(status.findings[0].message, "alpha has a cluster.yaml that does not list charlie");
+}
+
+#[test]
+fn a_title_is_the_message_without_its_details() {
+    let unreadable = |message: &str| Finding::risk(Code::SecretMissing, message, "repair it");
+    let with_title = unreadable("this node cannot read /etc/a: b").with_detail(": no such file");
+    assert_eq!(with_title.message, "this node cannot read /etc/a: b: no such file");
+    let from_older_release = unreadable("this node cannot read /etc/a: no such file");
+
+    for (finding, title) in [
+        (with_title, "charlie cannot read /etc/a: b"),
+        (from_older_release, "charlie cannot read /etc/a"),
+    ] {
+        let finding = finding.on("charlie");
+        let mut scene = Scene::changed(|it| it.report("charlie").findings.push(finding));
+        let status = scene.assessed();
+
+        assert_eq!(&*sample(&status, &scene.reports).findings[0].title, title);
+        let headline = status.summary.unwrap().headline.unwrap();
+        assert_eq!(headline, format!("web is running on alpha; {title}"));
+    }
 }
 
 #[test]

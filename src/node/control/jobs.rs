@@ -106,6 +106,7 @@ impl Control {
         let zones: Vec<String> = zones.collect();
         (zones.len() > 1).then(|| ObstacleReport {
             code: Code::TimeZonesDiffer.into(),
+            title: None,
             effect: Effect::None,
             message: format!(
                 "the same cron line fires at different times on these nodes: {}",

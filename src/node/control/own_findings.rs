@@ -25,6 +25,7 @@ use quorate_system::{clock, routes, trusted_path};
 
 use super::Control;
 use crate::core::driver::View;
+use crate::core::hook_results::HookFailure;
 use crate::core::objections::ObjectionSource;
 use crate::events::logger::repeated;
 use crate::storage::config_files;
@@ -69,8 +70,9 @@ impl Control {
         });
         let refused = self.driver.hook_results().read().programs.into_iter().filter_map(|it| {
             let why = trusted_path::check(Path::new(&it.1)).err()?;
-            let message = format!("hook {} would not be run on {node}: {why}", it.0.word());
-            Some(of_hook(it.0, message, &format!("repair {} on {node}", it.1)))
+            let message = format!("hook {} would not be run on {node}", it.0.word());
+            let finding = of_hook(it.0, message, &format!("repair {} on {node}", it.1));
+            Some(finding.with_detail(&format!(": {why}")))
         });
         let of_extensions = self.extensions.iter().flat_map(|it| it.examine_files());
         let files = refused.chain(self.broken_settings()).chain(of_extensions).collect();
@@ -88,11 +90,10 @@ impl Control {
         let text = config_files::read_if_there(self.config.as_ref()?).ok()??;
         node::parse(&text, "node.yaml").err()?;
         let node = self.driver.name();
-        let message = format!(
-            "quorate would not start on {node} after its next reboot: node.yaml has a mistake"
-        );
+        let message = format!("quorate would not start on {node} after its next reboot");
         let advice = format!("correct that file; quorate doctor on {node} shows the line");
-        Some(Finding::risk(Code::NotReloaded, message, advice).about("node"))
+        let finding = Finding::risk(Code::NotReloaded, message, advice);
+        Some(finding.with_detail(": node.yaml has a mistake").about("node"))
     }
 
     /// The gateways through which this node reaches the other voters.
@@ -177,10 +178,10 @@ impl Control {
 
     fn hook_findings(&self, status: &StatusReport, election: &Status) -> Vec<Finding> {
         let node = &status.node;
-        let finding = |(hook, why): (HookName, String)| {
-            let message = format!("on {node}, {why}");
+        let finding = |(hook, failure): (HookName, HookFailure)| {
+            let message = format!("on {node}, {}", failure.message);
             let repair = format!("repair that hook, then reload quorate on {node}");
-            match hook {
+            let finding = match hook {
                 HookName::Check if status.is_master(node) => {
                     let finding =
                         Finding::outage(Code::HookBroken, message, "repair what it tests");
@@ -202,7 +203,8 @@ impl Control {
                 HookName::Master | HookName::Fence | HookName::NoQuorum | HookName::Event => {
                     Some(of_hook(hook, message, &repair))
                 }
-            }
+            };
+            finding.map(|it| it.with_title(format!("on {node}, {}", failure.title)))
         };
         self.driver.hook_results().read().failures.into_iter().filter_map(finding).collect()
     }
@@ -224,8 +226,10 @@ impl Control {
                 | ObjectionSource::Services
                 | ObjectionSource::MissingServices => return None,
             };
-            let message = format!("{node} is not eligible to be master: {}: {why}", source.word());
-            Some(Finding::risk(Code::HeldBack, message, advice).about(source.word()).because(cause))
+            let message = format!("{node} is not eligible to be master");
+            let detail = format!(": {}: {why}", source.word());
+            let finding = Finding::risk(Code::HeldBack, message, advice).with_detail(&detail);
+            Some(finding.about(source.word()).because(cause))
         };
         self.fitness.objections().by_source().into_iter().filter_map(finding).collect()
     }
@@ -245,25 +249,23 @@ impl Control {
     fn election_findings(&self, status: &StatusReport, document: &Document) -> Vec<Finding> {
         let node = &status.node;
         let mut found = Vec::new();
+        let consequence = format!(": {node} votes, but does not become master");
         if !document.config.is_understood && !extension::is_full() {
             // A witness or an observer would not become master anyway.
             if status.may_lead() {
-                let message = format!(
-                    "cluster.yaml uses a feature that the small build on {node} lacks: {node} \
-                     votes, but does not become master"
-                );
+                let message =
+                    format!("cluster.yaml uses a feature that the small build on {node} lacks");
                 let advice = format!(
                     "install the full build of quorate on {node}, or run quorate node set {node} \
                      role=witness"
                 );
-                found.push(Finding::risk(Code::NewerWords, message, advice));
+                let finding = Finding::risk(Code::NewerWords, message, advice);
+                found.push(finding.with_detail(&consequence));
             }
         } else if !document.config.is_understood {
-            let message = format!(
-                "cluster.yaml uses a feature of a later release: {node} votes, but does not become \
-                 master"
-            );
-            found.push(Finding::risk(Code::NewerWords, message, format!("upgrade {node}")));
+            let message = "cluster.yaml uses a feature of a later release";
+            let finding = Finding::risk(Code::NewerWords, message, format!("upgrade {node}"));
+            found.push(finding.with_detail(&consequence));
         }
         let is_heir = status.may_lead() && !status.is_master(node);
         let programs = self.fitness.survivors().programs();

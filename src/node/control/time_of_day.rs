@@ -118,8 +118,8 @@ impl Control {
 
         let jobs = self.driver.record::<JobRecord>(JOB_RECORD);
         Some(if jobs.is_some_and(|record| !record.jobs.is_empty()) {
-            let message = format!("{message}, so jobs may run at the wrong time");
             Finding::risk(Code::TimeDiffers, message, advice)
+                .with_detail(", so jobs may run at the wrong time")
         } else {
             Finding::expected(Code::TimeDiffers, message, advice)
         })

@@ -11,9 +11,18 @@ pub(crate) struct HookState {
     /// The last term for which `master` has succeeded; none without that hook.
     pub applied_term: Option<u64>,
     /// The hooks whose last run has failed, and how.
-    pub failures: Vec<(HookName, String)>,
+    pub failures: Vec<(HookName, HookFailure)>,
     /// The program of each hook.
     pub programs: Vec<(HookName, String)>,
+}
+
+/// How a run of a hook has failed.
+#[derive(Clone, Debug)]
+pub(crate) struct HookFailure {
+    /// Such as `hook master failed`.
+    pub title: String,
+    /// The title, followed by the details.
+    pub message: String,
 }
 
 /// Its lock is held for one change or one copy.
@@ -34,7 +43,7 @@ impl HookResults {
     }
 
     /// Notes how a run has ended.
-    pub(crate) fn note(&self, hook: HookName, failure: Option<String>) {
+    pub(crate) fn note(&self, hook: HookName, failure: Option<HookFailure>) {
         let failures = &mut lock(&self.0).failures;
         failures.retain(|(known, _)| *known != hook);
         failures.extend(failure.map(|why| (hook, why)));

@@ -6,6 +6,7 @@ use quorate_supervisor::hooks::messages::HookExit;
 use quorate_system::sandbox;
 
 use crate::core::driver::Driver;
+use crate::core::hook_results::HookFailure;
 use crate::events::DaemonEvent;
 
 /// A completed run.
@@ -44,7 +45,9 @@ pub fn report(driver: &Driver, hook: HookName, ran: &HookOutcome) {
     driver.counters().ran(hook, result(ran.end), ran.took_ms);
     let daemon_event = daemon_event(hook, ran);
     if let Some(event) = &daemon_event {
-        driver.hook_results().note(hook, (!ran.end.is_success()).then(|| event.message.clone()));
+        let failure = (!ran.end.is_success())
+            .then(|| HookFailure { title: title(hook, ran), message: event.message.clone() });
+        driver.hook_results().note(hook, failure);
     }
     let daemon_event = daemon_event.and_then(|one| of_check(hook, ran.end, one));
     daemon_event.into_iter().for_each(|one| driver.report_event(one));
@@ -60,6 +63,19 @@ fn of_check(hook: HookName, end: HookExit, daemon_event: DaemonEvent) -> Option<
     (!end.is_success()).then(|| DaemonEvent::new(Code::HookCheckFailed, message))
 }
 
+/// The beginning of each message about the end of a run.
+fn title(hook: HookName, ran: &HookOutcome) -> String {
+    let word = hook.word();
+    match ran.end {
+        HookExit::Code(0) => format!("hook {word}"),
+        HookExit::Code(_) | HookExit::Signal(_) => format!("hook {word} failed"),
+        HookExit::TimedOut | HookExit::Stopped => {
+            format!("hook {word} was killed after {} ms", ran.took_ms)
+        }
+        HookExit::NotStarted => format!("hook {word} could not be started"),
+    }
+}
+
 /// The event for a completed run; none for one that was cut short, whose result means nothing.
 pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
     let word = hook.word();
@@ -68,28 +84,22 @@ pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
         log::warn!("hook {word}: {} more bytes of its output are not logged", ran.dropped);
     }
     let last = ran.last.as_deref().unwrap_or("no output");
+    let title = title(hook, ran);
     let (code, message) = match ran.end {
-        HookExit::Code(0) => (Code::HookOk, format!("hook {word}: ok in {took} ms")),
+        HookExit::Code(0) => (Code::HookOk, format!("{title}: ok in {took} ms")),
         HookExit::Code(code) => {
             let hint = sandbox::hint(last);
-            (
-                Code::HookFailed,
-                format!("hook {word} failed: exit code {code} (last line: {last}){hint}"),
-            )
+            (Code::HookFailed, format!("{title}: exit code {code} (last line: {last}){hint}"))
         }
-        HookExit::Signal(number) => (
-            Code::HookFailed,
-            format!("hook {word} failed: killed by signal {number} (last line: {last})"),
-        ),
-        HookExit::TimedOut => (
-            Code::HookTimedOut,
-            format!("hook {word} was killed after {took} ms: timed out (last line: {last})"),
-        ),
-        HookExit::NotStarted => {
-            (Code::HookFailed, format!("hook {word} could not be started: {last}"))
+        HookExit::Signal(number) => {
+            (Code::HookFailed, format!("{title}: killed by signal {number} (last line: {last})"))
         }
+        HookExit::TimedOut => {
+            (Code::HookTimedOut, format!("{title}: timed out (last line: {last})"))
+        }
+        HookExit::NotStarted => (Code::HookFailed, format!("{title}: {last}")),
         HookExit::Stopped => {
-            log::info!("hook {word} was killed after {took} ms: mastership ended");
+            log::info!("{title}: mastership ended");
             return None;
         }
     };

@@ -36,9 +36,11 @@ impl Services {
         drop(state);
         let when = if status.is_master(node) { "again" } else { "in a failover" };
         let defects = examination.defects.iter().map(|(name, why)| {
-            let message = format!("{node} could not start {name} {when}: {why}");
+            let message = format!("{node} could not start {name} {when}");
             let advice = format!("repair that on {node}; no reload is needed");
-            Finding::risk(Code::StartWouldFail, message, advice).of(name)
+            Finding::risk(Code::StartWouldFail, message, advice)
+                .with_detail(&format!(": {why}"))
+                .of(name)
         });
         let unloaded = examination.unloaded.iter();
         let mut found: Vec<_> = defects
@@ -55,9 +57,11 @@ impl Services {
         }
         let hanging = examination.is_overdue.then(|| "the examination does not finish".to_owned());
         found.extend(hanging.or(examination.network_error).map(|why| {
-            let message = format!("{node} cannot tell whether it could take over: {why}");
+            let message = format!("{node} cannot tell whether it could take over");
             let advice = format!("check the file systems, the init and the network of {node}");
-            Finding::risk(Code::NotReported, message, advice).about("services")
+            Finding::risk(Code::NotReported, message, advice)
+                .with_detail(&format!(": {why}"))
+                .about("services")
         }));
         found
     }
@@ -96,9 +100,10 @@ fn of_file(node: &str, name: &str, mistake: Option<&str>) -> Finding {
     let finding = match mistake {
         Some(why) => Finding::risk(
             Code::NotReloaded,
-            format!("{node} could not run {name} after its next reboot: {why}"),
+            format!("{node} could not run {name} after its next reboot"),
             format!("correct services/{name}.yaml, then reload quorate on {node}"),
-        ),
+        )
+        .with_detail(&format!(": {why}")),
         None => Finding::expected(
             Code::NotReloaded,
             format!("services/{name}.yaml was changed on {node}, and is not in effect yet"),
@@ -118,15 +123,16 @@ fn of_answers(
     let master = &status.master.as_ref().filter(|it| it.term == answers.term)?.id;
     let node = &status.node;
     if answers.count == 0 {
-        let message = format!(
-            "clients may not reach {name} at {address}: {master} has that address, but {node} \
-             gets no answer from it on {interface}"
+        let message = format!("clients may not reach {name} at {address}");
+        let detail = format!(
+            ": {master} has that address, but {node} gets no answer from it on {interface}"
         );
         let advice = format!(
             "check the cable, the switch port and the VLAN of {node} and of {master}. If they are \
              kept apart on purpose, give {name} `announce: off`"
         );
-        return Some(Finding::fault(Code::AddressUnanswered, message, advice).of(name));
+        let finding = Finding::fault(Code::AddressUnanswered, message, advice);
+        return Some(finding.with_detail(&detail).of(name));
     }
     // A master of 0.10 does not report its interfaces.
     reports.get(master).filter(|it| !it.hardware.is_empty())?;
@@ -137,13 +143,11 @@ fn of_answers(
         !reports.iter().any(|(id, it)| it.hardware.contains(*hardware) && is_explained(id))
     };
     let other = answers.others.iter().find(is_foreign)?;
-    let message = format!(
-        "clients of {name} may reach the wrong machine: {other} answers for {address}, which \
-         belongs to {master}"
-    );
+    let message = format!("clients of {name} may reach the wrong machine");
+    let detail = format!(": {other} answers for {address}, which belongs to {master}");
     let advice = format!(
         "find the machine with that MAC address in the network of {interface}, and remove \
          {address} from it"
     );
-    Some(Finding::outage(Code::AddressTaken, message, advice).of(name))
+    Some(Finding::outage(Code::AddressTaken, message, advice).with_detail(&detail).of(name))
 }

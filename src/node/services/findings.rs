@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use quorate_config::assessment::older;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::{Finding, Weight};
 use quorate_config::wire::service_failure::ServiceFailure;
@@ -43,6 +44,8 @@ impl Services {
         let runner = objection.and_then(|(_, why)| {
             let advice = format!("read the log of quorate-services on {node}");
             let message = format!("on {node}, {why}");
+            let title = older::first_clause(&message);
+            let risk = Finding { title, ..Finding::risk(Code::RunnerDown, message, advice) };
             match &state.runner {
                 None if state.abandoned.is_none() => {
                     let message = format!("on {node}, {NO_RUNNER}");
@@ -51,10 +54,8 @@ impl Services {
                     Some(Finding::fault(Code::RunnerDown, message, advice))
                 }
                 Some(it) if it.services.values().any(|it| it.has_failed_stop) => None,
-                Some(it) if it.phase == RunnerPhase::Ready => {
-                    Some(Finding::risk(Code::RunnerDown, message, advice).because(disk))
-                }
-                Some(_) | None => Some(Finding::risk(Code::RunnerDown, message, advice)),
+                Some(it) if it.phase == RunnerPhase::Ready => Some(risk.because(disk)),
+                Some(_) | None => Some(risk),
             }
         });
         let hangs = state.awaits_ping() && state.ping.1.is_some_and(Deadline::has_passed);
@@ -73,20 +74,20 @@ impl Services {
                 return None;
             }
             let failure = ServiceFailure::of_last_run(node.as_str(), name, service)?;
-            let message =
-                format!("service {name} failed when {node} last ran it: {}", failure.detail());
+            let message = format!("service {name} failed when {node} last ran it");
+            let detail = format!(": {}", failure.detail());
             if service.is_failure_shared {
                 let advice = format!(
                     "no repair is needed: {name} then failed on the master too, and works again"
                 );
                 let notice = Finding::new(Weight::Notice, Code::StartFailed, message, advice);
-                return Some(notice.of(name));
+                return Some(notice.with_detail(&detail).of(name));
             }
             let advice = format!(
                 "repair what quorate service test {name} on {node} shows, then run quorate \
                  transfer {node}"
             );
-            Some(Finding::risk(Code::StartFailed, message, advice).of(name))
+            Some(Finding::risk(Code::StartFailed, message, advice).with_detail(&detail).of(name))
         });
         hanging.or(runner).into_iter().chain(failed).collect()
     }
