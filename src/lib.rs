@@ -8,9 +8,9 @@
 //!                   config: node.yaml, cluster.yaml     └─ pure: same input, same effects
 //! ```
 //!
-//! The election is a state machine that takes an event and the time, and returns what has to be
-//! done. The daemon does it. So does the simulator in `src/protocol/tests/sim`, which injects faults,
-//! and checks the promises after every event.
+//! The election is a state machine. It takes an event and the current time, and returns a list of
+//! effects, which the daemon carries out. The simulator in `src/protocol/tests/sim` drives the same
+//! state machine, injects faults, and checks the invariants after every event.
 //!
 //! The daemon runs the election on plain threads, which share its state behind one mutex:
 //!
@@ -21,8 +21,9 @@
 //! | the election loop, which acts when a deadline is due | `src/node/core/driver/election_loop.rs` |
 //! | the mutex, and the state machine behind it | `src/node/core/driver.rs`, `src/protocol/node/mod.rs` |
 //!
-//! Each folder below `src` is a crate, whose `lib.rs` says where to begin reading. A crate may use
-//! those in its row, and all that they may use. These crates are the small build:
+//! Each folder below `src` is a crate, whose `lib.rs` explains where to begin reading. A crate may
+//! use the crates in its "may use" column, and everything that those may use. The small build
+//! consists of these crates:
 //!
 //! | crate | what it does | may use |
 //! |---|---|---|
@@ -33,7 +34,7 @@
 //! | `node` | is the daemon, and does what the protocol decides: network, disk, programs, HTTP | `supervisor` |
 //! | `cli` | parses the command line, asks a daemon, and prints its answer | `node` |
 //!
-//! The feature `full`, which is on by default, adds these:
+//! The feature `full`, which is on by default, adds these crates:
 //!
 //! | crate | what it does | may use |
 //! |---|---|---|
@@ -44,18 +45,20 @@
 //! | `import` | converts the settings of other tools | `monitor` |
 //! | `demo` | runs a cluster on loopback, to watch and to break | `cli` |
 //!
-//! [`assemble`] joins them, and is the only code that depends on the feature.
+//! [`assemble`] connects the crates. It is the only code that depends on the feature `full`.
 //!
 //! There is no async runtime, external store, multicast or `unsafe`, no wall clock in any decision
 //! about mastership, and no second lock around the protocol. The crates are not a library: their
 //! interfaces change with every release.
 
-/// Tells the crates which build this process is. It has to be called before anything else.
+/// Registers the commands and settings that this build includes, and records the directory of the
+/// source code. Must be called before anything else.
 pub fn assemble() {
-    // A reproducible build contains no path.
+    // `SOURCE_DATE_EPOCH` marks a reproducible build, which must not contain the source path.
     if option_env!("SOURCE_DATE_EPOCH").is_none() {
         quorate_system::installation::set_sources(env!("CARGO_MANIFEST_DIR"));
     }
+
     #[cfg(feature = "full")]
     {
         use quorate_cli::commands::{self, Capability};

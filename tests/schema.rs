@@ -1,5 +1,5 @@
-//! Generates contrib/doc/quorate.schema.json with schemars. The comments of the types are its
-//! descriptions.
+//! Generates contrib/doc/quorate.schema.json with schemars. The doc comments of the types become
+//! the descriptions in the schema.
 //!
 //! `UPDATE_DOCUMENTS=1 cargo test --features schema --test schema` writes the file.
 
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use test_common::generated::assert_written;
 use test_common::schema::FILE;
 
-/// The unit that the end of a field's name stands for.
+/// Suffixes of field names, each with the unit that is added to the field's description.
 const UNITS: [(&str, &str); 4] = [
     ("_ms", "milliseconds"),
     ("_us", "microseconds"),
@@ -21,16 +21,18 @@ const UNITS: [(&str, &str); 4] = [
 ];
 
 #[test]
-fn the_schema_is_what_the_program_declares() {
+fn the_schema_file_matches_the_types_of_the_program() {
     let schema = schema();
-    let text = text(&schema);
+    let text = to_text(&schema);
     assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), schema);
     assert_written(FILE, &text);
 }
 
+/// Builds the JSON schema of all outputs.
 fn schema() -> Value {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
-    // Every whole output; the types of their fields follow from these.
+
+    // List only the top-level outputs. schemars adds the types of their fields by itself.
     let outputs = [
         generator.subschema_for::<wire::control::StatusReport>(),
         generator.subschema_for::<wire::control::EventReport>(),
@@ -70,14 +72,17 @@ fn schema() -> Value {
         generator.subschema_for::<quorate_node::hooks::context::HookInput>(),
         generator.subschema_for::<quorate_node::events::logger::LogLine>(),
     ];
+
+    // Publish each definition under its name without the suffix `Report`.
     let mut definitions = Map::new();
     for (name, definition) in generator.take_definitions(false) {
         assert!(definition["description"].is_string(), "{name} has no comment");
-        // schemars numbers the second type of a name.
+        // If two types have the same name, schemars appends a number to the second one.
         assert!(!name.ends_with(char::is_numeric), "two types are named like {name}");
         let earlier = definitions.insert(public_name(&name).to_owned(), definition);
         assert!(earlier.is_none(), "two types are named like {name}");
     }
+
     let mut schema = schemars::json_schema!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "The JSON of quorate",
@@ -90,59 +95,81 @@ fn schema() -> Value {
     schema.into()
 }
 
-/// The name of a definition, or a reference to it.
+/// Removes the suffix `Report` from the name of a definition, or from a `$ref` to it.
 fn public_name(name: &str) -> &str {
     name.strip_suffix("Report").unwrap_or(name)
 }
 
+/// Prepares one subschema for publication: removes implementation details, converts doc comments to
+/// plain descriptions, and adds units to numeric fields.
 fn normalize(schema: &mut Schema) {
-    let Some(rules) = schema.as_object_mut() else { return };
-    // Integer widths, defaults and closed objects are details of this release, not promises.
-    rules.retain(|rule, value| {
-        let is_closed = rule == "additionalProperties" && *value == false;
-        !is_closed && !["format", "maximum", "default"].contains(&rule.as_str())
+    let Some(keywords) = schema.as_object_mut() else { return };
+
+    // Remove integer widths, defaults and `additionalProperties: false`. They describe this release
+    // only, and are not part of the stable interface.
+    keywords.retain(|keyword, value| {
+        let is_closed = keyword == "additionalProperties" && *value == false;
+        !is_closed && !["format", "maximum", "default"].contains(&keyword.as_str())
     });
-    if let Some(Value::String(reference)) = rules.get_mut("$ref") {
+
+    if let Some(Value::String(reference)) = keywords.get_mut("$ref") {
         *reference = public_name(reference).to_owned();
     }
-    if let Some(Value::String(text)) = rules.get_mut("description") {
+    if let Some(Value::String(text)) = keywords.get_mut("description") {
+        // Join the lines of the doc comment, and turn rustdoc links into plain code spans.
         *text = text.replace('\n', " ").replace("[`", "`").replace("`]", "`");
     }
-    // The only property of an enum's variant is described by the variant.
-    let is_variant =
-        rules.get("properties").and_then(Value::as_object).is_some_and(|it| it.len() == 1);
-    let properties = rules.get_mut("properties").and_then(Value::as_object_mut);
-    for (name, field) in properties.into_iter().flatten().filter(|_| !is_variant) {
+
+    // An object with a single property is an enum variant. The variant's description covers that
+    // property, so the property needs none of its own.
+    let is_variant = keywords
+        .get("properties")
+        .and_then(Value::as_object)
+        .is_some_and(|properties| properties.len() == 1);
+    if is_variant {
+        return;
+    }
+
+    let properties = keywords.get_mut("properties").and_then(Value::as_object_mut);
+    for (name, field) in properties.into_iter().flatten() {
+        // The field `schema` is the version of the output format.
         if name == "schema" {
             *field = json!({ "const": 1, "description": "Always 1." });
         }
+
         let text = field["description"].as_str().unwrap_or_else(|| panic!("{name} has no comment"));
+        // The type may be nested, as in an `Option`, so search the field's whole JSON text.
         let is_number = field.to_string().contains("\"integer\"");
-        if let Some((_, unit)) = UNITS.iter().find(|(end, _)| is_number && name.ends_with(end)) {
+        let unit = UNITS.iter().find(|(suffix, _)| name.ends_with(suffix));
+        if is_number && let Some((_, unit)) = unit {
             field["description"] = format!("{text} In {unit}.").into();
         }
     }
 }
 
-/// The schema as text, with one line for each field.
-fn text(schema: &Value) -> String {
-    /// Below this a value is one line.
+/// Formats the schema as JSON text, with one line for each field.
+fn to_text(schema: &Value) -> String {
+    /// Objects at this nesting depth are written on a single line.
     const DEPTH: usize = 4;
-    fn put(text: &mut String, value: &Value, depth: usize) {
-        match value.as_object().filter(|_| depth < DEPTH) {
-            None => text.push_str(&value.to_string()),
-            Some(entries) => {
-                text.push('{');
-                for (at, (name, value)) in entries.iter().enumerate() {
-                    text.push_str(if at > 0 { ",\n" } else { "\n" });
-                    text.push_str(&format!("{}{}: ", "  ".repeat(depth + 1), json!(name)));
-                    put(text, value, depth + 1);
-                }
-                text.push_str(&format!("\n{}}}", "  ".repeat(depth)));
-            }
+
+    /// Appends `value`, which is nested `depth` levels deep, to `text`.
+    fn append(text: &mut String, value: &Value, depth: usize) {
+        let entries = if depth < DEPTH { value.as_object() } else { None };
+        let Some(entries) = entries else {
+            text.push_str(&value.to_string());
+            return;
+        };
+
+        text.push('{');
+        for (at, (name, value)) in entries.iter().enumerate() {
+            text.push_str(if at > 0 { ",\n" } else { "\n" });
+            text.push_str(&format!("{}{}: ", "  ".repeat(depth + 1), json!(name)));
+            append(text, value, depth + 1);
         }
+        text.push_str(&format!("\n{}}}", "  ".repeat(depth)));
     }
+
     let mut text = String::new();
-    put(&mut text, schema, 0);
+    append(&mut text, schema, 0);
     text + "\n"
 }

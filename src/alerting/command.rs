@@ -1,5 +1,6 @@
-//! What operators and jobs ask the master to record. Each command is idempotent, so a client may
-//! repeat it after a failover.
+//! The commands with which operators and jobs ask the master to change the monitoring record.
+//!
+//! Every command is idempotent, so a client may repeat it after a failover.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,68 +16,71 @@ use crate::record::{Incident, Note, Record, Silence};
 use crate::sending::{outcome, quorum};
 use crate::time::Now;
 
-/// How many notes are kept.
+/// The maximum number of notes that are kept for the public status page.
 pub(crate) const NOTES_MAX: usize = 30;
-/// Longest note, in bytes.
+/// The maximum length of a note, in bytes.
 pub const NOTE_BYTES_MAX: usize = 1000;
-/// Longest silence.
+/// The maximum duration of a silence.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
-/// A change of the record.
+/// A request to change the replicated monitoring record.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MonitorCommand {
-    /// A job has run.
+    /// Reports that a job has finished a run.
     Beat {
         check: Name,
-        /// Why it failed, if it did.
+        /// The job's error message, if it failed.
         failure: Option<String>,
     },
-    /// A job has started. Releases before 0.9 know neither this nor the next.
+    /// Reports that a job has started. Releases before 0.9 support neither this command nor
+    /// `JobLog`.
     JobStart(Name),
-    /// A job has sent a line, which is no result.
+    /// Reports a log line from a job. A log line does not count as a result.
     JobLog { check: Name, line: String },
-    /// Stop reminders and escalation for the open incidents of a check, voter or contact (N5).
+    /// Stops reminders and escalation for the open incidents of a check, voter or contact (N5).
     Acknowledge {
-        /// The check, voter or contact.
+        /// The name of the check, voter or contact.
         name: Name,
-        /// Who asks.
+        /// The user who made the request.
         by: String,
     },
-    /// Send nothing about a check for a while (N5).
+    /// Suppresses the alerts about a check for a while (N5).
     Silence {
-        /// The check or voter; none for everything.
+        /// The check or voter to silence. `None` silences everything.
         check: Option<Name>,
-        /// For how long, in milliseconds. Zero ends the silence; without a check, all silences.
+        /// How long the silence lasts, in milliseconds. Zero ends the check's silence, or all
+        /// silences if `check` is `None`.
         for_ms: u64,
-        /// Who asks.
+        /// The user who made the request.
         by: String,
     },
-    /// The same for each check that is in this group now. Releases before 0.9 refuse it.
+    /// Silences each check that is currently in this group. Releases before 0.9 reject this
+    /// command.
     SilenceGroup { group: Name, for_ms: u64, by: String },
-    /// Add a note to the public page.
+    /// Adds a note to the public status page.
     AddNote {
-        /// The check that it is about, if it is about one.
+        /// The check that the note refers to, if any.
         check: Option<Name>,
-        /// The words.
         text: String,
     },
-    /// Remove the note with this number.
+    /// Removes the note with this number.
     RemoveNote(u64),
-    /// A test message has reached this contact.
+    /// Reports that a test message was delivered to this contact.
     ContactWorks(Name),
-    /// A voter has a master again, and passes on what it has reported without one (M10).
+    /// Hands a lost-quorum incident over to the master. A voter opened this incident by itself
+    /// while it could reach no master (M10).
     AdoptOutage(Box<Incident>),
 }
 
-/// Why a command changes nothing.
+/// The reason why a command was rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CommandRefusal {
     /// cluster.yaml has no such check.
     NoSuchCheck(Name),
     /// No check has that `group`.
     NoSuchGroup(Name),
-    /// That check is probed, and takes no beats.
+    /// The check is probed actively, so it does not accept beats from a job.
     NotABeat(Name),
     /// There is nothing to acknowledge.
     NoIncident(Name),
@@ -95,7 +99,8 @@ impl fmt::Display for CommandRefusal {
 }
 
 impl MonitorCommand {
-    /// Whether it acknowledges or silences a service, which cluster.yaml does not list.
+    /// Returns whether this command acknowledges or silences a service. `validate` cannot be used
+    /// for such a command: it looks names up in cluster.yaml, which does not list services.
     pub fn names_service(&self, roster: &Roster) -> bool {
         let (Self::Acknowledge { name, .. } | Self::Silence { check: Some(name), .. }) = self
         else {
@@ -104,7 +109,8 @@ impl MonitorCommand {
         roster.has_service(name)
     }
 
-    /// Checks what any node can check without the master.
+    /// Validates the command against cluster.yaml. Any node can do this without contacting the
+    /// master.
     pub fn validate(&self, config: &MonitorConfig) -> Result<(), CommandRefusal> {
         match self {
             Self::Beat { check, .. } | Self::JobStart(check) | Self::JobLog { check, .. } => {
@@ -116,6 +122,7 @@ impl MonitorCommand {
                 }
             }
             Self::Acknowledge { name, .. } if config.contacts.contains_key(name) => Ok(()),
+            // A known check or voter is accepted here. Any other name is rejected by the next arm.
             Self::Acknowledge { name, .. } | Self::Silence { check: Some(name), .. }
                 if config.can_silence(name) =>
             {
@@ -133,6 +140,7 @@ impl MonitorCommand {
         }
     }
 
+    /// Applies a validated command to `record`.
     pub(crate) fn apply(
         self,
         record: &mut Record,
@@ -141,11 +149,18 @@ impl MonitorCommand {
         moment: Now,
     ) -> Result<(), CommandRefusal> {
         let now = moment.wall;
+
         match self {
             Self::Beat { check, failure } => {
                 let state = record.state_mut(&check, now);
                 let policy = &config.checks[&check];
-                beats.arrive(&check, state, policy, failure.as_deref().map(short_line), moment);
+                beats.receive_beat(
+                    &check,
+                    state,
+                    policy,
+                    failure.as_deref().map(short_line),
+                    moment,
+                );
             }
             Self::JobStart(check) => beats.start(&check, record.state_mut(&check, now), moment),
             Self::JobLog { check, line } if !line.is_empty() => {
@@ -158,8 +173,11 @@ impl MonitorCommand {
                 if open.is_empty() {
                     return Err(CommandRefusal::NoIncident(name));
                 }
+
                 for incident in open {
-                    // Each failure of a flapping check is acknowledged by itself (N5).
+                    // Normally the first acknowledgement is kept. But a flapping incident covers
+                    // several failures, and each must be acknowledged separately, so there the
+                    // latest acknowledgement wins (N5).
                     if incident.acknowledged.is_none() || incident.is_flapping {
                         incident.acknowledged = Some((short_line(&by), now));
                     }
@@ -167,6 +185,8 @@ impl MonitorCommand {
             }
             Self::Silence { check: None, for_ms: 0, .. } => record.silences.clear(),
             Self::Silence { check, for_ms, by } => {
+                // A new silence replaces the old one for the same check. A duration of zero thus
+                // ends the old silence, because the new one expires immediately.
                 record.silences.retain(|silence| silence.check != check);
                 let until = now.after(Duration::from_millis(for_ms).min(SILENCE_MAX));
                 record.silences.push(Silence { check, until, by: short_line(&by) });
@@ -179,7 +199,10 @@ impl MonitorCommand {
             }
             Self::AddNote { check, text } => {
                 let text = one_line(&text, NOTE_BYTES_MAX).into();
+                // A repeated command replaces the last note instead of adding a duplicate.
                 record.notes.pop_if(|last| last.check == check && last.text == text);
+
+                // Drop the oldest notes to make room for the new one.
                 record.notes.drain(..record.notes.len().saturating_sub(NOTES_MAX - 1));
                 let number = record.next_number(now);
                 record.notes.push(Note { number, check, at: now, text });
@@ -188,6 +211,7 @@ impl MonitorCommand {
             Self::ContactWorks(contact) => outcome::note_test(record, &contact, now),
             Self::AdoptOutage(incident) => quorum::adopt(record, *incident, now),
         }
+
         Ok(())
     }
 }
@@ -199,6 +223,7 @@ fn find_check<'a>(
     config.checks.get(name).ok_or_else(|| CommandRefusal::NoSuchCheck(name.clone()))
 }
 
+/// Converts `text` to a single line of limited length, without control characters.
 fn short_line(text: &str) -> Arc<str> {
     one_line(text, REASON_BYTES_MAX).into()
 }

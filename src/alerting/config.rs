@@ -1,5 +1,5 @@
-//! The part of cluster.yaml on which decisions depend. How a target is probed and how a contact is
-//! reached is in `settings`.
+//! The monitoring settings from cluster.yaml that determine verdicts and alerts. The settings for
+//! how to probe a target or reach a contact are in the monitor's `settings` module.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use crate::checks::beats::BeatPolicy;
 use crate::record::identity::{ByEntry, Definition};
 
-/// Most checks in a document.
+/// The maximum number of checks in cluster.yaml.
 pub const CHECKS_MAX: usize = 1000;
-/// Most contacts in a document.
+/// The maximum number of contacts in cluster.yaml.
 pub const CONTACTS_MAX: usize = 32;
-/// Longest name of a check or contact, in bytes.
+/// The maximum length of the name of a check or contact, in bytes.
 pub const NAME_BYTES_MAX: usize = 100;
 
 /// All checks and contacts, by name.
@@ -23,22 +23,25 @@ pub const NAME_BYTES_MAX: usize = 100;
 pub struct MonitorConfig {
     pub checks: BTreeMap<Name, CheckPolicy>,
     pub contacts: BTreeMap<Name, ContactPolicy>,
-    /// What identifies each of them when it is renamed (M16).
+    /// The data by which each check and contact is recognized after a rename (M16).
     pub definitions: ByEntry<Definition>,
     pub watch: WatchPolicy,
-    /// The check that stands for the nodes' own connection (M28).
+    /// The check that represents the nodes' own network connection (M28).
     pub uplink: Option<Name>,
 }
 
 impl MonitorConfig {
-    /// Whether there is anything to judge and record.
+    /// Returns whether anything is monitored, so that the master has to keep a record.
     pub fn keeps_record(&self) -> bool {
         !self.checks.is_empty() || self.watch.covers_cluster()
     }
 
-    /// Takes the `small` nodes, which cannot probe, out of every check. Otherwise one node beside
-    /// two small ones would never be enough for an outage (M26). A check that only has such nodes
-    /// keeps them, and is reported as one that no node can judge.
+    /// Removes the nodes in `small` from every check. These nodes run the small build, which cannot
+    /// probe.
+    ///
+    /// If they stayed, a check with one full node and two small nodes could never get enough votes
+    /// for an outage (M26). A check that has only small nodes keeps them, and is reported as having
+    /// no verdict.
     pub fn exclude(&mut self, small: &[Name]) {
         for check in self.checks.values_mut() {
             let others: Vec<_> = check.nodes.iter().filter(|it| !small.contains(it)).collect();
@@ -48,38 +51,43 @@ impl MonitorConfig {
         }
     }
 
-    /// The names of the checks in `group`.
+    /// Returns the names of the checks in `group`.
     pub fn checks_in<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a Name> {
-        let own = self.checks.iter().filter(move |(_, it)| it.group.as_deref() == Some(group));
-        own.map(|(name, _)| name)
+        let in_group = self.checks.iter().filter(move |(_, it)| it.group.as_deref() == Some(group));
+        in_group.map(|(name, _)| name)
     }
 
-    /// The contact of that name, unless it is paused.
+    /// Returns the contact `name`, unless it is paused.
     pub(crate) fn active_contact(&self, name: &Name) -> Option<&ContactPolicy> {
         self.contacts.get(name).filter(|contact| !contact.is_paused)
     }
 
-    /// Whether `name` is a check or a voter, which a silence may cover.
+    /// Returns whether `name` is a check or a voter, and can therefore be silenced.
     pub(crate) fn can_silence(&self, name: &Name) -> bool {
         self.checks.contains_key(name) || self.watch.voters.contains(name)
     }
 }
 
-/// What the monitor reports about itself, and after how long (M8-M11). `None` turns a report off.
+/// The settings for alerts about the cluster and the monitoring itself (M8-M11). A value of `None`
+/// disables the corresponding alert.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchPolicy {
     /// The voters and witnesses.
     pub voters: Vec<Name>,
-    /// The contacts for nodes, failovers and the quorum.
+    /// The contacts that receive the alerts about nodes, failovers and the quorum.
     pub notify: Vec<Name>,
-    /// How long a voter may be silent.
+    /// How long a voter may be unreachable before an incident is opened.
     pub nodes: Option<Duration>,
-    /// How long a voter may be without a quorum.
+    /// How long a voter may be without a quorum before it sends an alert.
     pub quorum: Option<Duration>,
-    /// Replaces shorter delays after a clean stop, and while a machine has just booted.
+    /// How long an alert about a lost voter or quorum is delayed to allow for a reboot. This
+    /// applies after a voter has stopped cleanly, and just after this machine has booted. If the
+    /// normal delay (`nodes` or `quorum`) is longer, that delay is used instead.
     pub reboot: Duration,
-    /// For how many of its intervals a check may have no verdict.
+    /// The number of intervals for which a check's state may be unknown before an incident is
+    /// opened.
     pub checks: Option<u32>,
+    /// Whether a change of master is reported.
     pub reports_failovers: bool,
 }
 
@@ -94,13 +102,14 @@ impl WatchPolicy {
         reports_failovers: false,
     };
 
-    /// The default settings.
+    /// Returns the default settings, with alerts going to the contacts in `notify`. A lost voter or
+    /// quorum is reported after 30 s, and a check without results after 3 probe intervals.
     pub fn new(notify: Vec<Name>) -> Self {
         let delay = Some(Duration::from_secs(30));
         Self { notify, nodes: delay, quorum: delay, checks: Some(3), ..Self::OFF }
     }
 
-    /// Whether anything is reported about nodes, failovers or the quorum.
+    /// Returns whether any alerts about nodes, failovers or the quorum are enabled.
     pub fn covers_cluster(&self) -> bool {
         !self.notify.is_empty()
             && (self.nodes.is_some() || self.quorum.is_some() || self.reports_failovers)
@@ -113,19 +122,21 @@ impl Default for WatchPolicy {
     }
 }
 
-/// How the state of a check is found.
+/// How the state of a check is determined.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CheckMode {
-    /// Its nodes probe one target, and their majority decides.
+    /// All nodes of the check probe the same target, and the majority decides.
     Majority,
-    /// Each of its nodes probes for itself, and has incidents of its own (`on: each`).
+    /// Each node of the check probes independently, and has its own incidents (`on: each`).
     EachNode,
-    /// Nothing is probed. It is down if no beat has arrived for this long, grace included; with a
-    /// schedule, this long after its time.
+    /// Nothing is probed. Instead, a job sends signs of life (beats), and the check is down if none
+    /// arrives for the given duration.
+    /// - Without a schedule, the duration is the job's period plus the grace period.
+    /// - With a schedule, it is only the grace period, and counts from the scheduled time.
     Beat(Duration),
 }
 
-/// How urgent an incident is, in the four levels of PagerDuty, the lowest first.
+/// The urgency of an incident. These are PagerDuty's four levels, in ascending order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
@@ -138,7 +149,7 @@ pub enum Severity {
 }
 
 impl Severity {
-    /// Its name in all output.
+    /// Returns the name of this severity, as it appears in all output.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Info => "info",
@@ -149,47 +160,52 @@ impl Severity {
     }
 }
 
-/// When a check is probed, when it is down, and who is told.
+/// The settings of a check: when it is probed, when it counts as down, and who is alerted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CheckPolicy {
-    /// How its state is found.
     pub mode: CheckMode,
-    /// The members that probe it, in the order of their names (M1). None for a beat.
+    /// The members that probe the target, sorted by name (M1). Empty for a beat check.
     pub nodes: Arc<[Name]>,
-    /// The interval between the probes of one node; for a beat, its period or the shortest interval
-    /// of its schedule.
+    /// The interval between the probes of one node. For a beat check, this is the job's period, or
+    /// the shortest interval of its schedule.
     pub every: Duration,
     /// The time limit of a probe.
     pub timeout: Duration,
-    /// The pause before a probe that is to confirm a change.
+    /// The delay before a probe is repeated to confirm a changed result.
     pub confirm: Duration,
-    /// The consecutive failures after which a node reports it down; at least 1.
+    /// The number of consecutive failures after which a node reports the target down. At least 1.
     pub fails: u32,
-    /// The consecutive successes after which a node reports it up again; at least 1.
+    /// The number of consecutive successes, at least 1, after which a node reports the target up
+    /// again.
     pub rises: u32,
-    /// The checks that it depends on, directly or through others. Never itself.
+    /// The direct and indirect dependencies of this check. The list never contains the check
+    /// itself.
     pub needs: Vec<Name>,
-    /// Whether there is an uplink, and its target may be behind that (M28).
+    /// Whether an uplink check is configured, and reaching this check's target may depend on that
+    /// uplink (M28).
     pub may_need_uplink: bool,
-    /// A hash of the target that its nodes share; none if a success does not show that a node
-    /// reaches such a target (M27).
+    /// A hash of the target that all nodes of this check probe. It is used to track which nodes
+    /// have ever reached the target (M27).
+    ///
+    /// `None` if a successful probe does not mean that a shared target was reached. Examples are a
+    /// check of the local machine, and an inverted check, which succeeds when its probe fails.
     pub target: Option<u32>,
-    /// Its contacts, defaults included.
+    /// The contacts to alert, including any default contacts.
     pub notify: Vec<Name>,
-    /// Whether a failure at any node is an incident (M4).
+    /// Whether a failure on a single node is enough to open an incident (M4).
     pub alerts_if_partly: bool,
-    /// What else is expected of a beat.
+    /// Further settings that apply only to beat checks.
     pub beat: BeatPolicy,
-    /// Whether it is neither probed nor judged.
+    /// Whether the check is paused, so that it is neither probed nor evaluated.
     pub is_paused: bool,
-    /// The severity of its outages.
+    /// The severity of this check's outages.
     pub severity: Severity,
-    /// The group by which a silence may name it.
+    /// The group that this check belongs to. A whole group can be silenced at once.
     pub group: Option<Name>,
 }
 
 impl CheckPolicy {
-    /// A check with the default settings.
+    /// Returns a check with the default settings.
     pub fn new(nodes: Arc<[Name]>) -> Self {
         Self {
             mode: CheckMode::Majority,
@@ -211,46 +227,54 @@ impl CheckPolicy {
         }
     }
 
-    /// The checks whose outage would explain its failure: those that it needs, and the `uplink`.
+    /// Returns the checks whose outage would explain a failure of this check: those in `needs`, and
+    /// `uplink` if the target may be behind it.
     pub fn dependencies<'a>(&'a self, uplink: Option<&'a Name>) -> impl Iterator<Item = &'a Name> {
         let uplink = if self.may_need_uplink { uplink } else { None };
         self.needs.iter().chain(uplink)
     }
 
-    /// How long after the start of its probe an observation counts: two intervals, and the time
-    /// that this probe and the confirmation of the next one may take (M3).
+    /// Returns how long a probe result stays valid, counted from the start of the probe. This is
+    /// two intervals, plus the time needed to finish the probe and to confirm the next result (M3).
     pub fn validity(&self) -> Duration {
         self.every * 2 + self.confirmation_time()
     }
 
-    /// The longest time in which a node that probes at once confirms a change.
+    /// Returns the maximum time from the start of a probe until the node has confirmed that the
+    /// target has gone down or come up. That takes several probes. Each lasts up to `timeout`, and
+    /// is followed by a pause of `confirm`.
     pub fn confirmation_time(&self) -> Duration {
         (self.timeout + self.confirm) * (self.fails.max(self.rises) + 1)
     }
 }
 
-/// When a contact gets which messages.
+/// The settings that determine which messages a contact receives, and when.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ContactPolicy {
-    /// It is told of an incident only once that has lasted this long (N5).
+    /// How long an incident must last before this contact is notified (N5).
     pub after: Duration,
-    /// The interval of reminders, if it gets any (N5).
+    /// The interval between reminders. `None` disables reminders (N5).
     pub repeat: Option<Duration>,
-    /// For a contact that people read: how long notices are collected for one message (N4). `None`
-    /// for a program, which gets each notice at once and by itself.
+    /// How long notices are collected so that they can be sent in one message (N4). This is for
+    /// contacts that people read. It is `None` for programs, which receive each notice immediately
+    /// and separately.
     pub combine: Option<Duration>,
-    /// Whether it is told that an incident is over.
+    /// Whether the contact is notified when an incident ends.
     pub wants_recovery: bool,
-    /// Whether its receiver keeps an alert open until it is told of the end (N5).
+    /// Whether the receiving system keeps an alert open until it is notified of the end (N5).
     pub keeps_alerts: bool,
-    /// Whether it is told that an incident was acknowledged (N5).
+    /// Whether the contact is notified when an incident is acknowledged (N5).
     pub wants_acknowledgement: bool,
-    /// Whether it is told that another contact fails (N3). `None`: only if no contact that wants
-    /// this works.
+    /// Whether this contact is alerted when deliveries to another contact fail (N3).
+    /// - `Some(true)`: always.
+    /// - `Some(false)`: never.
+    /// - `None`: only if this contact is the fallback of the failing one, or if no contact that
+    ///   would normally get this alert works.
     pub wants_failing_contacts: Option<bool>,
-    /// The contact that gets what cannot be delivered to this one (N3).
+    /// The fallback contact, which receives the alerts that cannot be delivered to this contact
+    /// (N3).
     pub otherwise: Option<Name>,
-    /// Whether it gets nothing.
+    /// Whether the contact is paused, so that it receives no messages.
     pub is_paused: bool,
 }
 

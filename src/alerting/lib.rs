@@ -1,6 +1,7 @@
-//! Monitoring: decides which targets are down and which messages are due, as pure functions of
-//! observations, time and configuration. It uses only `protocol`, and no clock, disk, socket or
-//! thread. Begin reading at [`coordinator`].
+//! The decision logic of monitoring: which targets are down, and which messages are due.
+//!
+//! All decisions are pure functions of observations, time and configuration. This crate depends
+//! only on `protocol`, and uses no clock, disk, socket or thread. Begin reading at [`coordinator`].
 //!
 //! ```text
 //!  every node                     the master
@@ -9,13 +10,13 @@
 //!                                                            └───────── delivery ◄────────┘
 //! ```
 //!
-//! The [`record::Record`] is all that a master has to know of its predecessors. A majority commits
-//! it before any message is sent. `contrib/doc/internals/rules.md` explains the rules that comments cite,
-//! such as M1 and N1.
+//! The replicated [`record::Record`] holds everything that a new master needs from its
+//! predecessors. A majority commits the record before any message is sent. Comments cite rules by
+//! number, such as M1 and N1; `contrib/doc/internals/rules.md` explains them.
 //!
-//! A folder uses only the folders above it in this table.
+//! Each module in this table depends only on the modules above it.
 //!
-//! | folder | subject |
+//! | module | responsibility |
 //! |---|---|
 //! | [`probing`] | when each node probes, and the latest results of all nodes |
 //! | [`record`] | the replicated record, renames, and whether a node's copy is current |
@@ -28,15 +29,15 @@
 //! |---|---|
 //! | check | an entry of `checks` in cluster.yaml |
 //! | probe | one attempt of one node to reach the target of a check |
-//! | observation | what a node reports about a check, once it has confirmed it |
-//! | subject | what can be down: a check, a contact, a voter, a job, the quorum, monitoring |
+//! | observation | what a node reports about a check, after confirming the result |
+//! | subject | anything that can be down: a check, a contact, a voter, a job, the quorum, monitoring |
 //! | incident | one outage or one warning of one subject |
 //! | contact | a recipient of messages |
-//! | notice | what a contact is told about one incident: down, still down, or up |
+//! | notice | a notification to one contact about one incident: down, still down, or up |
 //! | message | the notices that go to one contact in one attempt |
 //! | attempt | one voter's try to send one message |
 
-// shared by all folders
+// Types and helpers that all other modules use.
 pub mod time;
 pub mod clock;
 pub mod config;
@@ -44,14 +45,14 @@ pub mod observation;
 pub mod message;
 pub mod mutant;
 mod hash;
-// the folders
+// The stages of monitoring. The table at the top of this file describes each of them.
 pub mod probing;
 pub mod record;
 pub mod policy;
 pub mod cluster;
 pub mod checks;
 pub mod sending;
-// the master's entry points
+// The entry points for the master.
 pub mod command;
 pub mod coordinator;
 

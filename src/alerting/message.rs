@@ -1,26 +1,26 @@
-//! A message for a contact, and the outcome of sending it.
+//! The messages that are sent to contacts, and the outcomes of delivery attempts.
 
 use quorate_protocol::text::Name;
 use serde::{Deserialize, Serialize};
 
 use crate::record::{AttemptId, CheckState, Incident, NoticeKind};
 
-/// Most notices in one attempt for a contact that gets them one by one. If the sender dies, this
-/// many may be repeated.
+/// The maximum number of notices per attempt, for a contact that receives its notices separately.
+/// If the sending node dies, up to this many notices may be sent twice.
 pub(crate) const SEPARATE_MAX: usize = 50;
 
-/// What a contact is told about one incident.
+/// A notification to one contact about one incident.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notice {
     pub kind: NoticeKind,
-    /// How many reminders this contact got before.
+    /// The number of reminders about this incident that the contact has already received.
     pub reminders: u32,
-    /// The incident. It may have ended before its beginning could be delivered.
+    /// The incident. It may already have ended, even if this notice reports its start.
     pub incident: Incident,
 }
 
 impl Notice {
-    /// The state of its subject before what it reports.
+    /// Returns the state of the incident's subject before the event that this notice reports.
     pub fn previous_state(&self) -> CheckState {
         match self.kind {
             NoticeKind::Down => self.incident.state_before.unwrap_or(CheckState::Up),
@@ -30,7 +30,8 @@ impl Notice {
         }
     }
 
-    /// The state afterwards. An outage may end in a warning.
+    /// Returns the state of the incident's subject after the event that this notice reports. The
+    /// state after an outage is not always up; it may be a warning, for example.
     pub fn state(&self) -> CheckState {
         match self.kind {
             NoticeKind::Up if self.incident.is_withdrawn => CheckState::Paused,
@@ -41,8 +42,8 @@ impl Notice {
         }
     }
 
-    /// Identifies this notice among those for one contact, in every attempt of every master (N2).
-    /// It consists of digits, letters and hyphens.
+    /// Returns an id that is unique among the notices for one contact. The id stays the same across
+    /// retries and changes of master (N2). It contains only digits, letters and hyphens.
     pub fn id(&self) -> String {
         let number = self.incident.number;
         let word = self.kind.word();
@@ -55,25 +56,29 @@ impl Notice {
     }
 }
 
-/// The notices that go to one contact in one attempt. A contact that combines them gets one text;
-/// any other gets them one by one, in this order.
+/// The notices that are sent to one contact in one attempt. If the contact combines notices, they
+/// are sent as a single text. Otherwise they are sent separately, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ContactMessage {
     pub contact: Name,
-    /// The notices; at least one.
+    /// The notices to send. Never empty.
     pub notices: Vec<Notice>,
-    /// Whether it may have been delivered before. It then has the same notices as before (N2).
+    /// Whether an earlier attempt may have delivered this message. If so, the message contains the
+    /// same notices as in that attempt (N2).
     pub is_repetition: bool,
-    /// Whether all of its subjects are beyond their hourly limit (N4).
+    /// Whether this message is a summary, because all of its subjects have exceeded their hourly
+    /// limit of alerts (N4).
     pub is_summary: bool,
-    /// The one address of a mail contact that gets it. The others have these notices already.
+    /// If set, the mail goes only to this address. The contact's other addresses have already
+    /// received these notices.
     pub only: Option<String>,
-    /// Whether the sender only connects to the server, and sends nothing (N17).
+    /// Whether the sender should only test the connection to the server, without sending anything
+    /// (N17).
     pub only_connects: bool,
 }
 
 impl ContactMessage {
-    /// A message that is sent for the first time, to all addresses.
+    /// Creates a message that is sent for the first time, to all of the contact's addresses.
     pub fn new(contact: Name, notices: Vec<Notice>) -> Self {
         Self {
             contact,
@@ -86,18 +91,20 @@ impl ContactMessage {
     }
 }
 
-/// The outcome of an attempt to send a message, for each of its notices.
+/// The outcome of a delivery attempt, for each notice in the message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "EncodedOutcome", into = "EncodedOutcome")]
 pub struct SendOutcome {
-    /// The outcomes of the first notices, if they were sent one by one.
+    /// The outcome of each notice, in order, if the notices were sent separately. The list may end
+    /// before the last notice.
     pub each: Vec<NoticeOutcome>,
-    /// The outcome of all further notices.
+    /// The outcome of all notices that have no entry in `each`.
     pub rest: NoticeOutcome,
-    /// The addresses of a mail that did not get it, although others did.
+    /// The mail addresses that the server did not accept, although it accepted others.
     pub refused: Vec<RefusedAddress>,
 }
 
+/// The outcome of a delivery attempt for one notice.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NoticeOutcome {
@@ -114,11 +121,12 @@ pub struct RefusedAddress {
 }
 
 impl SendOutcome {
-    /// The outcome of an attempt that was only to connect, and has done so (N17).
+    /// The outcome of a successful attempt that only had to test the connection (N17).
     pub const CONNECTED: Self =
         Self { each: Vec::new(), rest: NoticeOutcome::NotTried, refused: Vec::new() };
 
-    /// The outcome of one request that carried all notices.
+    /// Returns the outcome of a single request that carried all notices. If the request succeeded,
+    /// `sent` lists the mail addresses that the server did not accept.
     pub fn of_all(sent: Result<Vec<RefusedAddress>, SendFailure>) -> Self {
         let (rest, refused) = match sent {
             Ok(refused) => (NoticeOutcome::Delivered, refused),
@@ -127,53 +135,60 @@ impl SendOutcome {
         Self { each: Vec::new(), rest, refused }
     }
 
-    /// Sends `notices` one by one (N10). A failure skips only the later notices of its incident.
-    /// The attempt ends early with the lease, at a request for a pause, or once it `is_late`.
+    /// Sends `notices` one by one, and returns their outcomes (N10).
+    ///
+    /// After a failure, only the later notices of the same incident are skipped. The attempt ends
+    /// early if the master lease ends or the provider asks for a pause. It also ends if `is_late`
+    /// returns true, which means that the attempt has used up its time.
     pub fn of_each(
         notices: &[Notice],
         mut send: impl FnMut(&Notice) -> Result<(), SendFailure>,
         is_late: impl Fn() -> bool,
     ) -> Self {
         let mut each = Vec::new();
-        let mut failed = Vec::new();
+        let mut failed_incidents = Vec::new();
         for notice in notices {
-            if failed.contains(&notice.incident.number) {
+            if failed_incidents.contains(&notice.incident.number) {
                 each.push(NoticeOutcome::NotTried);
                 continue;
             }
+
             let mut ends_attempt = false;
             match send(notice) {
                 Ok(()) => each.push(NoticeOutcome::Delivered),
                 Err(failure) => {
                     ends_attempt = failure.kind == SendFailureKind::LeaseEnded
                         || failure.retry_after_ms.is_some();
-                    failed.push(notice.incident.number);
+                    failed_incidents.push(notice.incident.number);
                     each.push(NoticeOutcome::Failed(failure));
                 }
             }
+
             if ends_attempt || is_late() {
                 break;
             }
         }
+
         Self { each, rest: NoticeOutcome::NotTried, refused: Vec::new() }
     }
 
-    /// The outcome of the notice at `index`.
+    /// Returns the outcome of the notice at `index`.
     pub fn of(&self, index: usize) -> &NoticeOutcome {
         self.each.get(index).unwrap_or(&self.rest)
     }
 
-    /// How many of the `count` notices of the message were delivered.
+    /// Returns how many notices were delivered. `count` is the number of notices in the message.
     pub fn delivered(&self, count: usize) -> usize {
         (0..count).filter(|index| *self.of(*index) == NoticeOutcome::Delivered).count()
     }
 
-    /// Whether the sender's lease or permit ended before the first notice was sent.
+    /// Returns whether the sender's lease, or its permit from the master, expired before the first
+    /// notice was sent.
     pub(crate) fn has_lease_ended(&self) -> bool {
         self.of(0).failure().is_some_and(|it| it.kind == SendFailureKind::LeaseEnded)
     }
 
-    /// The first failure, of a notice or of an address.
+    /// Returns the first failure of a notice, or else the first failure of a mail address.
     pub fn failure(&self) -> Option<&SendFailure> {
         let failed = self.each.iter().chain([&self.rest]).find_map(NoticeOutcome::failure);
         failed.or(self.refused.first().map(|it| &it.failure))
@@ -189,19 +204,24 @@ impl NoticeOutcome {
     }
 }
 
-/// [`SendOutcome`] between nodes. Release 0.6 writes and reads only the first two fields.
+/// The wire format of [`SendOutcome`]. Release 0.6 reads and writes only the first two fields.
 #[derive(Serialize, Deserialize)]
 struct EncodedOutcome {
-    /// How many notices, from the first on, were delivered; it may exceed their number.
+    /// How many notices were delivered before the first one that was not. `u32::MAX` means that all
+    /// were delivered.
     delivered: u32,
-    /// Why the next one was not.
+    /// The reason why the first undelivered notice failed.
     failure: Option<SendFailure>,
+    /// The fields `each`, `rest` and `refused` of `SendOutcome`. `None` if the sender runs release
+    /// 0.6.
     #[serde(default)]
     details: Option<(Vec<NoticeOutcome>, NoticeOutcome, Vec<RefusedAddress>)>,
 }
 
 impl From<SendOutcome> for EncodedOutcome {
     fn from(SendOutcome { each, rest, refused }: SendOutcome) -> Self {
+        // Find the first notice that was not delivered. Its index is the number of notices that
+        // were delivered before it.
         let first_undelivered = (0..)
             .zip(each.iter().chain([&rest]))
             .find(|(_, outcome)| **outcome != NoticeOutcome::Delivered);
@@ -218,10 +238,13 @@ impl From<EncodedOutcome> for SendOutcome {
         if let Some((each, rest, refused)) = details {
             return Self { each, rest, refused };
         }
+
+        // The outcome comes from release 0.6, which sends no details.
         let Some(failure) = failure else { return Self::of_all(Ok(Vec::new())) };
         if delivered == 0 {
             return Self::of_all(Err(failure));
         }
+
         let mut each = vec![NoticeOutcome::Delivered; (delivered as usize).min(SEPARATE_MAX)];
         each.push(NoticeOutcome::Failed(failure));
         Self { each, rest: NoticeOutcome::NotTried, refused: Vec::new() }
@@ -231,39 +254,41 @@ impl From<EncodedOutcome> for SendOutcome {
 /// Why a message was not delivered.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SendFailure {
-    /// What follows from it.
+    /// The kind of failure, which determines whether and how delivery is retried.
     pub kind: SendFailureKind,
-    /// One line for people, without secrets.
+    /// A human-readable, one-line error message that contains no secrets.
     pub reason: String,
-    /// The pause that the provider has asked for, in milliseconds.
+    /// The delay that the provider has requested before a retry, in milliseconds.
     pub retry_after_ms: Option<u64>,
-    /// Whether the provider has not looked at the message, so that its content is not the cause.
+    /// Whether the attempt failed before the provider read the message. If so, the message's
+    /// content cannot be the cause. `false` does not prove that the provider read the message: it
+    /// is also the value for some local failures, such as a missing secret file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unread: bool,
 }
 
 impl SendFailure {
-    /// The failure of an attempt that has not reached the provider.
+    /// Creates the failure for an attempt that did not reach the provider.
     pub fn temporary(reason: String) -> Self {
         Self { kind: SendFailureKind::Temporary, reason, retry_after_ms: None, is_unread: true }
     }
 }
 
-/// What follows from a failure.
+/// The kinds of delivery failure, which determine whether and how a message is retried.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SendFailureKind {
-    /// It was not delivered, and a later attempt may succeed.
+    /// The message was not delivered, but a later attempt may succeed.
     Temporary,
-    /// The provider refuses it, and will do so again.
+    /// The provider rejected the message, and is expected to reject it again.
     Rejected,
-    /// It was not sent, because the lease had ended. This is no fault of the contact.
+    /// The message was not sent because the master lease had ended. The contact is not at fault.
     LeaseEnded,
-    /// It was sent, but no answer came: it may have been delivered.
+    /// The message was sent but no response arrived, so it may have been delivered.
     Unanswered,
 }
 
-/// The outcome of an attempt, for whichever node is master by then.
+/// The outcome of a delivery attempt, which the sender reports to the current master.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Receipt {
     pub attempt: AttemptId,

@@ -1,268 +1,323 @@
-//! Switches that disable one rule of monitoring, so that tests can show that they notice its
-//! absence. A release build has no switch, and every rule holds.
+//! Switches for mutation testing. Each switch disables one monitoring rule, so that a test can
+//! prove that it detects the missing rule. Release builds have no switches, and all rules apply.
 
-/// A rule that a test can disable.
+/// A monitoring rule that a test can disable. `keeps(rule)` returns false while it is disabled.
+///
+/// Each variant's comment states the behavior while the rule is enabled. The numbers refer to
+/// `contrib/doc/internals/rules.md`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MonitorRule {
-    /// M1: the nodes of a check probe at different times.
+    /// M1: the nodes that probe a check do so at different times.
     Stagger,
-    /// M2: a node confirms a change before it reports it.
+    /// M2: a node repeats a probe to confirm a changed result before reporting it.
     Confirm,
-    /// M3: a majority has to see a failure.
+    /// M3: a target is only down if a majority of the nodes sees it fail.
     Majority,
-    /// M3: of more than two nodes, one is never enough.
+    /// M3: if more than two nodes probe a target, one node's failure is never enough for an outage.
     TwoWitnesses,
-    /// M3: a node that is not heard cannot judge.
+    /// M3: an unreachable node has no vote.
     SilentNode,
-    /// M3: a node whose own network is down cannot judge.
+    /// M3: a node whose own network is down has no vote.
     IsolatedNode,
-    /// M3: only most of the assigned nodes can show that another one is isolated.
+    /// M3: a node whose probes fail counts as cut off from the network only if at least half of the
+    /// nodes that probe the same targets can reach them.
     IsolationNeedsMost,
-    /// M3: a node that may still see the failure counts against a recovery while it is away.
+    /// M3: a node that has recently become unable to vote counts as a vote against a recovery,
+    /// unless its last probe succeeded.
     MissingNode,
-    /// M4: a state that is not known is no incident.
+    /// M4: an unknown state does not open an outage.
     UnknownIsSilent,
-    /// M5: what fails behind a dependency that is down is no incident.
+    /// M5: a check that fails while one of its dependencies is down opens no incident.
     Dependencies,
-    /// M5: a failure counts only once the dependencies were probed after it.
+    /// M5: a failure only counts once the check's dependencies have been probed again.
     DependenciesFirst,
-    /// M5: flapping is one incident.
+    /// M5: a check that keeps failing and recovering (flapping) gets a single incident.
     Flapping,
-    /// M5: a check that fails every few minutes flaps, however short its interval.
+    /// M5: a check that fails every few minutes counts as flapping, however short its interval is.
     SlowFlapping,
-    /// M5: a flapping check is neither repeated nor escalated while it is up.
+    /// M5: a flapping check causes no reminders or escalations while it is up.
     QuietFlapping,
-    /// R255: flapping holds an outage back for minutes at most.
+    /// R255: flap detection delays the alert about a lasting outage by a few minutes at most.
     FlappingIsBounded,
-    /// R255: so does the hourly limit.
+    /// R255: the hourly limit on alerts delays the alert about a lasting outage by a few minutes at
+    /// most.
     LimitIsBounded,
-    /// R255: and so does a dependency whose probes have no result.
+    /// R255: waiting for the probe results of a dependency delays an alert by a few minutes at
+    /// most.
     DependenciesAreBounded,
-    /// R255: a dependency of which no contact is told explains nothing.
+    /// R255: the outage of a dependency only suppresses other alerts if it is itself reported to a
+    /// contact.
     DependencyIsTold,
-    /// R255: the end of flapping is not reported while the check is down.
+    /// R255: if a flapping check goes down and stays down, its flapping incident ends. The notice
+    /// about that end is held back until the check is up, because contacts would mistake it for a
+    /// recovery.
     RecoveryNeedsSuccess,
-    /// N5: an acknowledgement covers one outage.
+    /// N5: an acknowledgement applies only to the outage during which it was given.
     OneOutage,
-    /// M4: an outage that spreads from some nodes to most is told again.
+    /// M4: contacts are alerted again when an outage spreads from some nodes to a majority.
     Spreading,
-    /// N4: the recovery of an outage that was told waits for no summary.
+    /// N4: if a contact was alerted about an outage, the recovery is sent without waiting for a
+    /// summary.
     PromptRecovery,
-    /// R255: the time behind a dependency counts against the hold of a check's own outage.
+    /// R255: delays of an alert do not add up. If a failing dependency has already held back a
+    /// check's alert, that time counts toward the alert's maximum delay.
     HoldsOverlap,
-    /// M22: changes during planned work are no flapping.
+    /// M22: state changes during planned work do not count as flapping.
     PlannedChanges,
-    /// M5: a dependency that has failed even once was not up all the time.
+    /// M5: a node remembers that a dependency failed briefly, even if only one probe failed. That
+    /// brief failure may explain why a dependent check failed at the same time.
     BriefFailure,
-    /// M6: a probe that could not run is no failure.
+    /// M6: a probe that could not run does not count as a failure of the target.
     ErrorIsNoVote,
     /// M7: a new master continues with the committed record.
     TakeOver,
-    /// M7: only probes that began after the last decision can reverse it.
+    /// M7: only probes that began after a verdict (up or down) can reverse that verdict.
     FreshReports,
-    /// M8: a voter that stays silent is an incident.
+    /// M8: an incident is opened for a voter that stays unreachable.
     SilentVoter,
-    /// M8, M10: a voter that was stopped gets the time of a reboot.
+    /// M8, M10: a voter that was stopped cleanly gets enough time for a reboot before it is
+    /// reported.
     CleanStop,
-    /// M8, M10: after a boot, the other machines get that time too.
+    /// M8, M10: after this machine has booted, the other voters get enough time for a reboot before
+    /// they are reported.
     Boot,
-    /// M8: a voter on standby, or during maintenance, is no incident.
+    /// M8: an unreachable voter is not reported while it is on standby or the cluster is in
+    /// maintenance.
     Standby,
-    /// M8: a change of master is reported on request.
+    /// M8: a change of master is reported if cluster.yaml asks for it.
     Failovers,
-    /// M9: the monitor reports nothing about itself until all voters are upgraded.
+    /// M9: incidents about the cluster itself are only opened once all voters run a release that
+    /// supports them.
     UpgradeFirst,
-    /// M9: it goes on doing so while the release of a voter is not known.
+    /// M9: incidents about the cluster itself are enabled once all voters have been upgraded. This
+    /// is recorded, so they stay enabled even if a voter's release later becomes unknown.
     UpgradeIsRecorded,
-    /// M10: voters without a master report that.
+    /// M10: voters that have no master send an alert about the lost quorum.
     NoQuorum,
-    /// M10: the voters of one side share their alert.
+    /// M10: the voters on one side of a network partition send only one quorum alert between them.
     OncePerSide,
-    /// M10: an alert is remembered across restarts.
+    /// M10: a voter remembers its quorum alert across restarts.
     QuorumMemory,
-    /// M10: an alert from before the last master does not stand for a later outage.
+    /// M10: a voter ignores a peer's lost-quorum alert if the cluster has had a master since that
+    /// alert was raised. Without this rule, the voter could take the old alert as proof that a new
+    /// loss of quorum was already reported.
     StaleAlert,
-    /// M10: a side that has lost a voter with its alert sends a new one.
+    /// M10: voters without a master share one lost-quorum alert. If one of these voters becomes
+    /// unreachable, the remaining ones send a new alert.
     SideChanges,
-    /// M10: a master records for how long there was none.
+    /// M10: a new master records how long the cluster had no master.
     Vacancies,
-    /// M11: a check that stays without a verdict is an incident.
+    /// M11: an incident is opened for a check whose state stays unknown.
     UnwatchedCheck,
-    /// M11: it is none if a dependency or a silent voter explains it.
+    /// M11: an unknown state opens no incident if a failed dependency or an unreachable voter
+    /// explains it.
     OneCause,
-    /// M12: a target that no node sees up is not shown as up.
+    /// M12: a target is only shown as up if at least one node sees it up.
     UnseenIsNotUp,
-    /// M13: a record that the master has not confirmed lately is not shown.
+    /// M13: a node does not show its copy of the record unless the master has recently confirmed
+    /// that the copy is current.
     OldIsUnknown,
-    /// M13: only seconds whose record the master has confirmed count as uptime.
+    /// M13: a second only counts as uptime once the master has confirmed that the node's copy of
+    /// the record was current during that second.
     ConfirmedUptime,
-    /// M14: time is what the voters' clocks agree on.
+    /// M14: monitoring uses the time on which the voters' clocks agree.
     ClusterTime,
-    /// M14: the wait for a beat is measured on the monotonic clock.
+    /// M14: the wait for a job's next beat is measured on the monotonic clock.
     MonotonicBeats,
-    /// M15: time does not go back behind the record.
+    /// M15: cluster time does not go back to before the latest time in the record.
     RecordedTimeHolds,
-    /// M16: a renamed check or contact is the same one.
+    /// M16: a renamed check or contact keeps its state and history.
     Renames,
-    /// M16: an incident keeps the keys with which it began.
+    /// M16: after a rename, an incident keeps the keys by which receivers identify it.
     RenameKeepsKeys,
-    /// M17: a check that becomes a beat gets a whole period for the first one.
+    /// M17: when a probed check is changed to a beat check, it waits a whole period for the first
+    /// beat.
     BeatsStartAnew,
-    /// M18: a large outage, or a check that keeps failing, displaces only its own incidents.
+    /// M18: when old incidents must be dropped, they are taken from the largest groups first. A
+    /// group consists of the incidents of one check, or of one widespread outage.
     FairRetention,
-    /// M19: in the vote on an outage, a node that warns sees the target up.
+    /// M19: in the vote on an outage, a warning counts as up.
     WarningIsUp,
-    /// M19: a majority has to see a warning.
+    /// M19: a warning is only raised if a majority of the nodes sees it.
     WarningMajority,
-    /// M19: probes that alternate between a warning and another change confirm the warning.
+    /// M19: a node reports a new outcome only after several probes in a row have confirmed it. For
+    /// a warning, these probes need not all have the same result. For example, if a healthy target
+    /// starts to alternate between failures and warnings, the node reports a warning.
     MixedStreak,
-    /// M19: a failure from before a recovery is no vote for a warning.
+    /// M19: when the nodes vote on whether a target has a warning, a failed probe normally counts
+    /// as a yes. It is ignored if it began before the target's last recovery.
     LaggingFailureIsNoWarning,
     /// M20: a warning neither begins nor ends during an outage.
     WarningWaitsForOutage,
-    /// M20: nor is it repeated or escalated then.
+    /// M20: a warning causes no reminders or escalations during an outage of the same check.
     QuietWarning,
-    /// M20: people are told the end of an outage although its check still has a warning.
+    /// M20: people are notified of the end of an outage even if the check still has a warning.
     RecoveryToWarning,
     /// M20: open warnings do not count against the limit of open outages.
     RoomForOutages,
-    /// M20: warnings do not count against the hourly limit on outages.
+    /// M20: alerts about warnings do not count against the hourly limit on alerts about outages.
     MessagesForOutages,
-    /// M21: a warning is an outage until all voters are upgraded.
+    /// M21: a warning counts as an outage until all voters run a release that supports warnings.
     WarningsAfterUpgrade,
-    /// M22: an incident that begins during planned work is planned.
+    /// M22: an incident that begins during planned work is marked as planned.
     PlannedIncident,
-    /// M22: it is no longer planned once it outlasts the work.
+    /// M22: an incident stops counting as planned if it outlasts the planned work.
     Overrun,
-    /// M23: a beat that serves a time of its schedule is recorded, unless the next one is near.
+    /// M23: when a job with a cron schedule sends a heartbeat, the master writes it to the
+    /// replicated record. After a failover, the new master can thus tell whether a nightly job has
+    /// run. The write may be skipped only if the job's next run is due soon.
     ScheduledBeatRecorded,
-    /// M29: a master records the latest time at which an earlier master can have had a beat.
+    /// M29: a master does not record every heartbeat from a job. A new master therefore records an
+    /// upper bound on the time of the last heartbeat that its predecessor may have received.
     BeatBound,
-    /// M29: the next beat removes that time from the record.
+    /// M29: a new beat clears `beat_bound`, the recorded upper bound on the time of the last beat.
     BeatLiftsBound,
-    /// M29: after a time without a master, an assumed beat does not make a check up.
+    /// M29: a new master may find a job overdue according to the last recorded heartbeat. After a
+    /// quick failover, it shows the job as up, because the previous master may have received a
+    /// later heartbeat without recording it. After a long time without any master, it shows the job
+    /// as unknown.
     AssumedBeatIsUnknown,
     /// M24: the start of a job is recorded.
     StartRecorded,
-    /// M24: a job that has reported its start is not late while it may run.
+    /// M24: a job that has reported its start is not late while it is within its time limit.
     RunningIsNotLate,
-    /// M24: another start without a result does not extend the wait.
+    /// M24: a second start without a result in between does not extend the job's time limit.
     FirstStartCounts,
     /// M27: a node that has never reached a target has no vote on it.
     NeverReached,
-    /// M27: an error page earns a vote too.
+    /// M27: a node has reached a target as soon as it gets any response, even an error page.
     AnyAnswer,
-    /// M27: no edit takes a vote away.
+    /// M27: editing a check does not reset the list of nodes that have reached its target.
     VotesLast,
-    /// M27: a new target is not down while a first probe may still reach it.
+    /// M27: a target that no node has reached yet does not count as down while some node's first
+    /// probe may still succeed.
     FirstProbes,
-    /// M28: what fails while the uplink is down is held back.
+    /// M28: alerts about checks that fail while the uplink is down are held back.
     Uplink,
-    /// M28: only until the alert about the uplink has reached a contact.
+    /// M28: during an uplink outage, other alerts are held back. This ends as soon as the alert
+    /// about the uplink has reached a contact, which shows that messages get through.
     WayOut,
-    /// M31: a failure counts only if its probe began after its node was reachable again.
+    /// M31: after a node was cut off, its failed probes only count if they began after it became
+    /// reachable again.
     FailureAfterReturn,
-    /// M31: a node that sees a failure soon probes again.
+    /// M31: a node that sees a failure probes at a shorter interval.
     FailingInterval,
-    /// M31: it does so ever more rarely.
+    /// M31: the shortened interval of a failing check grows as the failure continues.
     GrowingInterval,
-    /// M31: it does not if the target has refused it, or the probe runs a program.
+    /// M31: the interval of a failing check is not shortened if the target has rejected the
+    /// request, or if the probe runs a program.
     CostlyProbes,
-    /// M31: a node repeats a failed probe after it was cut off.
+    /// M31: a node that was cut off repeats its failed probes when it is reconnected.
     ProbeAfterReturn,
-    /// M31: after planned work, the alert about a rarely probed check waits for new probes.
+    /// M31: if a check with a long interval is still down when planned work ends, its alert waits
+    /// until the nodes have had time to probe again.
     ProbeAfterPlannedWork,
-    /// M31: a node's success against its own address is no vote while the others cannot connect.
+    /// M31: if the target runs on one of the nodes, that node's successful probe is ignored while
+    /// the other nodes cannot connect to the target.
     OwnAddress,
-    /// M31: against any other kind of failure, that success is a vote.
+    /// M31: if the target runs on one of the nodes, that node's successful probe is ignored only
+    /// while the other nodes cannot connect to the target. If they connect and their probes still
+    /// fail, the success counts.
     OnlyShutOut,
-    /// M31: so it is until the others have failed to connect at a later turn too.
+    /// M31: if the target runs on one of the nodes, that node's successful probe is ignored only
+    /// after the other nodes have been unable to connect for `SHUT_OUT_AFTER`.
     ShutOutLasts,
-    /// M23: a beat may come early by its grace.
+    /// M23: a scheduled job's beat may arrive early by up to the grace period.
     EarlyBeat,
-    /// R278: a short run does not restart the clock of a service's outage.
+    /// R278: if a failed service runs only briefly before failing again, its outage still counts
+    /// from the first failure.
     CrashLoop,
-    /// M10: a contact that a cut-off side has alerted is not told of the same cut again.
+    /// M10: a contact that has received a quorum alert from the minority side of a partition is not
+    /// alerted again about the same partition.
     OneAlertPerCut,
-    /// M5: a dependency explains nothing about a check that has succeeded since it failed.
+    /// M5: if a check succeeds while its dependency is down, the check evidently works without it.
+    /// If the check then fails during the same outage, the dependency is not taken as the cause.
     SuccessRefutes,
-    /// M28: the failures during a short outage of the uplink are neither told nor flapping.
+    /// M28: failures during a short uplink outage are not reported, and do not count as flapping.
     BadLine,
-    /// M32: a new cause of an open incident is told.
+    /// M32: contacts are alerted again when an open incident gains a new cause.
     NewCause,
-    /// N1: nothing is sent before a majority has stored its attempt.
+    /// N1: a message is only sent after a majority has stored the delivery attempt.
     CommitFirst,
-    /// N2: what may not have been delivered is sent again.
+    /// N2: a message whose delivery is uncertain is sent again.
     Resend,
-    /// N2: what may have been delivered is marked when it is sent again.
+    /// N2: a resent message is marked as a repetition if it may already have been delivered.
     MarkRepetition,
     /// N2: the end of an incident is reported.
     Recovery,
-    /// N3: a failed delivery is tried again.
+    /// N3: a failed delivery is retried.
     Retry,
-    /// N3: not before the time that the provider names.
+    /// N3: a retry waits for the delay that the provider has requested.
     RetryAfter,
-    /// N4: notices are collected for one message.
+    /// N4: notices are collected for a while, and then sent in one message.
     Combine,
-    /// N4: beyond the hourly limit there are only summaries.
+    /// N4: once the hourly limit on alerts is exceeded, only summaries are sent.
     HourlyLimit,
-    /// N4: each subject has its own limit.
+    /// N4: the hourly limit on alerts applies to each subject separately.
     LimitPerSubject,
-    /// N4: people get the reminders of all incidents in one message.
+    /// N4: people receive the reminders about all incidents in one message.
     RemindersTogether,
-    /// N5: a contact with `after` is told only of incidents that last.
+    /// N5: a contact with `after` is only notified of incidents that last at least that long.
     Escalation,
-    /// N5: an acknowledged incident is neither repeated nor escalated.
+    /// N5: an acknowledged incident causes no reminders or escalations.
     Acknowledgement,
     /// N5: nothing is sent about a silenced check.
     Silences,
-    /// N6: the master sends heartbeats only while it can commit.
+    /// N6: the master only sends heartbeats to the dead man's switch while it can commit.
     HonestHeartbeat,
-    /// N6: and only while a contact works.
+    /// N6: the master only sends heartbeats to the dead man's switch while at least one contact
+    /// works.
     HeartbeatNeedsContact,
-    /// N8: what the master cannot deliver, another voter sends.
+    /// N8: if the master cannot deliver a message, another voter sends it.
     AnyVoterSends,
-    /// N8: an attempt whose sender is gone passes to another voter.
+    /// N8: if the sender of a message becomes unreachable, another voter takes over.
     LostSender,
-    /// N8: a voter that the master reaches only through a peer sends too.
+    /// N8: a voter may send messages even if the master reaches it only through a peer.
     SenderBehindPeer,
-    /// N8: while another voter could try, the time to reach the server is short.
+    /// N8: a voter that sends a message gets only a short timeout for connecting to the server, if
+    /// another voter could try next.
     ReachLimit,
-    /// N8: so is the time for the answer, once a voter has got none.
+    /// N8: if one voter has sent a message and received no response, the next voter that tries
+    /// waits only briefly for the response.
     AnswerLimit,
-    /// N8: notices that a slow failure kept from being tried pass to the next voter with it.
+    /// N8: if sending one notice fails so slowly that the attempt runs out of time, the next voter
+    /// retries that notice together with the ones that were not tried.
     UntriedPassOn,
-    /// N8: a voter that has failed is asked last.
+    /// N8: a voter whose last delivery failed is the last to be asked to send.
     UnableLast,
-    /// N9: a voter begins an attempt only once.
+    /// N9: a voter starts each delivery attempt only once.
     ClaimOnce,
-    /// N10: a notice that fails does not hold up those of other incidents.
+    /// N10: a notice that cannot be delivered does not delay the notices about other incidents.
     NoticesApart,
     /// N10: a combined message that keeps failing is split.
     SplitMessages,
-    /// N10: a slow attempt does not hold up the next message.
+    /// N10: a slow delivery attempt does not delay the next message.
     Overtake,
-    /// N10: a mail is sent again to the address that deferred it.
+    /// N10: if the mail server defers one address, the mail is resent to that address.
     EachAddress,
-    /// N11: an unanswered notice is repeated a few times only.
+    /// N11: a notice to which the provider does not respond is resent only a few times.
     BoundedRepetition,
-    /// N12: `otherwise` gets the waiting outages after minutes.
+    /// N12: outage alerts that stay undelivered for some minutes go to the fallback contact
+    /// (`otherwise`).
     Otherwise,
-    /// N12: a contact counts as failing from its first failed attempt, not from the end of a round.
+    /// N12: the wait before alerts go to a contact's fallback starts at the first failed attempt,
+    /// and not only once all voters have failed to deliver.
     FirstFailureCounts,
-    /// N13: what was given up is sent when its contact works again.
+    /// N13: notices that were given up are sent when their contact works again.
     Revival,
     /// N14: the id of a combined message depends on all of its notices.
     IdCoversContent,
-    /// N15: an answer without the provider's confirmation is no delivery.
+    /// N15: a message only counts as delivered if the provider's response confirms it.
     ConfirmedAnswer,
-    /// N16: secrets are removed from answers, the output of commands and errors.
+    /// N16: secrets are removed from responses, command output and error messages.
     Redaction,
-    /// N17: a failing contact is offered all waiting notices in one message.
+    /// N17: if deliveries to a contact are failing, a retry sends all waiting notices in one
+    /// message.
     WholeBacklog,
-    /// N17: when a server is reachable again, the nodes probe before the message is sent.
+    /// N17: when a contact's server becomes reachable again, the nodes first repeat their probes,
+    /// so that the waiting message is up to date when it is sent.
     ConnectFirst,
-    /// N7: text from targets loses its control characters.
+    /// N7: control characters are removed from text that comes from targets.
     PlainText,
 }
 

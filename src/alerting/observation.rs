@@ -1,4 +1,4 @@
-//! The result of a probe, and what a node reports of it.
+//! Probe results, and the observations in which a node reports them to other nodes.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -7,12 +7,13 @@ use quorate_protocol::text::{REASON_BYTES_MAX, one_line, shortened};
 use quorate_protocol::time::{LocalTime, WallTime};
 use serde::{Deserialize, Serialize, Serializer};
 
-/// Longest excerpt of a request and its response, in bytes.
+/// The maximum length of the excerpt from a request and its response, in bytes.
 pub const DETAIL_BYTES_MAX: usize = 1024;
-/// Most measurements of one probe.
+/// The maximum number of measurements per probe.
 pub const MEASUREMENTS_MAX: usize = 24;
-/// Separates the warnings in the reason of a result. It is part of the wire protocol: the master
-/// splits the reasons of all releases at it.
+/// Separates the individual warnings in the `reason` of a result. The master splits the `reason`s
+/// from all nodes at this string, and those nodes may run other releases. So the string is part of
+/// the wire protocol.
 pub const WARNING_SEPARATOR: &str = "; ";
 
 /// What a probe found.
@@ -21,51 +22,54 @@ pub const WARNING_SEPARATOR: &str = "; ";
 pub enum ProbeOutcome {
     /// The target is as expected.
     Up,
-    /// It works, but is slow, or will soon stop working (M19).
+    /// The target works, but is slow or will soon stop working (M19).
     Warning,
-    /// It does not work.
+    /// The target does not work.
     Down,
     /// The probe could not run, so the state of its target is unknown (M6).
     Error,
 }
 
 impl ProbeOutcome {
-    /// Whether the target works, with or without a warning.
+    /// Returns whether the target works, with or without a warning.
     pub fn is_up(self) -> bool {
         matches!(self, Self::Up | Self::Warning)
     }
 }
 
-/// The result of one probe. It contains no secret.
+/// The result of one probe. It contains no secrets.
 #[derive(Clone, PartialEq, Debug, Deserialize)]
 #[serde(from = "EncodedResult<'static>")]
 pub struct ProbeResult {
-    /// What it found.
     pub outcome: ProbeOutcome,
-    /// One line for people; for an error, the problem and its remedy.
+    /// A human-readable, one-line summary. For an error, it states the problem and how to fix it.
     pub reason: String,
-    /// How long the target took, in microseconds.
+    /// The target's response time, in microseconds.
     pub latency_us: u64,
-    /// The request and the response of a failure, in several lines.
+    /// For a failure, a multi-line excerpt of the request and the response.
     pub detail: String,
-    /// When the accepted chain of certificates expires, if the target has TLS.
+    /// When the accepted certificate chain expires, if the target uses TLS.
     pub certificate_expiry: Option<WallTime>,
-    /// Whether the target has answered a probe that failed, if only with an error (M27).
+    /// Whether the probe failed although the target responded, for example with an error page
+    /// (M27).
     pub has_answer: bool,
-    /// Whether the probe has succeeded at an address of the node's own machine (M31).
+    /// Whether the probe succeeded against an address of the probing node's own machine (M31).
     pub is_own_address: bool,
-    /// Whether the probe has failed because no connection or reply came from the target's address
-    /// (M31). A name that does not resolve is another kind of failure.
+    /// Whether the probe failed because the target's address accepted no connection or sent no
+    /// reply (M31). A failed name lookup does not set this flag.
     pub cannot_connect: bool,
-    /// Whether more frequent probes would do harm: the target has refused the request, or the probe
-    /// runs a program (M31). This is not sent to other nodes.
+    /// Whether the check keeps its normal interval after this failure. A failing check is usually
+    /// probed more often, but that would be harmful if the target has rejected the request, or if
+    /// the probe runs a program (M31). This flag is not sent to other nodes.
     pub keeps_interval: bool,
-    /// Figures for Prometheus. Each node exports its own, so they are not sent to others.
+    /// Metrics for Prometheus. They are not sent to other nodes, because each node exports its own.
     pub measurements: Vec<Measurement>,
 }
 
-/// [`ProbeResult`] between nodes. A warning is a failure with a mark: releases before 0.9 ignore the
-/// mark, and so read what they would have found themselves (M21).
+/// The wire format of [`ProbeResult`].
+///
+/// A warning is encoded as `Down` with `is_warning` set. Releases before 0.9 ignore the flag and
+/// see a failure, which is what their own probe would have reported (M21).
 #[derive(Serialize, Deserialize)]
 struct EncodedResult<'a> {
     outcome: ProbeOutcome,
@@ -81,7 +85,8 @@ struct EncodedResult<'a> {
     has_answer: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_own_address: bool,
-    /// Releases up to 0.12 omit it. Any of their failures without an answer may be of this kind.
+    /// Whether the probe could not connect to the target. Releases up to 0.12 omit this field; any
+    /// failure without a response is then assumed to be a connection failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cannot_connect: Option<bool>,
 }
@@ -98,6 +103,8 @@ impl Serialize for ProbeResult {
             certificate_expiry: self.certificate_expiry,
             has_answer: self.has_answer,
             is_own_address: self.is_own_address,
+            // Only a failure sends this field, because no other outcome can be a connection
+            // failure.
             cannot_connect: (self.outcome == ProbeOutcome::Down).then_some(self.cannot_connect),
         }
         .serialize(serializer)
@@ -105,25 +112,27 @@ impl Serialize for ProbeResult {
 }
 
 impl From<EncodedResult<'_>> for ProbeResult {
-    fn from(it: EncodedResult<'_>) -> Self {
-        let outcome = if it.is_warning { ProbeOutcome::Warning } else { it.outcome };
-        let is_unanswered = outcome == ProbeOutcome::Down && !it.has_answer;
+    fn from(encoded: EncodedResult<'_>) -> Self {
+        let outcome = if encoded.is_warning { ProbeOutcome::Warning } else { encoded.outcome };
+        let is_unanswered = outcome == ProbeOutcome::Down && !encoded.has_answer;
+
         Self {
-            latency_us: it.latency_us,
-            detail: it.detail.into(),
-            certificate_expiry: it.certificate_expiry,
-            has_answer: it.has_answer,
-            is_own_address: it.is_own_address,
-            cannot_connect: it.cannot_connect.unwrap_or(is_unanswered),
-            ..Self::new(outcome, it.reason)
+            latency_us: encoded.latency_us,
+            detail: encoded.detail.into(),
+            certificate_expiry: encoded.certificate_expiry,
+            has_answer: encoded.has_answer,
+            is_own_address: encoded.is_own_address,
+            cannot_connect: encoded.cannot_connect.unwrap_or(is_unanswered),
+            ..Self::new(outcome, encoded.reason)
         }
     }
 }
 
-/// A figure that a probe has measured.
+/// A value that a probe has measured, for export to Prometheus.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Measurement {
-    /// The name of the metric: that of blackbox exporter, if it has one.
+    /// The name of the metric. It matches blackbox exporter's name where an equivalent metric
+    /// exists.
     pub metric: &'static str,
     /// A label and its value, such as `phase` and `connect`.
     pub label: Option<(&'static str, String)>,
@@ -131,7 +140,7 @@ pub struct Measurement {
 }
 
 impl ProbeResult {
-    /// A result without figures.
+    /// Creates a result without latency, details or measurements.
     pub fn new(outcome: ProbeOutcome, reason: impl Into<String>) -> Self {
         Self {
             outcome,
@@ -147,7 +156,8 @@ impl ProbeResult {
         }
     }
 
-    /// This result, cut to the limits of this module and without control characters (N7).
+    /// Truncates this result to the size limits, and removes control characters from its texts
+    /// (N7).
     pub fn bounded(mut self) -> Self {
         self.reason = one_line(&self.reason, REASON_BYTES_MAX);
         let lines: Vec<_> = self.detail.lines().map(|it| one_line(it, DETAIL_BYTES_MAX)).collect();
@@ -157,16 +167,16 @@ impl ProbeResult {
     }
 }
 
-/// The confirmed view that one node has of one check (M2).
+/// One node's confirmed result for one check (M2).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Observation {
     /// The latest result.
     pub result: Arc<ProbeResult>,
-    /// When that probe began, by the clock of its node.
+    /// When the latest probe began, on the probing node's monotonic clock.
     pub probed: LocalTime,
-    /// When the probe began that confirmed this outcome, by the same clock. For a success, no
-    /// probe has failed since.
+    /// When the probe that confirmed this outcome began, on the probing node's monotonic clock. If
+    /// the outcome is a success, no probe has failed since this time.
     pub confirmed: LocalTime,
-    /// When the first probe with this outcome began, for people.
+    /// When the first probe with this outcome began. This wall clock time is shown to users.
     pub since: WallTime,
 }

@@ -1,31 +1,32 @@
-//! The two times of monitoring: one that nodes share, and one that never jumps.
+//! The two clocks that monitoring uses: the wall clock, which is comparable between nodes, and the
+//! monotonic clock, which never jumps.
 
 use std::time::Duration;
 
 use quorate_protocol::time::{LocalTime, WallTime};
 
-/// Both times at one moment.
+/// One moment, as read from both the wall clock and the monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Now {
-    /// The wall clock.
+    /// The wall-clock time.
     pub wall: WallTime,
-    /// The monotonic clock.
+    /// The time on this machine's monotonic clock.
     pub local: LocalTime,
 }
 
 impl Now {
-    /// The time of day at `earlier`.
+    /// Converts the earlier monotonic time `earlier` to wall-clock time.
     pub(crate) fn wall_at(self, earlier: LocalTime) -> WallTime {
         self.wall.before(self.local.since(earlier))
     }
 
-    /// The time since this machine booted.
+    /// Returns the time since this machine booted.
     pub(crate) fn uptime(self) -> Duration {
         self.local.since(LocalTime(0))
     }
 }
 
-/// `span` in whole seconds, such as `2m 5s`.
+/// Formats `span` in whole seconds, such as `2m 5s`. A span below one second is shown as `1s`.
 pub(crate) fn in_words(span: Duration) -> String {
     humantime::format_duration(Duration::from_secs(span.as_secs().max(1))).to_string()
 }

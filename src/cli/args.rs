@@ -1,4 +1,5 @@
-//! The flags and operands of a command line, with accessors that check them; and usage errors.
+//! The parsed flags and operands of a command line, with accessors that validate them, and the
+//! error type for invalid usage.
 
 use core::fmt;
 use core::time::Duration;
@@ -14,18 +15,22 @@ use quorate_protocol::types::NodeId;
 
 use crate::terminal::console::Format;
 
+/// The flags and operands of a command line. Accessors that return a value also remove it.
 #[derive(Default, Debug)]
 pub struct Args {
     /// The name of the command, once it is known.
     pub command: Option<&'static str>,
-    /// By long name. A flag without a value has an empty one.
+    /// The values of the given flags, by long name. A flag that takes no value maps to an empty
+    /// string.
     pub flags: BTreeMap<&'static str, OsString>,
     pub operands: Vec<OsString>,
-    /// Whether `--` stood before the command line of another program.
+    /// Whether the user typed `--` before the trailing operands, which are the command line of
+    /// another program.
     pub(crate) has_separator: bool,
 }
 
 impl Args {
+    /// Returns a usage error that points to the help of the current command.
     pub fn error(&self, message: impl Into<String>) -> UsageError {
         UsageError {
             command: self.command,
@@ -39,6 +44,7 @@ impl Args {
         UsageError { lacks_command: true, ..self.error("a command is missing") }
     }
 
+    /// Returns whether the flag with the name `long` was given.
     pub fn has(&self, long: &str) -> bool {
         self.flags.contains_key(long)
     }
@@ -47,18 +53,20 @@ impl Args {
         if self.has("json") { Format::Json } else { Format::Text }
     }
 
+    /// Takes the value of a flag as a string. Returns `None` if the flag is absent.
     pub fn text(&mut self, long: &str) -> Result<Option<String>, UsageError> {
         let Some(value) = self.flags.remove(long) else { return Ok(None) };
         let text = value.into_string();
         text.map(Some).map_err(|_| self.error(format!("--{long} is not valid UTF-8")))
     }
 
-    /// The value of a flag that takes the address of a node, whose port may be left out.
+    /// Takes the value of a flag that gives a node's address, and adds the default port if the
+    /// address has none.
     pub fn address(&mut self, long: &str) -> Result<Option<String>, UsageError> {
         Ok(self.text(long)?.map(|text| with_default_port(&text, PORT_DEFAULT)))
     }
 
-    /// The value of a flag that takes a path, which must not be empty.
+    /// Takes the value of a flag that gives a path. An empty path is an error.
     pub fn path(&mut self, long: &str) -> Result<Option<PathBuf>, UsageError> {
         let Some(value) = self.flags.remove(long) else { return Ok(None) };
         if value.is_empty() {
@@ -72,7 +80,7 @@ impl Args {
         duration::parse(&text).map_err(|error| self.error(format!("--{long} {text}: {error}")))
     }
 
-    /// `--for TIME`, which must not be zero.
+    /// Takes the value of `--for TIME`. A duration of zero is an error.
     pub fn span(&mut self) -> Result<Option<Duration>, UsageError> {
         if !self.has("for") {
             return Ok(None);
@@ -88,14 +96,14 @@ impl Args {
         text.parse().map(Some).map_err(|_| self.error(format!("--{long} {text}: must be a number")))
     }
 
-    /// `--newest N`: how many entries to print.
+    /// Takes the value of `--newest N`, which is the number of entries to print. The default is 20.
     pub fn newest(&mut self) -> Result<usize, UsageError> {
         let Some(text) = self.text("newest")? else { return Ok(20) };
         let count = text.parse().ok().filter(|count| *count > 0);
         count.ok_or_else(|| self.error(format!("--newest {text}: must be a number above 0")))
     }
 
-    /// `--revision N`.
+    /// Takes the value of `--revision N`.
     pub fn revision(&mut self) -> Result<Option<u64>, UsageError> {
         let Some(text) = self.text("revision")? else { return Ok(None) };
         text.parse().map(Some).map_err(|_| {
@@ -103,31 +111,40 @@ impl Args {
         })
     }
 
-    /// The meaning of the word given for `flag`. The first of `choices` is the default.
+    /// Takes the value of `flag`, looks it up in `choices`, and returns the associated value. If
+    /// the flag is absent, the first choice is the default.
     pub fn choice<T: Copy>(&mut self, flag: &str, choices: &[(&str, T)]) -> Result<T, UsageError> {
-        let Some(word) = self.text(flag)? else { return Ok(choices[0].1) };
+        let Some(word) = self.text(flag)? else {
+            let (_, default) = choices[0];
+            return Ok(default);
+        };
         if let Some((_, meaning)) = choices.iter().find(|(known, _)| is_same(&word, known)) {
             return Ok(*meaning);
         }
+
         let known: Vec<&str> = choices.iter().map(|(known, _)| *known).collect();
         let (last, others) = known.split_last().expect("a flag has choices");
         let error = self.error(format!("--{flag} {word}: must be {} or {last}", others.join(", ")));
         Err(error.suggesting(nearest(&word, known)))
     }
 
-    /// Takes the first operand.
+    /// Removes and returns the first operand, if there is one.
     pub fn operand(&mut self) -> Result<Option<String>, UsageError> {
-        let word = (!self.operands.is_empty()).then(|| self.operands.remove(0).into_string());
-        word.transpose().map_err(|_| self.error("an argument is not valid UTF-8"))
+        if self.operands.is_empty() {
+            return Ok(None);
+        }
+        let word = self.operands.remove(0).into_string();
+        word.map(Some).map_err(|_| self.error("an argument is not valid UTF-8"))
     }
 
-    /// Takes the first operand, which is required.
+    /// Removes and returns the first operand. If there is none, the error message refers to it as
+    /// `placeholder`, such as `NAME`.
     pub fn name(&mut self, placeholder: &str) -> Result<String, UsageError> {
         self.operand()?
             .ok_or_else(|| self.error(format!("{placeholder} is missing: give its name")))
     }
 
-    /// Takes the last operand, as the name of a node.
+    /// Removes the last operand, if there is one, and parses it as a node name.
     pub(crate) fn optional_node(&mut self) -> Result<Option<NodeId>, UsageError> {
         let Some(word) = self.operands.pop() else { return Ok(None) };
         let word = word.to_string_lossy();
@@ -139,34 +156,40 @@ impl Args {
         }
     }
 
+    /// Like `optional_node`, but a missing operand is an error.
     pub fn node(&mut self) -> Result<NodeId, UsageError> {
         self.optional_node()?
             .ok_or_else(|| self.error("the node's name is missing: see quorate node list"))
     }
 }
 
+/// An error in the command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UsageError {
     /// The command, if it was recognized.
     command: Option<&'static str>,
     message: String,
-    /// What was probably meant.
+    /// A similar valid word, which is shown as "did you mean …?".
     suggestion: Option<String>,
+    /// Whether the error is that no command was given.
     lacks_command: bool,
 }
 
 impl UsageError {
+    /// Adds a "did you mean" suggestion, if there is one.
     pub(crate) fn suggesting(self, suggestion: Option<impl Into<String>>) -> Self {
         Self { suggestion: suggestion.map(Into::into), ..self }
     }
 
-    /// Adds what to type instead, which is worth more than a similar word.
+    /// Appends advice on what to type instead. The advice replaces any "did you mean" suggestion,
+    /// because it is more useful.
     pub(crate) fn advising(self, advice: Option<String>) -> Self {
         let Some(advice) = advice else { return self };
         Self { message: format!("{}\n{advice}", self.message), suggestion: None, ..self }
     }
 
-    /// Whether the command line was empty: then the overview is the best answer.
+    /// Returns whether no command was given at all. The caller should then show the command
+    /// overview.
     pub fn is_empty(&self) -> bool {
         self.command.is_none() && self.lacks_command
     }

@@ -1,5 +1,5 @@
-//! Client of the control socket: sends a request to the daemon and receives the answers, with
-//! deadlines.
+//! The client for the daemon's control socket. It sends requests and receives responses, with
+//! timeouts.
 
 use core::fmt;
 use core::time::Duration;
@@ -25,36 +25,37 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use crate::{remote, trust};
 
-/// Time limit for connecting, for sending a request, and for a plain answer.
+/// The timeout for connecting, for sending a request, and for receiving a response that the daemon
+/// can give immediately.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
 const OLDER_DAEMON: &str = "the daemon runs an older release, which does not support this command: \
                             upgrade it, or restart it if it was upgraded";
 
-/// Why the daemon did not answer.
+/// The reason why a request to the daemon failed.
 #[derive(Debug)]
 pub enum ClientError {
-    /// Nothing listens on the socket.
+    /// No process is listening on the socket.
     NotRunning(ResolvedPath),
-    /// This user may not connect.
+    /// The current user is not permitted to connect to the socket.
     Denied(ResolvedPath),
-    /// The node of `--host` cannot be reached, as this message says.
+    /// The node given with `--host` cannot be reached. Contains the error message.
     Unreachable(String),
-    /// The operator's key does not allow it, as this message says.
+    /// The operator's key does not permit the request. Contains the error message.
     Forbidden(String),
     /// The daemon did not answer in time.
     TimedOut(PathBuf),
     /// The connection failed.
     Disconnected(PathBuf, ControlFrameError),
-    /// The server is not trusted, for this reason.
+    /// The process that listens on the socket is not trusted. Contains the reason.
     Untrusted(PathBuf, String),
     /// The path is too long for a socket.
     TooLong(ResolvedPath),
-    /// The daemon refused the request, with this message.
+    /// The daemon rejected the request. Contains the daemon's error message.
     Refused(String),
-    /// The daemon was too busy for the request, with this message.
+    /// The daemon was too busy to handle the request. Contains the daemon's error message.
     Busy(String),
-    /// The answer does not belong to the request.
+    /// The response is malformed, or is of the wrong kind for the request.
     UnexpectedReply(PathBuf),
 }
 
@@ -81,9 +82,9 @@ impl fmt::Display for ClientError {
             Self::Disconnected(path, error) => {
                 write!(f, "the connection to the daemon at {} failed: {error}", path.display())
             }
-            Self::Untrusted(path, doubt) => write!(
+            Self::Untrusted(path, why) => write!(
                 f,
-                "the server at {} is not trusted: {doubt}; start the daemon as root, as this user, \
+                "the server at {} is not trusted: {why}; start the daemon as root, as this user, \
                  or with a socket in a directory that only root and its user can write to",
                 path.display()
             ),
@@ -127,18 +128,20 @@ impl From<ClientError> for Failure {
 }
 
 impl ClientError {
-    /// The error of a request whose refusal is final: another attempt would get the same answer.
+    /// Converts this error to a `Failure`, treating a rejection by the daemon as permanent: the
+    /// exit code is `Exit::No` instead of the usual `Exit::TryAgain`. Use this for requests for
+    /// which a retry cannot help.
     pub fn into_final(self) -> Failure {
         if let Self::Refused(why) = self { Failure::new(Exit::No, why) } else { self.into() }
     }
 }
 
-/// What happened first.
+/// The event that ended a call of `Client::await_answer`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Awaited {
-    /// An answer arrived, or the connection ended.
+    /// A response arrived, or the connection was closed.
     Answer,
-    /// Nothing reads our output any more.
+    /// The process that was reading this command's output has closed its end.
     ReaderLeft,
 }
 
@@ -150,16 +153,18 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects. Each later send and receive may take `limit`.
+    /// Connects to the daemon. `limit` is the timeout for connecting, and for each later send and
+    /// receive.
     ///
     /// # Errors
-    /// `NotRunning`, `Denied`, `Untrusted`, `TooLong`, `TimedOut` or `Disconnected`; with `--host`
-    /// also `Unreachable`, `Forbidden` or `Busy`.
+    /// Returns `NotRunning`, `Denied`, `Untrusted`, `TooLong`, `TimedOut` or `Disconnected`. With
+    /// `--host`, it may also return `Unreachable`, `Forbidden` or `Busy`.
     pub fn connect(socket: &ResolvedPath, limit: Duration) -> Result<Self, ClientError> {
         let path = socket.path.clone();
         if let Some(remote) = &socket.remote {
             return remote::connect(remote, limit).map(|stream| Self { stream, path });
         }
+
         match connect_socket(&path, limit) {
             Ok(stream) => Self { stream, path }.verified(),
             Err(Errno::NAMETOOLONG) => Err(ClientError::TooLong(socket.clone())),
@@ -174,28 +179,33 @@ impl Client {
         }
     }
 
-    /// The process of the daemon, if it is visible here.
+    /// Returns the daemon's process id, if the daemon is visible in this PID namespace.
     pub(crate) fn daemon_pid(&self) -> Option<i32> {
         Credentials::of_peer(&self.stream).ok()?.pid
     }
 
-    /// Checks whether the server can be trusted, by its user id and the path of the socket.
+    /// Returns this client if the server can be trusted, judging by the server's user id and the
+    /// path of the socket.
     fn verified(self) -> Result<Self, ClientError> {
         let broken =
             |error| ClientError::Disconnected(self.path.clone(), ControlFrameError::Stream(error));
-        let answers = Credentials::of_peer(&self.stream).map_err(broken)?;
-        let us = rustix::process::geteuid().as_raw();
-        let facts = trust::facts_of(&self.path, answers.user, us).map_err(broken)?;
+        let server = Credentials::of_peer(&self.stream).map_err(broken)?;
+        let own_uid = rustix::process::geteuid().as_raw();
+        let facts = trust::facts_of(&self.path, server.user, own_uid).map_err(broken)?;
+
         match trust::why_untrusted(&facts) {
-            Some(doubt) => Err(ClientError::Untrusted(self.path, doubt)),
+            Some(reason) => Err(ClientError::Untrusted(self.path, reason)),
             None => Ok(self),
         }
     }
 
-    /// Sends `request`. If the daemon has closed the connection without reading it, the reason may
-    /// have arrived, and is returned as the error.
+    /// Sends `request`.
+    ///
+    /// The daemon may send a rejection and close the connection without reading the request. In
+    /// that case the rejection is returned instead of the write error.
     pub fn send(&mut self, request: &Request) -> Result<(), ClientError> {
         let Err(error) = control_frame::write(&mut self.stream, request) else { return Ok(()) };
+
         let has_hung_up = matches!(&error, ControlFrameError::Stream(error) if matches!(
             error.kind(),
             io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset
@@ -205,14 +215,16 @@ impl Client {
         {
             return Err(refusal);
         }
+
         Err(self.classify(error))
     }
 
-    /// Receives the next answer. A refusal is an error.
+    /// Receives the next response. An error response from the daemon is returned as `Err`.
     pub fn receive(&mut self) -> Result<Response, ClientError> {
         let response =
             control_frame::read(&mut self.stream).map_err(|error| self.classify(error))?;
         let Response::Error(report) = response else { return Ok(response) };
+
         Err(match report {
             ErrorReport { denied: true, message, .. } => ClientError::Forbidden(message),
             ErrorReport { retry: true, message, .. } => ClientError::Busy(message),
@@ -223,23 +235,24 @@ impl Client {
         })
     }
 
-    /// Receives the next answer, which must be an `A`.
+    /// Receives the next response, and fails unless it is of type `A`.
     pub(crate) fn receive_as<A: Answer>(&mut self) -> Result<A, ClientError> {
         A::from_response(self.receive()?).ok_or_else(|| self.unexpected_reply())
     }
 
-    /// Sends `request`, and receives its answer.
+    /// Sends `request`, and receives the response.
     pub fn call<A: Answer>(&mut self, request: &Request) -> Result<A, ClientError> {
         self.send(request)?;
         self.receive_as()
     }
 
-    /// Sends `request`, and receives answers up to `Response::EndOfHistory`.
+    /// Sends `request`, and collects the responses until `Response::EndOfHistory` arrives.
     pub(crate) fn call_for_history<A: Answer>(
         &mut self,
         request: &Request,
     ) -> Result<(Vec<A>, HistoryEnd), ClientError> {
         self.send(request)?;
+
         let mut entries = Vec::new();
         loop {
             let response = self.receive()?;
@@ -250,19 +263,20 @@ impl Client {
         }
     }
 
-    /// Sets the time limit for the next answers; none means no limit.
+    /// Sets the timeout for receiving further responses. `None` disables the timeout.
     pub fn set_read_timeout(&self, limit: Option<Duration>) -> Result<(), ClientError> {
         let set = self.stream.set_read_timeout(limit);
         set.map_err(|error| self.classify(ControlFrameError::Stream(error)))
     }
 
-    /// Whether an answer, or the end of the connection, arrives within `limit`.
+    /// Returns whether a response arrives, or the connection is closed, within `limit`.
     pub fn has_answer(&self, limit: Duration) -> Result<bool, ClientError> {
         let mut answer = [PollFd::new(&self.stream, PollFlags::IN)];
         let limit = Timespec {
             tv_sec: i64::try_from(limit.as_secs()).unwrap_or(i64::MAX),
             tv_nsec: i64::from(limit.subsec_nanos()),
         };
+
         match poll(&mut answer, Some(&limit)) {
             Ok(ready) => Ok(ready > 0),
             Err(Errno::INTR) => Ok(false),
@@ -270,37 +284,44 @@ impl Client {
         }
     }
 
-    /// Waits for an answer, or until nothing reads our output any more.
+    /// Waits until a response arrives, or until the reader of `outlet` closes its end. `outlet` is
+    /// the file descriptor to which this command writes its output.
     pub(crate) fn await_answer(
         &self,
         outlet: Option<BorrowedFd<'_>>,
     ) -> Result<Awaited, ClientError> {
         let answer = PollFd::new(&self.stream, PollFlags::IN);
-        // Errors and hang-ups are always reported.
+        // Pass no poll flags for `outlet`. Only an error or hang-up matters there, and those are
+        // always reported.
         let reader = outlet.map(|outlet| PollFd::from_borrowed_fd(outlet, PollFlags::empty()));
-        let mut both: Vec<_> = [answer].into_iter().chain(reader).collect();
+        let mut fds: Vec<_> = [answer].into_iter().chain(reader).collect();
+
         loop {
-            match poll(&mut both, None) {
-                Ok(_) if both.iter().skip(1).any(|reader| !reader.revents().is_empty()) => {
+            // `fds[0]` is the socket. `fds[1]`, if present, is this command's output. Any event on
+            // the output means that the process reading it has gone away.
+            match poll(&mut fds, None) {
+                Ok(_) if fds.iter().skip(1).any(|reader| !reader.revents().is_empty()) => {
                     return Ok(Awaited::ReaderLeft);
                 }
-                Ok(_) if !both[0].revents().is_empty() => return Ok(Awaited::Answer),
+                Ok(_) if !fds[0].revents().is_empty() => return Ok(Awaited::Answer),
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(self.classify(ControlFrameError::Stream(error.into()))),
             }
         }
     }
 
-    /// The stream, for polling it together with other things.
+    /// Returns the underlying socket, so that the caller can poll it along with other file
+    /// descriptors.
     pub fn stream(&self) -> &UnixStream {
         &self.stream
     }
 
-    /// The error for an answer of the wrong kind.
+    /// Returns the error for a response of the wrong kind.
     pub fn unexpected_reply(&self) -> ClientError {
         ClientError::UnexpectedReply(self.path.clone())
     }
 
+    /// Converts an error of the connection to the matching `ClientError`.
     fn classify(&self, error: ControlFrameError) -> ClientError {
         match error {
             ControlFrameError::Stream(error)
@@ -318,17 +339,19 @@ impl Client {
     }
 }
 
-/// Whether a daemon has refused a request because of a word that its release does not know.
+/// Returns whether the error message `refusal` shows that the daemon's release does not know the
+/// request or one of its fields.
 fn is_unknown_request(refusal: &str) -> bool {
     ["unknown variant `", "unknown field `", "unknown request `"]
         .iter()
         .any(|it| refusal.contains(it))
 }
 
-/// The content of one variant of `Response`. A report that only one family of commands requests
-/// implements it there.
+/// A type that can be extracted from one variant of `Response`.
+///
+/// A type that only one command uses has its `impl Answer` in that command's module.
 pub trait Answer: Sized {
-    /// `None` for another variant.
+    /// Extracts the value, or returns `None` if `response` is a different variant.
     fn from_response(response: Response) -> Option<Self>;
 }
 
@@ -338,7 +361,7 @@ impl Answer for Response {
     }
 }
 
-/// `Response::Taken`.
+/// Matches `Response::Taken`, which is an acknowledgement without any data.
 impl Answer for () {
     fn from_response(response: Response) -> Option<Self> {
         matches!(response, Response::Taken).then_some(())
@@ -365,7 +388,8 @@ impl Answer for EventReport {
     }
 }
 
-/// Connects, sends a request and receives one answer.
+/// Connects to the daemon, sends `request`, and returns the single response. `limit` is the timeout
+/// for the response. For a remote node, the timeout is at least `remote::ANSWER_LIMIT_MIN`.
 pub fn ask<A: Answer>(
     socket: &ResolvedPath,
     request: &Request,
@@ -381,14 +405,15 @@ pub fn status(socket: &ResolvedPath, limit: Duration) -> Result<StatusReport, Cl
     ask(socket, &Request::Status {}, limit)
 }
 
-/// Connects a socket on which each operation may take `limit`. Linux applies the send limit to
-/// connecting as well, so a full backlog counts as a timeout.
+/// Connects to the Unix socket at `path`, with `limit` as the timeout for each operation. Linux
+/// also applies the send timeout to `connect`, so a full listen backlog results in a timeout.
 fn connect_socket(path: &Path, limit: Duration) -> Result<UnixStream, Errno> {
     let address = SocketAddrUnix::new(path)?;
     let flags = SocketFlags::CLOEXEC;
     let socket = rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
     set_socket_timeout(&socket, Timeout::Send, Some(limit))?;
     set_socket_timeout(&socket, Timeout::Recv, Some(limit))?;
+
     loop {
         match rustix::net::connect(&socket, &address) {
             Ok(()) => return Ok(UnixStream::from(socket)),
@@ -398,17 +423,17 @@ fn connect_socket(path: &Path, limit: Duration) -> Result<UnixStream, Errno> {
     }
 }
 
-/// The committed document, as this node has it.
+/// Fetches this node's copy of the committed cluster.yaml.
 pub fn committed(socket: &ResolvedPath) -> Result<DocumentReport, Failure> {
     Ok(ask(socket, &Request::Show {}, ANSWER_LIMIT)?)
 }
 
-/// A document, by content revision.
+/// Fetches the given revision of cluster.yaml.
 pub(crate) fn revision(socket: &ResolvedPath, revision: u64) -> Result<DocumentReport, Failure> {
     ask(socket, &Request::Revision { revision }, ANSWER_LIMIT).map_err(ClientError::into_final)
 }
 
-/// All documents that the daemon has kept.
+/// Fetches all revisions of cluster.yaml that the daemon has kept.
 pub(crate) fn archive(socket: &ResolvedPath) -> Result<Archive, ClientError> {
     let (documents, end) =
         Client::connect(socket, ANSWER_LIMIT)?.call_for_history(&Request::Documents {})?;

@@ -1,5 +1,7 @@
-//! The declaration of a command, from which the parser, help, manual pages and completions are
-//! generated; and the flags and exit codes that many commands share.
+//! The types for declaring a command, and the flags and exit codes that many commands share.
+//!
+//! The argument parser, the help, the manual pages and the shell completions are all generated from
+//! these declarations.
 
 use quorate_config::settings::paths::Paths;
 use quorate_system::failure::{Exit, Failure};
@@ -7,135 +9,152 @@ use quorate_system::failure::{Exit, Failure};
 use crate::args::{Args, UsageError};
 use crate::terminal::console::Console;
 
+/// The declaration of a command-line flag.
 #[derive(Debug)]
 pub struct Flag {
-    /// Its name after `--`.
+    /// The flag's long name, without the leading `--`.
     pub long: &'static str,
-    /// Its short form after `-`.
+    /// The flag's short name, without the leading `-`.
     pub short: Option<char>,
-    /// The placeholder of its value in help; `None` for a flag without one.
+    /// The placeholder for the flag's value in the help, or `None` if the flag takes no value.
     pub value: Option<&'static str>,
-    /// Whether the command requires it.
+    /// Whether the flag must be given.
     pub required: bool,
-    /// What it does, in one line.
+    /// A one-line description of the flag.
     pub about: &'static str,
 }
 
-/// The operands of a command.
+/// The operands that a command accepts. The strings are the placeholders shown in the help.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Operand {
-    /// Nothing.
+    /// No operands.
     None,
-    /// One word of this name.
+    /// Exactly one operand.
     One(&'static str),
-    /// At most one word of this name.
+    /// At most one operand.
     Optional(&'static str),
-    /// One word of the first name, then at most one of the second.
+    /// One required operand, followed by an optional one. The strings are their placeholders in the
+    /// help.
     OneOrTwo(&'static str, &'static str),
-    /// One word of the first name, then any number of the second.
+    /// One required operand, followed by any number of further operands. The strings are their
+    /// placeholders in the help.
     OneThenMany(&'static str, &'static str),
-    /// Any number of words of this name.
+    /// Any number of operands. The string is their placeholder in the help.
     Many(&'static str),
-    /// Another program and its arguments, which are not parsed.
+    /// The command line of another program, which quorate does not parse. The string is its
+    /// placeholder in the help.
     Trailing(&'static str),
 }
 
-/// The section of the overview that lists a command.
+/// The section of the command overview in which a command is listed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CommandGroup {
-    /// The demo.
+    /// The help section for the demo, with which users can try quorate out.
     Try,
-    /// Setting up and running a node.
+    /// The help section for commands that set up and run a node.
     Run,
-    /// Queries.
+    /// The help section for commands that query the state of the cluster.
     Query,
-    /// Addresses and steps that follow the master.
+    /// The help section for commands that manage the services and addresses which move with the
+    /// master.
     Services,
-    /// Checks, contacts and incidents.
+    /// The help section for commands that manage checks, contacts and incidents.
     Monitor,
-    /// Fencing.
+    /// Fencing a former master.
     Fence,
-    /// Nodes and keys.
+    /// The help section for commands that manage nodes and keys.
     Nodes,
-    /// Mastership and the document.
+    /// The help section for commands that move the master role or edit cluster.yaml.
     Control,
     /// Disaster recovery.
     Recovery,
-    /// Settings files.
+    /// The help section for commands that check and inspect configuration files.
     Configure,
+    /// Commands about the program itself, such as `help` and `version`.
     Program,
     /// Internal commands, which are not listed.
     Internal,
 }
 
+/// The declaration of a command.
 #[derive(Debug)]
 pub struct CommandSpec {
-    /// Its name as typed, such as `config check`.
+    /// The command's name as the user types it, such as `config check`.
     pub name: &'static str,
-    /// Its section in the overview.
+    /// The section of the command overview that lists the command.
     pub group: CommandGroup,
     pub operand: Operand,
-    /// Its own flags.
+    /// The command's flags, apart from the global ones.
     pub flags: &'static [Flag],
-    /// What it does, in one line.
+    /// A one-line description of the command.
     pub summary: &'static str,
-    /// Typical command lines, of at most 78 columns. Its help begins with them.
+    /// Example command lines, which are shown at the top of the command's help. Each line has at
+    /// most 78 columns.
     pub examples: &'static str,
-    /// More about it, in lines of at most 78 columns.
+    /// The detailed description of the command, in lines of at most 78 columns.
     pub about: &'static str,
-    /// Its exit codes other than 0 and 2.
+    /// The command's exit codes and their meanings. 0 (success) and 2 (usage error) are not listed.
     pub exits: &'static [(u8, &'static str)],
     pub access: Access,
-    /// Checks the arguments, and returns the work to do. It does no I/O: the fuzzer and the checks
-    /// of the documents call it with any command line.
+    /// Validates the arguments, and returns the action to run. This function must not do any I/O,
+    /// because the fuzzer and the documentation tests call it with arbitrary command lines.
     pub parse: fn(&mut Args) -> Parsed,
 }
 
-/// What a command works on. This decides how its paths are found, and whether it takes `--host`.
+/// What a command operates on. This determines how the command finds its files and the control
+/// socket, and whether it accepts `--host`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Access {
-    /// The cluster, through any daemon: the local one, that of `--host`, or another one of the
-    /// operator's key file.
+    /// The command operates on the whole cluster, so any daemon can serve it: the local daemon, the
+    /// one given with `--host`, or another one listed in the operator's key file.
     Remote,
-    /// What one node knows: the local node, that of `--host`, or without `--host` any node of the
-    /// operator's key file.
+    /// The command shows the cluster as one node sees it. It asks the node given with `--host`, or
+    /// else the local node. If this machine has no node, it asks any node in the operator's key
+    /// file.
     View,
-    /// One node, for which no other can answer: the local one, or that of `--host`.
+    /// The command operates on one specific node, so no other node can serve it. That node is the
+    /// local one, or the one given with `--host`.
     Node,
-    /// This machine. A user without a node of their own gets the paths of the system's daemon.
+    /// The command operates on this machine. If the user does not run a node of their own, the
+    /// paths of the system-wide daemon are used.
     Local,
-    /// The files of this user's own node.
+    /// The command works directly on the files of the current user's own node.
     Files,
-    /// The same, or the directories that systemd passes to the unit.
+    /// Like `Files`, but the command also uses the directories that systemd provides to the
+    /// daemon's unit.
     Daemon,
 }
 
-/// The work of a command. It returns the exit code.
+/// A closure that executes a parsed command, and returns the exit code.
 pub type Action = Box<dyn FnOnce(&Paths, &mut Console<'_>) -> Result<u8, Failure>>;
 
+/// The result of parsing the arguments of a command.
 pub type Parsed = Result<Action, UsageError>;
 
-/// Ends a parser with the work to do. That returns an `Exit`, or another program's exit code.
+/// Boxes `body` as the `Action` that a command's parser returns. `body` returns an exit code:
+/// either an `Exit`, or the numeric code of another program.
 pub fn action<Code: Into<u8>>(
     body: impl FnOnce(&Paths, &mut Console<'_>) -> Result<Code, Failure> + 'static,
 ) -> Parsed {
     Ok(Box::new(|paths, console| body(paths, console).map(Into::into)))
 }
 
-/// Ends a parser whose command only prints `text`.
+/// Returns the parse result for a command that only prints `text`.
 pub(super) fn print(text: String) -> Parsed {
     action(move |_, console| console.print(&text).map(|()| Exit::Done))
 }
 
+/// Declares an optional flag that takes no value.
 pub const fn switch(long: &'static str, about: &'static str) -> Flag {
     Flag { long, short: None, value: None, required: false, about }
 }
 
+/// Declares an optional flag that takes a value.
 pub const fn option(long: &'static str, value: &'static str, about: &'static str) -> Flag {
     Flag { long, short: None, value: Some(value), required: false, about }
 }
 
-/// A command without flags or operands, with the access that is usual in its group.
+/// Declares a command without flags or operands, and with the default `Access` of its group.
 pub const fn spec(
     name: &'static str,
     group: CommandGroup,
@@ -146,12 +165,14 @@ pub const fn spec(
         Configure, Control, Fence, Internal, Monitor, Nodes, Program, Query, Recovery, Run,
         Services, Try,
     };
+
     let access = match group {
         Query => Access::View,
         Monitor | Nodes | Control | Program => Access::Remote,
         Try | Run | Services | Fence | Configure | Internal => Access::Local,
         Recovery => Access::Files,
     };
+
     let operand = Operand::None;
     CommandSpec {
         name,
@@ -167,7 +188,7 @@ pub const fn spec(
     }
 }
 
-/// Flags of all commands.
+/// The flags that every command accepts.
 pub static GLOBAL_FLAGS: &[Flag] = &[
     option("config", "FILE", "this node's node.yaml"),
     option("state-dir", "DIR", "this node's state directory"),
@@ -183,6 +204,7 @@ pub(super) const REBASE: Flag = switch("rebase", "merge the edit with concurrent
 pub const WAIT: Flag = option("wait", "TIME", "how long to retry without a master (default 10s)");
 pub const DRY_RUN: Flag = switch("dry-run", "only show what would change");
 
+// Exit codes, each with its description for the help.
 pub const REJECTED: (u8, &str) = (1, "rejected; see the message and `quorate explain`");
 pub const INVALID_EDIT: (u8, &str) = (65, "cluster.yaml would be invalid; see the message");
 pub const UNREACHABLE: (u8, &str) = (69, "the daemon cannot be reached");
@@ -191,10 +213,12 @@ pub const UNDECIDED: (u8, &str) = (75, "no decision in time, or unknown outcome;
 pub const NO_ANSWER: (u8, &str) = (75, "the daemon did not answer: try again");
 pub const DENIED: (u8, &str) = (77, "permission denied, or untrusted control socket");
 
-/// The exit codes whose meaning is the same for all commands that have them.
+/// The exit codes that have the same meaning in every command that uses them.
 pub const SHARED_EXITS: &[(u8, &str)] =
     &[REJECTED, INVALID_EDIT, UNREACHABLE, OUTPUT_FAILED, UNDECIDED, NO_ANSWER, DENIED];
+/// The exit codes of commands that only query the daemon.
 pub const QUERYING: &[(u8, &str)] = &[UNREACHABLE, OUTPUT_FAILED, NO_ANSWER, DENIED];
+/// The exit codes of commands that submit a complete cluster.yaml.
 pub const EDITING: &[(u8, &str)] = &[
     REJECTED,
     (65, "not a valid cluster.yaml; see the message"),
@@ -203,6 +227,7 @@ pub const EDITING: &[(u8, &str)] = &[
     UNDECIDED,
     DENIED,
 ];
+/// The exit codes of commands that make one specific change to cluster.yaml.
 pub(super) const CHANGING: &[(u8, &str)] = &[
     REJECTED,
     INVALID_EDIT,

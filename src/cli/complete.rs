@@ -1,6 +1,8 @@
-//! Shell completion: candidates for the word being typed, from the table of commands and, for names
-//! of nodes, checks and contacts, from the daemon; and the scripts that connect it to each shell.
-//! It prints no errors: what is unknown is not offered.
+//! Shell completion: the scripts for each shell, and the candidates for the word being typed.
+//!
+//! Commands and flags come from the command table. Names of nodes, checks and contacts are
+//! requested from the daemon. Completion never prints an error; if a lookup fails, its candidates
+//! are omitted.
 
 use core::time::Duration;
 use std::ffi::OsString;
@@ -21,10 +23,10 @@ use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group, set, wait};
 use crate::{alias, client, help};
 
-/// Time limit for the daemon's answer, while the user waits at the prompt.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// Timeout for requests to the daemon. It is short because the user is waiting at the prompt.
+const DAEMON_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The completion script for this shell.
+/// Returns the completion script for `shell`, or `None` if that shell is not supported.
 pub(super) fn script(shell: &str) -> Option<&'static str> {
     match shell {
         "bash" => Some(include_str!("embedded/completions/quorate.bash")),
@@ -34,61 +36,84 @@ pub(super) fn script(shell: &str) -> Option<&'static str> {
     }
 }
 
-/// The words before the one being typed.
+/// The parser state after reading the words that precede the word being completed.
 #[derive(Default)]
-struct Before {
+struct LineState {
+    /// The command group, if the line names only a group such as `service` so far.
     group: Option<&'static Group>,
+    /// The command, if the line already names one.
     spec: Option<&'static CommandSpec>,
-    /// The flag whose value is being typed.
-    flag: Option<&'static Flag>,
-    /// How many words of the command's name are still to come.
-    name_words: usize,
-    operands: usize,
-    given: Vec<String>,
+    /// The flag that expects the next word as its value.
+    pending_flag: Option<&'static Flag>,
+    /// How many of the upcoming words still belong to the command's name, and so are not operands.
+    /// For `service add`, the count starts at 2.
+    name_words_left: usize,
+    /// The number of operands read so far.
+    operand_count: usize,
+    /// The long flags that are already on the line. They are not offered again.
+    given_flags: Vec<String>,
+    /// The value of `--socket`, if it is on the line.
     socket: Option<PathBuf>,
-    /// The remaining words belong to another program, or are invalid.
-    is_over: bool,
+    /// True if nothing can be completed, because the command is unknown or the remaining words are
+    /// arguments of another program.
+    is_finished: bool,
 }
 
-impl Before {
+impl LineState {
+    /// Returns the command's own flags, followed by the global flags.
     fn flags(&self) -> impl Iterator<Item = &'static Flag> + use<> {
         self.spec.map_or(&[][..], |spec| spec.flags).iter().chain(GLOBAL_FLAGS)
     }
 
-    fn take(&mut self, word: &str) {
-        if let Some(flag) = self.flag.take() {
+    /// Updates the state with the next word of the command line.
+    fn read_word(&mut self, word: &str) {
+        if let Some(flag) = self.pending_flag.take() {
+            // The word is the value of the preceding flag.
             if flag.long == "socket" {
                 self.socket = Some(PathBuf::from(word));
             }
         } else if let Some(long) = word.strip_prefix("--") {
-            let (long, value) = long.split_once('=').map_or((long, None), |(l, v)| (l, Some(v)));
-            self.is_over |= long.is_empty();
-            self.flag = self.flags().find(|flag| flag.long == long && flag.value.is_some());
-            self.given.push(long.to_owned());
+            // The word is `--flag` or `--flag=VALUE`.
+            let (long, value) = match long.split_once('=') {
+                Some((long, value)) => (long, Some(value)),
+                None => (long, None),
+            };
+
+            // A bare `--` ends quorate's own arguments.
+            self.is_finished |= long.is_empty();
+            self.pending_flag = self.flags().find(|flag| flag.long == long && flag.value.is_some());
+            self.given_flags.push(long.to_owned());
             if let Some(value) = value {
-                self.take(value);
+                self.read_word(value);
             }
         } else if word.len() > 1 && word.starts_with('-') {
+            // The word is a short flag, such as `-y`.
             let short = if word.len() == 2 { word.chars().nth(1) } else { None };
-            self.flag = self.flags().find(|flag| flag.short == short && flag.value.is_some());
-        } else if self.name_words > 0 {
-            self.name_words -= 1;
+            self.pending_flag =
+                self.flags().find(|flag| flag.short == short && flag.value.is_some());
+        } else if self.name_words_left > 0 {
+            // The word belongs to the command's name, which is already known, so skip it.
+            self.name_words_left -= 1;
         } else {
-            self.operands += 1;
-            let is_rest = |spec: &CommandSpec| matches!(spec.operand, Operand::Trailing(_));
-            self.is_over |= self.spec.is_some_and(is_rest);
+            // The word is an operand. For a command such as `run`, it names another program, and
+            // all further words belong to that program.
+            self.operand_count += 1;
+            self.is_finished |=
+                self.spec.is_some_and(|spec| matches!(spec.operand, Operand::Trailing(_)));
         }
     }
 
+    /// Returns the socket given with `--socket`, or else the default socket.
     fn socket(&self, paths: &Paths) -> ResolvedPath {
         let typed = |path| ResolvedPath::local(path, "--socket");
         self.socket.clone().map_or_else(|| paths.socket.clone(), typed)
     }
 
-    /// Name of the operand being typed.
-    fn operand(&self) -> &'static str {
+    /// Returns the placeholder of the operand being typed, such as `NODE`. Returns an empty string
+    /// if there is nothing to complete at this position.
+    fn operand_placeholder(&self) -> &'static str {
         let operand = self.spec.map_or(Operand::None, |spec| spec.operand);
-        match (operand, self.operands) {
+        match (operand, self.operand_count) {
             (
                 Operand::One(name)
                 | Operand::Optional(name)
@@ -102,60 +127,75 @@ impl Before {
     }
 }
 
-/// Candidates for the last word, one per line, each with a tab and a description.
+/// Returns the candidates for the last of `words`. Each line has a candidate, a tab and a
+/// description.
 pub(super) fn complete(words: &[OsString], paths: &Paths) -> String {
-    let mut before = Before::default();
+    // Identify the command from the complete words, which are all but the last.
+    let mut state = LineState::default();
     if let Some(topic) = words.split_last().and_then(|(_, earlier)| alias::resolve_topic(earlier)) {
-        (before.spec, before.group) = (help::find(&topic.name), help::find_group(&topic.name));
-        before.name_words = topic.words;
-        before.is_over = before.spec.is_none() && before.group.is_none();
+        state.spec = help::find(&topic.name);
+        state.group = help::find_group(&topic.name);
+        state.name_words_left = topic.words;
+        state.is_finished = state.spec.is_none() && state.group.is_none();
     }
+
+    // The last word is the one being completed. Feed the earlier words to `state`, to find out what
+    // kind of word may come next.
     let words: Vec<_> = words.iter().map(|word| word.to_string_lossy()).collect();
     let (last, earlier) = match words.split_last() {
         Some((last, earlier)) => (last.as_ref(), earlier),
         None => ("", &[][..]),
     };
     for word in earlier {
-        before.take(word);
+        state.read_word(word);
     }
-    let mut offers = Offers { typed: last, prefix: "", text: String::new() };
-    if before.is_over {
-        return offers.text;
+
+    let mut candidates = Candidates { typed: last, prefix: "", text: String::new() };
+    if state.is_finished {
+        return candidates.text;
     }
-    if before.flag.is_none()
+
+    // In `--flag=VALUE`, complete the value and keep `--flag=` in front of each candidate.
+    if state.pending_flag.is_none()
         && last.starts_with("--")
         && let Some((flag, _)) = last.split_once('=')
     {
-        before.take(flag);
-        offers.prefix = &last[..=flag.len()];
+        state.read_word(flag);
+        candidates.prefix = &last[..=flag.len()];
     }
-    if let Some(flag) = before.flag {
-        offers.values(&before, flag, paths);
+
+    if let Some(flag) = state.pending_flag {
+        candidates.add_values(&state, flag, paths);
     } else if last.starts_with('-') {
-        for flag in before.flags().filter(|flag| !before.given.iter().any(|g| g == flag.long)) {
-            offers.add(&format!("--{}", flag.long), flag.about);
+        for flag in state.flags() {
+            if !state.given_flags.iter().any(|given| given == flag.long) {
+                candidates.add(&format!("--{}", flag.long), flag.about);
+            }
         }
-    } else if let Some(group) = before.group {
-        for (_, second, spec) in group.commands() {
-            offers.add(second, spec.summary);
+    } else if let Some(group) = state.group {
+        for (_, subcommand, spec) in group.commands() {
+            candidates.add(subcommand, spec.summary);
         }
-    } else if before.spec.is_none() {
-        offers.commands();
+    } else if state.spec.is_none() {
+        candidates.add_commands();
     } else {
-        offers.operands(&before, paths);
+        candidates.add_operands(&state, paths);
     }
-    offers.text
+
+    candidates.text
 }
 
 /// The candidates found so far.
-struct Offers<'a> {
+struct Candidates<'a> {
+    /// The incomplete word. Only candidates that start with it are kept.
     typed: &'a str,
-    /// The start of the last word that precedes each value, such as `--for=`.
+    /// Text to put in front of each candidate, such as `--for=` when completing `--for=ma`.
     prefix: &'a str,
+    /// The output so far, with one candidate per line.
     text: String,
 }
 
-impl Offers<'_> {
+impl Candidates<'_> {
     fn add(&mut self, word: &str, about: &str) {
         let word = format!("{}{word}", self.prefix);
         if word.starts_with(self.typed) {
@@ -163,11 +203,11 @@ impl Offers<'_> {
         }
     }
 
-    /// The commands of one word, and the first words of the others.
-    fn commands(&mut self) {
-        let shown =
+    /// Adds all single-word commands and all group names, such as `service`.
+    fn add_commands(&mut self) {
+        let is_offered =
             |spec: &&CommandSpec| spec.group != CommandGroup::Internal && !spec.name.contains(' ');
-        for spec in commands::all().filter(shown) {
+        for spec in commands::all().filter(is_offered) {
             self.add(spec.name, spec.summary);
         }
         for group in commands::groups() {
@@ -175,19 +215,21 @@ impl Offers<'_> {
         }
     }
 
-    fn values(&mut self, before: &Before, flag: &Flag, paths: &Paths) {
+    /// Adds the possible values of `flag`. They depend on the flag's placeholder in the help, such
+    /// as `ROLE`, and sometimes on the command.
+    fn add_values(&mut self, state: &LineState, flag: &Flag, paths: &Paths) {
         let roles = names::ROLES.map(names::of_role);
-        let words: &[&str] = match (flag.value, before.spec.map(|spec| spec.name)) {
+        let words: &[&str] = match (flag.value, state.spec.map(|spec| spec.name)) {
             (Some("PRESET"), _) => &PRESETS,
             (Some("ROLE"), Some("run")) => &["master", "backup"],
             (Some("ROLE"), _) => &roles,
             (Some("LEVEL"), _) => &Permission::ALL.map(Permission::word),
             (Some("WHEN"), Some("run")) => &["auto", "require"],
             (Some("STATE"), _) => &["down", "warning", "up"],
-            (Some("GROUP"), Some("silence")) => return self.monitored("GROUP", before, paths),
-            (Some("CHECK"), _) => return self.monitored("CHECK", before, paths),
+            (Some("GROUP"), Some("silence")) => return self.add_monitored("GROUP", state, paths),
+            (Some("CHECK"), _) => return self.add_monitored("CHECK", state, paths),
             (Some("GOAL"), _) => {
-                for node in nodes(before, paths) {
+                for node in nodes(state, paths) {
                     self.add(&format!("master={node}"), "that node is master");
                     self.add(&format!("node={node}"), "that node is connected");
                 }
@@ -198,68 +240,91 @@ impl Offers<'_> {
             }
             _ => &[],
         };
+
         for word in words {
             self.add(word, flag.about);
         }
     }
 
-    /// The checks, groups and contacts that `placeholder` stands for, if a daemon answers.
-    fn monitored(&mut self, placeholder: &str, before: &Before, paths: &Paths) {
+    /// Adds the names of the checks, groups, contacts or pages that `placeholder` stands for. The
+    /// names come from cluster.yaml, so nothing is added if the daemon does not respond.
+    fn add_monitored(&mut self, placeholder: &str, state: &LineState, paths: &Paths) {
         let answer =
-            client::ask::<DocumentReport>(&before.socket(paths), &Request::Show {}, PATIENCE);
+            client::ask::<DocumentReport>(&state.socket(paths), &Request::Show {}, DAEMON_TIMEOUT);
         let Ok(document) = answer else { return };
         let Ok(document) = ClusterDocument::committed(&document.body) else { return };
+
         let kinds = [
             ("CHECK", NameKind::Check, "a check"),
             ("GROUP", NameKind::Group, "a group"),
             ("CONTACT", NameKind::Contact, "a contact"),
             ("PAGE", NameKind::Page, "a public page"),
         ];
-        for (_, kind, about) in kinds.into_iter().filter(|it| placeholder.contains(it.0)) {
-            document.sections.names(kind).iter().for_each(|name| self.add(name, about));
+        // A placeholder may offer several kinds, as in `CHECK|CONTACT`.
+        for (kind_placeholder, kind, about) in kinds {
+            if placeholder.contains(kind_placeholder) {
+                for name in document.sections.names(kind) {
+                    self.add(name, about);
+                }
+            }
         }
     }
 
-    fn operands(&mut self, before: &Before, paths: &Paths) {
-        let command = before.spec.map_or("", |spec| spec.name);
-        match before.operand() {
+    /// Adds the keys that `command` accepts in a `KEY=VALUE` operand, each followed by `=`.
+    fn add_keys(&mut self, command: &str) {
+        // The section of cluster.yaml whose entries the command edits. `set` edits the top level.
+        let section = match command {
+            "check add" | "check set" => "checks",
+            "contact add" | "contact set" => "contacts",
+            "page add" | "page set" => "pages",
+            "set" => "",
+            _ => return,
+        };
+
+        let top = cluster::file().top;
+        let mapping = match top.get(section) {
+            Some(section_key) => section_key.mapping,
+            None => Some(top),
+        };
+        let mut keys = mapping.map(Mapping::keys).unwrap_or_default();
+        keys.retain(|key| command != "set" || set::is_settable(key));
+
+        // Do not offer the key `name`, because the user gives the name of an entry as the command's
+        // first operand instead.
+        for key in keys.iter().filter(|key| key.name != "name") {
+            self.add(&format!("{}=", key.name), key.means);
+        }
+    }
+
+    /// Adds the candidates for the operand being typed.
+    fn add_operands(&mut self, state: &LineState, paths: &Paths) {
+        let command = state.spec.map_or("", |spec| spec.name);
+        match state.operand_placeholder() {
             operand if ["CHECK", "CONTACT", "PAGE"].iter().any(|it| operand.contains(it)) => {
-                self.monitored(operand, before, paths);
+                self.add_monitored(operand, state, paths);
             }
-            "KEY=VALUE" => {
-                let section = match command {
-                    "check add" | "check set" => "checks",
-                    "contact add" | "contact set" => "contacts",
-                    "page add" | "page set" => "pages",
-                    "set" => "",
-                    _ => return,
-                };
-                let top = cluster::file().top;
-                let entry = top.get(section).map_or(Some(top), |key| key.mapping);
-                let mut keys = entry.map(Mapping::keys).unwrap_or_default();
-                keys.retain(|key| command != "set" || set::is_settable(key));
-                for key in keys.iter().filter(|key| key.name != "name") {
-                    self.add(&format!("{}=", key.name), key.means);
-                }
-            }
+            "KEY=VALUE" => self.add_keys(command),
             "NODE" => {
-                for node in nodes(before, paths) {
+                for node in nodes(state, paths) {
                     self.add(&node, "a node");
                 }
             }
             "SERVICE" | "SERVICE|FILE" => {
-                let status = client::status(&before.socket(paths), PATIENCE);
+                let status = client::status(&state.socket(paths), DAEMON_TIMEOUT);
                 for service in status.iter().flat_map(|status| &status.services) {
                     self.add(&service.name, "a service");
                 }
             }
-            "COMMAND" => self.commands(),
+            "COMMAND" => self.add_commands(),
             "NAME" => {
                 for name in HookName::ALL {
                     self.add(name.word(), "a hook");
                 }
             }
             operand => {
+                // A placeholder lists alternatives, separated by `|`. Those in upper case, such as
+                // `CODE`, stand for values. The others, as in `on|off`, are literal words that can
+                // be offered as they are.
                 let is_word = |word: &&str| word.starts_with(|c: char| !c.is_ascii_uppercase());
                 for word in operand.split('|').filter(is_word) {
                     self.add(word, "");
@@ -279,9 +344,9 @@ impl Offers<'_> {
     }
 }
 
-/// The names of the nodes, if a daemon answers.
-fn nodes(before: &Before, paths: &Paths) -> Vec<String> {
-    match client::status(&before.socket(paths), PATIENCE) {
+/// Returns the names of all nodes, or an empty list if the daemon does not respond.
+fn nodes(state: &LineState, paths: &Paths) -> Vec<String> {
+    match client::status(&state.socket(paths), DAEMON_TIMEOUT) {
         Ok(report) => {
             let peers = report.peers.into_iter().map(|peer| peer.id);
             core::iter::once(report.node).chain(peers).collect()

@@ -1,19 +1,23 @@
-//! Commands that people expect, mostly from other tools, and what to type instead.
+//! Hints for commands that quorate does not have, but that users are likely to try, mostly because
+//! other tools have them.
 //!
-//! The advice is added only to an error, so a row cannot change what a command line does. A noun
-//! and a word, such as `service push`, stays the command that shows the entry of that name.
+//! A hint is only ever appended to an error message, so this table cannot change what a command
+//! line does. For example, `service push` still means "show the service named `push`". The hint
+//! appears only if that command fails.
 
 use std::ffi::OsString;
 
 use crate::alias::{self, Outline};
 use crate::help;
 
-/// Command lines that mean the same, and the answer to them.
+/// A set of command lines with the same intent, and the hint to print for them.
 pub struct Guess {
-    /// How each line begins, separated by commas. `a|b` is either word, `*` is any word, and a flag
-    /// may stand anywhere.
+    /// The command lines that get this hint, as comma-separated patterns such as `history
+    /// --since|--until`. A pattern has to match the start of the command line. In a pattern, `a|b`
+    /// matches either word, and `*` matches any word. A flag may appear anywhere on the command
+    /// line.
     pub typed: &'static str,
-    /// `{}` stands for the first word.
+    /// The hint to print. `{}` is replaced with the first word of the command line.
     pub advice: &'static str,
 }
 
@@ -21,7 +25,7 @@ const fn guess(typed: &'static str, advice: &'static str) -> Guess {
     Guess { typed, advice }
 }
 
-/// The first row that matches applies.
+/// All known guesses. The first entry that matches is used.
 pub static GUESSES: &[Guess] = &[
     // The daemon
     guess(
@@ -217,33 +221,48 @@ pub static GUESSES: &[Guess] = &[
     ),
 ];
 
-/// What to type in place of these arguments of the program, if they are a known guess.
+/// Returns a hint on what to type instead of `arguments`, if they match a known guess or name a
+/// subcommand without its group.
 pub fn advice(arguments: &[OsString]) -> Option<String> {
     let mut words = Outline::of(arguments).words;
     let first = words.first_mut()?;
     *first = alias::singular(first).to_owned();
-    let is_meant = |it: &&Guess| it.typed.split(',').any(|line| begins(line, &words, arguments));
-    let known = GUESSES.iter().find(is_meant).map(|it| it.advice.replace("{}", &words[0]));
-    known.or_else(|| commands_with_verb(&words[0]))
+
+    let first = &words[0];
+    for guess in GUESSES {
+        if guess.typed.split(',').any(|pattern| matches_pattern(pattern, &words, arguments)) {
+            return Some(guess.advice.replace("{}", first));
+        }
+    }
+    commands_with_verb(first)
 }
 
-fn begins(pattern: &str, words: &[String], arguments: &[OsString]) -> bool {
+/// Returns whether a command line matches one pattern of `Guess::typed`. `words` is the command
+/// line without its flags, and `arguments` is the complete command line.
+fn matches_pattern(pattern: &str, words: &[String], arguments: &[OsString]) -> bool {
     let mut words = words.iter();
     pattern.split_whitespace().all(|part| {
         let mut choices = part.split('|');
         if part.starts_with('-') {
+            // A flag may appear anywhere on the command line.
             choices.any(|flag| arguments.iter().any(|it| it == flag))
         } else {
+            // A part of the pattern that is not a flag has to match the next word.
             words.next().is_some_and(|word| part == "*" || choices.any(|it| it == word))
         }
     })
 }
 
-/// The answer to a subcommand that was typed without its group.
+/// Returns a hint for a subcommand that was typed without its group. For `add`, for example, the
+/// hint lists `node add`, `check add` and so on.
 fn commands_with_verb(verb: &str) -> Option<String> {
-    let has_verb = |name: &&str| name.split_once(' ').is_some_and(|it| it.1 == verb);
+    let has_verb = |name: &&str| name.split_once(' ').is_some_and(|(_, second)| second == verb);
     let names: Vec<&str> = help::shown_names().filter(has_verb).collect();
-    let is_unknown = help::shown_names().all(|name| name != verb);
-    (is_unknown && !names.is_empty())
-        .then(|| format!("Name what it applies to: {}", names.join(", ")))
+
+    // A word that is also a command of its own, such as `show`, needs no hint.
+    let is_command = help::shown_names().any(|name| name == verb);
+    if is_command || names.is_empty() {
+        return None;
+    }
+    Some(format!("Name what it applies to: {}", names.join(", ")))
 }

@@ -1,4 +1,4 @@
-//! Handover requests, and the exit codes of their outcomes.
+//! Requests to hand mastership over to another node, and the exit codes for their outcomes.
 
 use core::time::Duration;
 
@@ -13,8 +13,8 @@ use quorate_system::failure::{Exit, Failure};
 use crate::client::{self, ANSWER_LIMIT, Answer, Client, ClientError};
 use crate::terminal::console::Console;
 
-/// Ends the hold-off that a step-down of `node` left, on whichever node it was requested. False if
-/// there is none.
+/// Ends the hold-off of `node`, which is the period after a step-down in which it does not run for
+/// election. `node` need not be the local node. Returns false if no hold-off was ended.
 pub(crate) fn end_hold_off(
     socket: &ResolvedPath,
     node: &NodeId,
@@ -24,13 +24,15 @@ pub(crate) fn end_hold_off(
     if !is_held_off(&client::status(socket, ANSWER_LIMIT)?, name) {
         return Ok(false);
     }
+
     let request = Request::Online { node: name.to_owned() };
     match client::ask(socket, &request, ANSWER_LIMIT) {
         Ok(()) => {}
-        // A daemon of the previous release does not know this request.
+        // A daemon of the previous release does not support `Request::Online`.
         Err(ClientError::Refused(_)) => return Ok(false),
         Err(error) => return Err(error.into()),
     }
+
     let asked = Stopwatch::start();
     while is_held_off(&client::status(socket, ANSWER_LIMIT)?, name) {
         if asked.left_of(ONLINE_LIMIT).is_zero() {
@@ -42,16 +44,20 @@ pub(crate) fn end_hold_off(
         }
         pause(POLL_EVERY);
     }
+
     console.note(&format!("the hold-off of {name} has ended: it can be master again"));
     Ok(true)
 }
 
+/// Returns whether `node` is held off: it has recently stepped down as master, and does not run for
+/// election for a while.
 pub(crate) fn is_held_off(report: &StatusReport, node: &str) -> bool {
-    let of_peer = || {
-        let peer = report.peers.iter().find(|peer| peer.id == node);
-        peer.is_some_and(|peer| peer.hold_off_left_ms.is_some())
-    };
-    if report.node == node { report.hold_off_left_ms.is_some() } else { of_peer() }
+    if report.node == node {
+        return report.hold_off_left_ms.is_some();
+    }
+
+    let peer = report.peers.iter().find(|peer| peer.id == node);
+    peer.is_some_and(|peer| peer.hold_off_left_ms.is_some())
 }
 
 /// Requests a handover, and returns the report if it succeeded. Any other outcome is an error with
@@ -65,8 +71,8 @@ pub(crate) fn hand_over(
     check_outcome(&report).map(|()| report)
 }
 
-/// Requests a handover, and returns the daemon's report. While the master is stopping, it prints
-/// what that waits for.
+/// Requests a handover, and returns the daemon's report. While the master is stopping, prints what
+/// the master is waiting for.
 pub(crate) fn request_handover(
     socket: &ResolvedPath,
     request: &Request,
@@ -75,20 +81,25 @@ pub(crate) fn request_handover(
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
     let failure = |error: ClientError| unknown_outcome(error, "check quorate status");
     client.send(request).map_err(failure)?;
+
+    // Wait for the reply. The timeout starts again whenever the status shows that the old master is
+    // still stopping its services.
     let mut waited = Stopwatch::start();
-    let mut shown = None;
+    let mut shown_progress = None;
     while !client.has_answer(PROGRESS_EVERY).map_err(failure)?
         && !waited.left_of(HANDOVER_LIMIT).is_zero()
     {
-        // A daemon that fails is noticed on the first connection.
+        // Ignore an error from this status request. If the daemon has failed, the pending handover
+        // request fails too, and its error is reported.
         let status = client::status(socket, ANSWER_LIMIT).ok();
-        let Some(words) = status.and_then(|status| status.stopping) else { continue };
+        let Some(progress) = status.and_then(|status| status.stopping) else { continue };
         waited = Stopwatch::start();
-        if shown.as_ref() != Some(&words) {
-            console.note(&words);
-            shown = Some(words);
+        if shown_progress.as_ref() != Some(&progress) {
+            console.note(&progress);
+            shown_progress = Some(progress);
         }
     }
+
     client.receive_as().map_err(failure)
 }
 
@@ -98,19 +109,21 @@ impl Answer for HandoverReport {
     }
 }
 
-/// Whether the handover succeeded; if not, the message and the exit code.
+/// Succeeds if the handover succeeded. Otherwise fails with the report's message and the matching
+/// exit code.
 pub(crate) fn check_outcome(report: &HandoverReport) -> Result<(), Failure> {
     let exit = handover_exit(report);
     if exit == Exit::Done { Ok(()) } else { Err(Failure::new(exit, &*report.message)) }
 }
 
-/// The error after a request that may have succeeded anyway. `how` says how to find out.
+/// Converts `error` into a failure. Use this for a request that may have taken effect even though
+/// no reply arrived. `how` tells the user how to find out, for example "check quorate status".
 pub(crate) fn unknown_outcome(error: ClientError, how: &str) -> Failure {
-    let words = error.to_string();
+    let message = error.to_string();
     match error {
-        ClientError::Refused(_) => Failure::new(Exit::No, words),
-        ClientError::Busy(_) => Failure::new(Exit::TryAgain, words),
-        ClientError::Forbidden(_) => Failure::new(Exit::Permission, words),
+        ClientError::Refused(_) => Failure::new(Exit::No, message),
+        ClientError::Busy(_) => Failure::new(Exit::TryAgain, message),
+        ClientError::Forbidden(_) => Failure::new(Exit::Permission, message),
         ClientError::NotRunning(_)
         | ClientError::Unreachable(_)
         | ClientError::Denied(_)
@@ -119,15 +132,18 @@ pub(crate) fn unknown_outcome(error: ClientError, how: &str) -> Failure {
         | ClientError::TimedOut(_)
         | ClientError::Disconnected(..)
         | ClientError::UnexpectedReply(_) => {
-            Failure::new(Exit::TryAgain, format!("the outcome is unknown, {how}: {words}"))
+            Failure::new(Exit::TryAgain, format!("the outcome is unknown, {how}: {message}"))
         }
     }
 }
 
-/// The exit code for the outcome of a handover.
+/// Returns the exit code for the outcome of a handover.
 pub(crate) fn handover_exit(report: &HandoverReport) -> Exit {
-    let needs_force = [Code::HandoverDataBehind, Code::HandoverFellBehind, Code::HandoverNotUndone];
-    let needs_force = needs_force.into_iter().any(|code| report.reason == Some(code.into()));
+    // These are the refusals that `--force` can override: the data on the target node is out of
+    // date, or the old master has failed to clean up.
+    let overridable = [Code::HandoverDataBehind, Code::HandoverFellBehind, Code::HandoverNotUndone];
+    let needs_force = overridable.into_iter().any(|code| report.reason == Some(code.into()));
+
     match report.outcome.known() {
         Some(
             HandoverOutcome::HandedOver | HandoverOutcome::SteppedDown | HandoverOutcome::Unchanged,
@@ -138,14 +154,15 @@ pub(crate) fn handover_exit(report: &HandoverReport) -> Exit {
     }
 }
 
-/// Time between two checks of what a handover is waiting for.
+/// The interval between status requests that show the progress of a handover.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
-/// Time limit for a handover, apart from the time in which the master is stopping.
+/// How long to wait for the result of a handover. The timer is reset whenever the status shows that
+/// the old master is still stopping its services.
 pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(60);
 
-/// Time limit for a node to confirm that its hold-off has ended.
+/// How long to wait for a node to confirm that it takes part in elections again after a step-down.
 pub(crate) const ONLINE_LIMIT: Duration = Duration::from_secs(10);
 
-/// Time between two checks of that.
+/// The interval between status requests while waiting for a change to show in the status.
 pub(crate) const POLL_EVERY: Duration = Duration::from_millis(50);

@@ -8,7 +8,8 @@ use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group};
 
 impl Group {
-    /// Its commands: the first word, the second word, and the command.
+    /// Returns the commands of this group. Each item holds the two words of the command's name,
+    /// such as `service` and `add`, and its specification.
     pub fn commands(
         &self,
     ) -> impl Iterator<Item = (&'static str, &'static str, &'static CommandSpec)> {
@@ -19,57 +20,64 @@ impl Group {
     }
 }
 
-/// The group called `name`.
+/// Returns the command group called `name`.
 pub(crate) fn find_group(name: &str) -> Option<&'static Group> {
     commands::groups().find(|group| group.name == name)
 }
 
-/// The names that `help` accepts: all commands that are not internal, and all groups.
+/// Returns the names that `help` accepts: all commands that are not internal, and all groups.
 pub fn shown_names() -> impl Iterator<Item = &'static str> {
     let shown = commands::all().filter(|spec| spec.group != CommandGroup::Internal);
     shown.map(|spec| spec.name).chain(commands::groups().map(|group| group.name))
 }
 
-/// The message for a command or group that this build does not have, if the full build has it.
+/// Returns an error message if this is the small build and `name` is a command or group that only
+/// the full build has.
 pub(super) fn full_build_refusal(name: &str) -> Option<String> {
     if extension::is_full() {
         return None;
     }
-    let is_it = |own: &&str| name == *own || name.split(' ').next() == Some(own);
-    let own = commands::FULL_ONLY.into_iter().find(is_it)?;
-    Some(format!("`quorate {own}` {NEEDS_FULL_BUILD}"))
+
+    // An entry of `FULL_ONLY` is a command or a group. The entry for a group such as `check` also
+    // matches that group's commands, such as `check add`.
+    let is_match = |command: &&str| name == *command || name.split(' ').next() == Some(command);
+    let command = commands::FULL_ONLY.into_iter().find(is_match)?;
+    Some(format!("`quorate {command}` {NEEDS_FULL_BUILD}"))
 }
 
-/// The command or group that the unknown `name` was probably meant to be.
+/// Returns the command or group that the user probably meant by the unknown `name`. If `name`
+/// resembles only an alias, returns the command that the alias stands for.
 pub(super) fn nearest_name(name: &str) -> Option<&'static str> {
     nearest(name, shown_names()).or_else(|| {
-        let older = nearest(name, ALIASES.iter().map(|alias| alias.name))?;
-        Some(ALIASES.iter().find(|alias| alias.name == older)?.spec()?.name)
+        let alias_name = nearest(name, ALIASES.iter().map(|alias| alias.name))?;
+        let alias = ALIASES.iter().find(|alias| alias.name == alias_name)?;
+        Some(alias.spec()?.name)
     })
 }
 
-/// The help page of a command or group.
+/// Returns the help page of the command or group called `name`.
 pub fn explain(name: &str) -> Option<String> {
     find(name).map(page).or_else(|| find_group(name).map(group_page))
 }
 
-/// The command called `name`.
+/// Returns the command called `name`.
 pub fn find(name: &str) -> Option<&'static CommandSpec> {
     commands::all().find(|spec| spec.name == name)
 }
 
 impl CommandSpec {
-    /// Its own flag of that name, or the global one.
+    /// Returns the flag called `long`, from the command's own flags or the global ones.
     pub fn flag(&self, long: &str) -> Option<&'static Flag> {
         self.every_flag().find(|flag| flag.long == long)
     }
 
-    /// Its own flags, then the global ones.
+    /// Returns the command's own flags, followed by the global flags.
     pub fn every_flag(&self) -> impl Iterator<Item = &'static Flag> {
         self.flags.iter().chain(GLOBAL_FLAGS)
     }
 
-    /// Its usage, such as `quorate wait --for GOAL [--timeout TIME]`, wrapped before 80 columns.
+    /// Returns the command's usage line, such as `quorate wait --for GOAL [--timeout TIME]`,
+    /// wrapped to fit in 80 columns.
     pub fn usage(&self) -> String {
         let flag = |flag: &Flag| match (flag.required, spelled(flag)) {
             (true, spelled) => spelled,
@@ -84,6 +92,9 @@ impl CommandSpec {
             Operand::Many(name) => Some(format!("[{name}...]")),
             Operand::Trailing(name) => Some(format!("-- {name} [ARGUMENT...]")),
         };
+
+        // Append each part to the last line. If the line would exceed 78 columns, start a new one,
+        // indented to just after the command's name.
         let start = format!("Usage: quorate {}", self.name);
         let mut lines = vec![start.clone()];
         for part in self.flags.iter().map(flag).chain(operand) {
@@ -94,11 +105,12 @@ impl CommandSpec {
                 line.push_str(&format!(" {part}"));
             }
         }
+
         lines.join("\n")
     }
 }
 
-/// Usage of a flag, such as `--timeout TIME`.
+/// Formats a flag with its value placeholder, such as `--timeout TIME`.
 fn spelled(flag: &Flag) -> String {
     match flag.value {
         Some(value) => format!("--{} {value}", flag.long),
@@ -106,7 +118,7 @@ fn spelled(flag: &Flag) -> String {
     }
 }
 
-/// Summary of the program.
+/// The one-line description of quorate in the help overview and the manual pages.
 pub(crate) const IN_SHORT: &str = "exactly one master among a handful of machines, and never two";
 
 pub fn version() -> String {
@@ -152,7 +164,7 @@ const COMMON: [(&str, &[&str]); 5] = [
     ),
 ];
 
-/// `quorate --help`: the common commands.
+/// Returns the text of `quorate --help`, which lists the common commands.
 pub fn overview() -> String {
     let sections =
         COMMON.map(|(title, names)| section(title, names.iter().copied().filter_map(find)));
@@ -160,26 +172,29 @@ pub fn overview() -> String {
     framed(&(sections.concat() + more))
 }
 
-/// `quorate help --all`: all commands, and their other names.
+/// Returns the text of `quorate help --all`, which lists all commands and their aliases.
 pub fn full_overview() -> String {
     let mut text = String::new();
     for (group, title) in GROUP_TITLES {
         text.push_str(&section(title, commands::all().filter(|spec| spec.group == *group)));
     }
+
     text.push_str("\nOther names\n");
     for (name, meaning) in alias::described() {
         text.push_str(&format!("  {name:<18} {meaning}\n"));
     }
+
     framed(&format!("{text}\n{}\n", alias::RULES))
 }
 
-/// Empty if this build has none of the commands.
+/// Formats a section of the overview. Returns an empty string if this build has none of the
+/// section's commands.
 fn section(title: &str, specs: impl Iterator<Item = &'static CommandSpec>) -> String {
     let lines: String = specs.map(summary_line).collect();
     if lines.is_empty() { lines } else { format!("\n{title}\n{lines}") }
 }
 
-/// An overview with these `sections`.
+/// Adds the header and footer of an overview page around `sections`.
 fn framed(sections: &str) -> String {
     let mut text = format!("quorate: {IN_SHORT}.\n\nUsage: quorate COMMAND [FLAG...]\n{sections}");
     if !extension::is_full() {
@@ -188,6 +203,7 @@ fn framed(sections: &str) -> String {
              need the full build of quorate.\n",
         );
     }
+
     text.push_str("\nGlobal flags\n");
     text.push_str(&flag_lines(GLOBAL_FLAGS));
     text.push_str(
@@ -201,16 +217,19 @@ fn summary_line(spec: &CommandSpec) -> String {
     format!("  {:<18} {}\n", spec.name, spec.summary)
 }
 
-/// The help page of a command.
+/// Returns the help page of a command.
 pub fn page(spec: &CommandSpec) -> String {
     let mut text = format!("{}: {}\n\n", spec.name, spec.summary);
     if !spec.examples.is_empty() {
         text.push_str(&format!("Examples\n  {}\n\n", spec.examples.replace('\n', "\n  ")));
     }
+
     text.push_str(&format!("{}\n", spec.usage()));
     if !spec.about.is_empty() {
         text.push_str(&format!("\n{}\n", spec.about));
     }
+
+    // The small build has no HTTP probe, so add a caveat to a page that mentions one.
     if !extension::is_full()
         && [spec.examples, spec.about].iter().any(|it| it.contains("check.http"))
     {
@@ -219,6 +238,7 @@ pub fn page(spec: &CommandSpec) -> String {
              as http, need the full build of quorate.\n",
         );
     }
+
     text + &flags_and_exits(spec)
 }
 
@@ -227,6 +247,7 @@ fn flags_and_exits(spec: &CommandSpec) -> String {
     if !spec.flags.is_empty() {
         text.push_str(&format!("\nFlags\n{}", flag_lines(spec.flags)));
     }
+
     text.push_str("\nExit codes\n");
     if spec.name == "run" {
         text.push_str("  N    CMD's exit code, or 128 plus the signal that killed it\n");
@@ -236,17 +257,20 @@ fn flags_and_exits(spec: &CommandSpec) -> String {
     for (code, meaning) in exits {
         text.push_str(&format!("  {code:<4} {meaning}\n"));
     }
+
     text.push_str("\nFor the flags of every command: quorate --help\n");
     text
 }
 
-/// The help page of a group.
+/// Returns the help page of a command group.
 fn group_page(group: &Group) -> String {
     let mut text = format!("{}: {}\n\nCommands\n", group.name, group.summary);
     for (_, _, spec) in group.commands() {
         text.push_str(&summary_line(spec));
     }
+
     text.push_str(&format!("\nFor details, run quorate {} COMMAND --help.\n", group.name));
+    // A group's name may also be an alias of a command. Describe that command as well.
     for spec in ALIASES.iter().filter(|alias| alias.name == group.name).filter_map(Alias::spec) {
         text.push_str(&format!(
             "\n`quorate {}` is also the older name of `quorate {}`:\n{}\n{}",

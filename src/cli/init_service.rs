@@ -1,4 +1,5 @@
-//! The shipped services of the daemon and of the service runner, under the init that is running.
+//! Finds and starts quorate's own two system services, the daemon and the service runner, under
+//! systemd, OpenRC or runit.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -9,10 +10,12 @@ use quorate_system::init::Init;
 use quorate_system::procfs::{Snapshot, name_of};
 use rustix::fs::{Access, access};
 
+/// The name of the daemon's system service.
 pub(super) const DAEMON: &str = "quorate";
+/// The name of the service runner's system service.
 pub(super) const RUNNER: &str = "quorate-services";
 
-/// Where packages and administrators put units (systemd.unit(5)).
+/// The directories in which packages and administrators install systemd units (systemd.unit(5)).
 const UNIT_DIRECTORIES: [&str; 4] = [
     "/etc/systemd/system",
     "/usr/local/lib/systemd/system",
@@ -20,6 +23,7 @@ const UNIT_DIRECTORIES: [&str; 4] = [
     "/lib/systemd/system",
 ];
 
+/// One of quorate's own system services, and the init system for which it is installed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InitService {
     pub(super) init: Init,
@@ -27,15 +31,16 @@ pub(super) struct InitService {
 }
 
 impl InitService {
-    /// The service `name` of the running init, or else of a runit that runs beside that init.
+    /// Finds the service `name` in the running init system. If it is not installed there, tries
+    /// runit, which can run alongside another init system.
     pub(super) fn find(name: &'static str) -> Option<Self> {
         match running_init().and_then(|init| Self::installed(init, name)) {
             None if has_runsvdir() => Self::installed(Init::Runit, name),
-            of_init => of_init,
+            found => found,
         }
     }
 
-    /// The service `name`, if its files are installed for `init`.
+    /// Returns the service `name` if its files are installed for `init`.
     fn installed(init: Init, name: &'static str) -> Option<Self> {
         let is_installed = match init {
             Init::Systemd => UNIT_DIRECTORIES.iter().any(|it| has(it, &format!("{name}.service"))),
@@ -45,11 +50,13 @@ impl InitService {
         is_installed.then_some(Self { init, name })
     }
 
-    /// Starts it now and at every boot, unless that is so already.
+    /// Starts the service, and enables it at boot. Does nothing if it is already running and
+    /// enabled.
     pub(super) fn enable(self) -> Result<(), String> {
         let name = self.name;
         match self.init {
-            // quorate.service wants it.
+            // Start the service runner without enabling it. At boot, quorate.service pulls it in
+            // with `Wants=`.
             Init::Systemd if name == RUNNER => run(&["systemctl", "start", name]),
             Init::Systemd => run(&["systemctl", "--quiet", "enable", "--now", name]),
             Init::OpenRc => {
@@ -62,16 +69,20 @@ impl InitService {
                 let directory = runit_directory().ok_or("runit has no service directory")?;
                 let link = format!("{directory}/{name}");
                 if !has(directory, name) {
-                    // runsvdir(8) finds it within five seconds.
+                    // runsvdir(8) notices the new link within five seconds, and starts the service.
                     return symlink(Path::new("/etc/sv").join(name), &link)
                         .map_err(|error| format!("cannot create {link}: {error}"));
                 }
+
+                // `sv` works only after runit has begun to supervise the service and created
+                // `supervise/ok`. If that file is still missing, do nothing: runit will soon start
+                // the service by itself.
                 if has(&link, "supervise/ok") { run(&["sv", "up", &link]) } else { Ok(()) }
             }
         }
     }
 
-    /// Where the daemon's log is.
+    /// Returns where to find the daemon's log: a path, or the command that shows it.
     pub(super) fn log(self) -> &'static str {
         match self.init {
             Init::Systemd => "journalctl -u quorate",
@@ -81,7 +92,8 @@ impl InitService {
     }
 }
 
-/// The running init. Other packages bring the directories of runit to machines that do not run it.
+/// Returns the running init system. runit counts only if a `runsvdir` process exists, because other
+/// packages create runit's directories even on machines that do not use it.
 pub(super) fn running_init() -> Option<Init> {
     Init::running().filter(|init| *init != Init::Runit || has_runsvdir())
 }
@@ -92,36 +104,43 @@ fn has_runsvdir() -> bool {
             .is_ok_and(|all| all.processes.iter().any(|it| name_of(it.pid) == "runsvdir"))
 }
 
-/// The directory in which runit finds its services: the one with the daemon's, if there is one.
+/// Returns the directory in which runit looks for enabled services. If there are several, prefers
+/// the one that contains quorate's daemon.
 pub(super) fn runit_directory() -> Option<&'static str> {
-    let with = |name| RUNIT_DIRECTORIES.into_iter().find(|directory| has(directory, name));
-    with(DAEMON).or_else(|| with("."))
+    let containing = |name| RUNIT_DIRECTORIES.into_iter().find(|directory| has(directory, name));
+    // Prefer the directory that contains the daemon's service. Otherwise take the first directory
+    // that exists: every existing directory contains `.`.
+    containing(DAEMON).or_else(|| containing("."))
 }
 
-/// What to do if runit would not wait for quorate when the machine shuts down. Void's stage 3 reads
-/// all of shutdown.d; Debian's runs only rc.shutdown, which belongs to the administrator.
+/// Returns advice for the administrator if runit would not wait for quorate to stop at shutdown.
+///
+/// On Void Linux, runit's shutdown script (stage 3) runs everything in shutdown.d, including
+/// quorate's script. On Debian it runs only rc.shutdown, which the administrator has to edit.
 pub(super) fn runit_shutdown_advice() -> Option<&'static str> {
-    let stage = fs::read_to_string("/etc/runit/3").ok()?;
-    let own = "/etc/runit/rc.shutdown";
-    let is_called = access(own, Access::EXEC_OK).is_ok()
-        && fs::read_to_string(own).is_ok_and(|text| text.contains("quorate"));
-    (stage.contains(own) && !is_called).then_some(
+    let shutdown_script = fs::read_to_string("/etc/runit/3").ok()?;
+    let rc_shutdown = "/etc/runit/rc.shutdown";
+    let stops_quorate = access(rc_shutdown, Access::EXEC_OK).is_ok()
+        && fs::read_to_string(rc_shutdown).is_ok_and(|text| text.contains("quorate"));
+
+    (shutdown_script.contains(rc_shutdown) && !stops_quorate).then_some(
         "at a reboot, runit kills all services after 7 s. To stop them in order, make \
          /etc/runit/rc.shutdown executable, and add this line to it: \
          . /etc/runit/shutdown.d/05-quorate.sh",
     )
 }
 
-/// Whether runit looks after the service `name`.
+/// Returns whether the service `name` is enabled in runit's service directory.
 pub(super) fn is_linked(name: &str) -> bool {
     runit_directory().is_some_and(|directory| has(directory, name))
 }
 
-/// Runs a program that has to succeed.
-fn run(words: &[&str]) -> Result<(), String> {
-    unit::succeeds(words)?.then_some(()).ok_or_else(|| format!("`{}` failed", words.join(" ")))
+/// Runs the command `argv`, and fails unless it exits successfully.
+fn run(argv: &[&str]) -> Result<(), String> {
+    if unit::succeeds(argv)? { Ok(()) } else { Err(format!("`{}` failed", argv.join(" "))) }
 }
 
+/// Returns whether `directory` contains an entry called `name`.
 fn has(directory: &str, name: &str) -> bool {
     Path::new(directory).join(name).exists()
 }

@@ -1,5 +1,5 @@
 //! The command line interface: parses the command line, sends requests to the daemon and prints its
-//! answers. Commands that write a node's files call the daemon's modules for that.
+//! answers. Commands that write a node's files use the daemon's own modules to do so.
 //!
 //! ```text
 //! words --parse--> Args --commands::FAMILY--> Action --client--> socket --> daemon
@@ -7,9 +7,11 @@
 //!                    help, man, complete      terminal
 //! ```
 //!
-//! It uses `node` and the crates below it. The crates of the full build add their commands as a
-//! [`commands::Capability`]. Begin reading at [`command`], which declares what a command is.
-//! `embedded` links to the files of `contrib` that the program contains.
+//! Start reading at [`command`], which defines how a command is declared.
+//!
+//! This crate depends on the `node` crate and on the crates below it. Each crate that only the full
+//! build contains adds its commands as a [`commands::Capability`]. The directory `embedded` holds
+//! links to those files in `contrib` that are compiled into the program.
 
 use std::ffi::OsString;
 use std::io;
@@ -51,7 +53,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
 use quorate_system::journal;
 
-/// Runs the command in `words`, the arguments of the program. Returns the exit code.
+/// Runs the command given by `words`, the program's arguments. Returns the exit code.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
     let outlet = io::stdout();
     let mut console = Console {
@@ -60,19 +62,22 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
         style: terminal::console::style_of_stdout(),
         outlet: Some(outlet.as_fd()),
     };
+
     let words: Vec<OsString> = words.into_iter().collect();
     let outcome = match parse::parse(words.clone()) {
         Ok(call) => paths(call.paths, call.access, &mut console).and_then(|paths| {
             (call.action)(&paths, &mut console)
-                .map_err(|it| with_first_steps(it, call.access, &paths))
-                .map_err(|it| with_advice(it, &words))
+                .map_err(|failure| with_first_steps(failure, call.access, &paths))
+                .map_err(|failure| with_advice(failure, &words))
         }),
+        // `is_empty` means that no command was given, so show the command overview.
         Err(error) if error.is_empty() => {
             console.note(with_paths(&help::overview()).trim_end());
             Ok(Exit::Usage.code())
         }
         Err(error) => Err(Failure::new(Exit::Usage, error.to_string())),
     };
+
     outcome.unwrap_or_else(|failure| {
         if !failure.message.is_empty() {
             let message = format!("quorate: {}", failure.message);
@@ -82,7 +87,9 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
     })
 }
 
-/// A command that has failed may have been a guess, as `service push` is.
+/// Appends a hint to `failure` if the user seems to have tried a command that does not exist. For
+/// example, `service push` is parsed as "show the service named `push`". Its error alone would only
+/// say that there is no such service.
 fn with_advice(mut failure: Failure, words: &[OsString]) -> Failure {
     if !failure.message.is_empty()
         && let Some(advice) = guesses::advice(words)
@@ -92,12 +99,15 @@ fn with_advice(mut failure: Failure, words: &[OsString]) -> Failure {
     failure
 }
 
-/// Tells the user of a machine without a node why no daemon answers.
+/// Appends setup instructions to `failure` if the daemon is unreachable because no node has been
+/// set up on this machine.
 fn with_first_steps(mut failure: Failure, access: Access, paths: &Paths) -> Failure {
     let is_client = matches!(access, Access::Remote | Access::View | Access::Node | Access::Local);
-    // An installation creates the directories, so only files count.
+    // Only files count as evidence that a node is set up. Directories do not, because installing
+    // the package creates them.
     let has_node =
         paths.has_node(|path| exists(path) && !path.is_dir()) || exists(Path::new(SYSTEM_CONFIG));
+
     if failure.exit == Exit::Unreachable && is_client && !has_node {
         failure.message += &with_paths(
             "\nNo node is set up here: see `quorate init --help` or `quorate join --help`. To \
@@ -107,30 +117,51 @@ fn with_first_steps(mut failure: Failure, access: Access, paths: &Paths) -> Fail
     failure
 }
 
+/// Resolves the paths for a command from its flags and the environment. For a command that can run
+/// remotely, also decides whether to contact a remote node, and which one.
 fn paths(mut flags: Flags, access: Access, console: &mut Console<'_>) -> Result<Paths, Failure> {
-    let applies = |name: &&str| access == Access::Daemon || !UNIT_VARIABLES.contains(name);
-    let variable = |name: &str| Some(name).filter(applies).and_then(std::env::var_os);
+    // systemd passes a unit's directories in environment variables. Only the daemon may use these
+    // variables. Any other command might be running inside an unrelated unit, and would mistake
+    // that unit's directories for quorate's.
+    let variable = |name: &str| {
+        let applies = access == Access::Daemon || !UNIT_VARIABLES.contains(&name);
+        if applies { std::env::var_os(name) } else { None }
+    };
     let euid = rustix::process::geteuid().as_raw();
     let paths = Paths::resolve(&flags, variable, euid);
+
+    // The code below chooses a remote node. That is needed only for `Remote` commands, and for
+    // `View` commands without `--host`. Return early for all others.
     let paths = match access {
         Access::Daemon | Access::Files => return Ok(paths),
         Access::Local | Access::Node => return Ok(paths.for_client(exists)),
         Access::View if flags.host.is_some() => return Ok(paths),
         Access::Remote | Access::View => paths.for_client(exists),
     };
+
+    // Contact a remote node if a flag asks for it, or if this machine has an operator key but no
+    // node.
     let key_file = operator_key(&flags, variable, euid);
     let is_remote = flags.host.is_some()
         || flags.operator_key.is_some()
-        || !paths.has_node(exists) && key_file.exists();
+        || (!paths.has_node(exists) && key_file.exists());
     if !is_remote {
         return Ok(paths);
     }
+
     flags.host = Some(remote::choose(&key_file, flags.host.take(), console)?);
     Ok(Paths::resolve(&flags, variable, euid))
 }
 
-/// The system's socket counts as there for a user who may not look: connecting then says why. An
-/// unreadable home directory, as after `su`, holds no node of that user.
+/// Returns whether `path` exists.
+///
+/// If that cannot be determined, for example for lack of permission, the result depends on the
+/// path:
+///
+/// - The system daemon's socket is assumed to exist, so that the attempt to connect reports the
+///   permission error.
+/// - Any other path is assumed not to exist. For example, after `su`, the path may lie in the
+///   previous user's home directory, and so cannot belong to the current user's node.
 fn exists(path: &Path) -> bool {
     path.try_exists().unwrap_or(path == Path::new(SYSTEM_SOCKET))
 }

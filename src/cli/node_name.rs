@@ -1,4 +1,4 @@
-//! Names of nodes that were typed in another case than cluster.yaml has them.
+//! Case-insensitive matching of node names from the command line against those in cluster.yaml.
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::paths::ResolvedPath;
@@ -9,8 +9,8 @@ use quorate_system::failure::Exit;
 use crate::client::committed;
 use crate::terminal::console::Outcome;
 
-/// Runs `command` for the node `typed`. If that is refused, and the name differs only in case from
-/// that of a member, runs it for this member.
+/// Runs `command` for the node name `typed`. If the command is rejected and `typed` differs only in
+/// case from a member's name, runs it again with that member's name.
 pub(crate) fn in_any_case(
     socket: &ResolvedPath,
     typed: &NodeId,
@@ -18,14 +18,19 @@ pub(crate) fn in_any_case(
 ) -> Outcome {
     command(typed).or_else(|failure| {
         let is_refused = matches!(failure.exit, Exit::No | Exit::BadData);
-        let member = is_refused.then(|| in_other_case(socket, typed)).flatten();
-        member.map_or(Err(failure), |member| command(&member))
+        if is_refused && let Some(member) = in_other_case(socket, typed) {
+            return command(&member);
+        }
+        Err(failure)
     })
 }
 
-/// The only member whose name differs from `typed` just in case, if the daemon answers.
+/// Returns the member whose name differs from `typed` only in case. Returns `None` if there is no
+/// such member, if there are several, or if the daemon does not respond.
 pub(crate) fn in_other_case(socket: &ResolvedPath, typed: &NodeId) -> Option<NodeId> {
     let config = cluster::parse_agreed(&committed(socket).ok()?.body, "cluster.yaml").ok()?;
-    let known: Vec<&str> = config.members.all().map(|member| member.id.as_str()).collect();
-    NodeId::new(meant(typed.as_str(), &known)).filter(|member| member != typed)
+    let names: Vec<&str> = config.members.all().map(|member| member.id.as_str()).collect();
+    // `meant` returns the only name that matches `typed` apart from case. If there is none, it
+    // returns `typed` itself, which the filter turns into `None`.
+    NodeId::new(meant(typed.as_str(), &names)).filter(|member| member != typed)
 }

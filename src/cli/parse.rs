@@ -1,5 +1,5 @@
-//! Parser for command lines: sorts the words into command, flags and operands, and passes them to
-//! the parser of that command. It reads no file, socket or environment.
+//! The command-line parser. It splits the arguments into command, flags and operands, and passes
+//! them to that command's own parser. It does not access files, sockets or the environment.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ use crate::commands::Group;
 use crate::guesses;
 use crate::help;
 
-/// Longest path of a socket, in bytes.
+/// The maximum length of a Unix socket path: the size of `sun_path`, less the terminating NUL.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
 /// A valid command line.
@@ -25,17 +25,18 @@ pub struct Invocation {
     /// The name of the command.
     pub command: &'static str,
     pub access: Access,
-    /// Paths from the command line.
+    /// The global flags that select the files, the socket or the remote host.
     pub paths: Flags,
     pub action: Action,
 }
 
-/// Parses the words after the program's name.
+/// Parses the program's arguments, excluding the program name.
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Invocation, UsageError> {
     let words: Vec<OsString> = words.into_iter().collect();
     invocation(words.clone()).map_err(|error| error.advising(guesses::advice(&words)))
 }
 
+/// Parses the global flags, and then runs the command's own parser.
 fn invocation(words: Vec<OsString>) -> Result<Invocation, UsageError> {
     let CommandLine { spec, group, mut args } = sort(words)?;
     let paths = Flags {
@@ -45,49 +46,57 @@ fn invocation(words: Vec<OsString>) -> Result<Invocation, UsageError> {
         state_dir: args.path("state-dir")?,
         socket: socket(&mut args)?,
     };
-    let (command, access, action) = if args.has("help") {
+
+    if args.has("help") {
         let topic = args.command.or(group.map(|group| group.name));
-        (
-            "help",
-            Access::Local,
-            match topic.and_then(help::explain) {
-                Some(page) => print(with_paths(&page))?,
-                None => print(with_paths(&help::overview()))?,
-            },
-        )
-    } else if args.has("version") {
-        ("version", Access::Local, print(help::version())?)
-    } else {
-        let spec = spec.ok_or_else(|| args.missing_command())?;
-        (spec.name, access_of(spec, &args), (spec.parse)(&mut args)?)
-    };
-    Ok(Invocation { command, access, paths, action })
+        let page = topic.and_then(help::explain).unwrap_or_else(help::overview);
+        let action = print(with_paths(&page))?;
+        return Ok(Invocation { command: "help", access: Access::Local, paths, action });
+    }
+    if args.has("version") {
+        let action = print(help::version())?;
+        return Ok(Invocation { command: "version", access: Access::Local, paths, action });
+    }
+
+    let spec = spec.ok_or_else(|| args.missing_command())?;
+    let access = access_of(spec, &args);
+    let action = (spec.parse)(&mut args)?;
+    Ok(Invocation { command: spec.name, access, paths, action })
 }
 
-/// The words of a command line, sorted into command, flags and operands.
+/// A command line, split into command, flags and operands.
 #[derive(Default)]
 pub struct CommandLine {
     spec: Option<&'static CommandSpec>,
-    /// The group that was named without a subcommand.
+    /// The command group, if the line names a group such as `service` without a subcommand.
     group: Option<&'static Group>,
     pub args: Args,
 }
 
-/// Sorts the words into command, flags and operands, by the table.
+/// Splits `words` into command, flags and operands, according to the command table.
 pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, UsageError> {
     let mut line = CommandLine::default();
     let words: Vec<OsString> = words.into_iter().collect();
-    let (name, mut name_words) =
-        alias::resolve(&words).map(|it| (it.name, it.words)).unwrap_or_default();
+
+    // Resolve the command's name first, because it may be an alias or consist of two words. The
+    // parsing loop below must skip the words of the name, and counts them down in `name_words`.
+    let (name, mut name_words) = match alias::resolve(&words) {
+        Some(command) => (command.name, command.words),
+        None => (String::new(), 0),
+    };
+
     let mut parser = lexopt::Parser::from_args(&words);
     loop {
-        if line.leaves_the_rest() {
+        if line.is_at_trailing_args() {
             let rest = parser.raw_args().map_err(|error| line.args.error(error.to_string()))?;
             line.args.operands.extend(rest);
+
+            // Record whether the user has put `--` directly before the other program's name.
             let own_words = &words[..words.len() - line.args.operands.len()];
             line.args.has_separator = own_words.last().is_some_and(|word| word == "--");
             return Ok(line);
         }
+
         match parser.next().map_err(|error| line.args.error(error.to_string()))? {
             None => break,
             Some(lexopt::Arg::Short(short)) => {
@@ -105,10 +114,13 @@ pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, Us
             Some(lexopt::Arg::Value(word)) => line.take_operand(word)?,
         }
     }
+
+    // A group without a subcommand is valid only with `--help`.
     match line.group {
         Some(group) if !line.args.has("help") => {
-            let seconds: Vec<_> = group.commands().map(|(_, second, _)| second).collect();
-            let message = format!("{} needs a subcommand: {}", group.name, seconds.join(" or "));
+            let subcommands: Vec<_> = group.commands().map(|(_, second, _)| second).collect();
+            let message =
+                format!("{} needs a subcommand: {}", group.name, subcommands.join(" or "));
             Err(line.args.error(message))
         }
         Some(_) | None => Ok(line),
@@ -116,9 +128,10 @@ pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, Us
 }
 
 impl CommandLine {
-    /// Whether the remaining words belong to another program: after the first word of CMD, or at
-    /// once.
-    fn leaves_the_rest(&self) -> bool {
+    /// Returns whether the remaining words are arguments for another program, and must not be
+    /// parsed. For a command such as `run`, that is the case after the program's name. For an
+    /// internal command, it is the case right after the command's own name.
+    fn is_at_trailing_args(&self) -> bool {
         self.spec.is_some_and(|spec| match spec.operand {
             Operand::Trailing(_) => {
                 spec.group == CommandGroup::Internal || !self.args.operands.is_empty()
@@ -132,24 +145,32 @@ impl CommandLine {
         })
     }
 
+    /// Returns the flags that are valid at this point: those of the command, if it is already
+    /// known, and the global ones.
     fn flags_here(&self) -> impl Iterator<Item = &'static Flag> {
         self.spec.map_or(&[][..], |spec| spec.flags).iter().chain(GLOBAL_FLAGS)
     }
 
+    /// Returns the long name of the flag `-short`.
     fn long_of(&self, short: char) -> Result<&'static str, UsageError> {
         let flag = self.flags_here().find(|flag| flag.short == Some(short));
         flag.map(|flag| flag.long).ok_or_else(|| self.args.error(format!("unknown flag -{short}")))
     }
 
+    /// Records the flag `long`, and reads its value from `parser` if it takes one.
     fn take_flag(&mut self, long: &str, parser: &mut lexopt::Parser) -> Result<(), UsageError> {
         let Some(flag) = self.flags_here().find(|flag| flag.long == long) else {
+            // Suggest a similar flag. Failing that, suggest `KEY=VALUE` if the command accepts such
+            // operands.
             let meant = nearest(long, self.flags_here().map(|flag| flag.long));
-            let takes_keys =
-                |it: &CommandSpec| matches!(it.operand, Operand::OneThenMany(_, "KEY=VALUE"));
-            let as_key = self.spec.filter(|it| takes_keys(it)).map(|_| format!("{long}=VALUE"));
+            let takes_keys = self
+                .spec
+                .is_some_and(|spec| matches!(spec.operand, Operand::OneThenMany(_, "KEY=VALUE")));
+            let as_key = takes_keys.then(|| format!("{long}=VALUE"));
             let meant = meant.map(|meant| format!("--{meant}")).or(as_key);
             return Err(self.args.error(format!("unknown flag --{long}")).suggesting(meant));
         };
+
         let value = match flag.value {
             Some(_) => parser.value().map_err(|error| self.args.error(error.to_string()))?,
             None => OsString::new(),
@@ -160,27 +181,31 @@ impl CommandLine {
         }
     }
 
-    /// Selects the command or group with this regular name.
+    /// Selects the command or group called `name`. Aliases must already be resolved.
     fn select(&mut self, name: &str) -> Result<(), UsageError> {
-        (self.spec, self.group) = (help::find(name), help::find_group(name));
+        self.spec = help::find(name);
+        self.group = help::find_group(name);
         self.args.command = self.spec.map(|spec| spec.name);
         if self.spec.is_some() || self.group.is_some() {
             return Ok(());
         }
+
         if let Some(answer) = help::full_build_refusal(name) {
             return Err(self.args.error(answer));
         }
         Err(self.args.error(format!("unknown command {name}")).suggesting(help::nearest_name(name)))
     }
 
+    /// Records `word` as the next operand. Fails if the command takes no further operand.
     fn take_operand(&mut self, word: OsString) -> Result<(), UsageError> {
-        let room = match self.spec.map_or(Operand::None, |spec| spec.operand) {
+        let max_operands = match self.spec.map_or(Operand::None, |spec| spec.operand) {
             Operand::None => 0,
             Operand::One(_) | Operand::Optional(_) => 1,
             Operand::OneOrTwo(..) => 2,
             Operand::OneThenMany(..) | Operand::Many(_) | Operand::Trailing(_) => usize::MAX,
         };
-        if self.args.operands.len() == room {
+
+        if self.args.operands.len() == max_operands {
             return Err(self.args.error(format!("unexpected argument {}", word.to_string_lossy())));
         }
         self.args.operands.push(word);
@@ -188,33 +213,44 @@ impl CommandLine {
     }
 }
 
-/// With `--apply`, a command that otherwise only reads files works on the cluster.
+/// Returns what the command operates on. A command that normally only reads local files changes the
+/// cluster if it is given `--apply`.
 fn access_of(spec: &CommandSpec, args: &Args) -> Access {
     if args.has("apply") { Access::Remote } else { spec.access }
 }
 
-/// `--host`. A command that would ignore it, and act on this machine, refuses it.
+/// Returns the value of `--host`, after checking that `--host` and `--operator-key` suit the
+/// command and the other flags.
+///
+/// A command that works only locally rejects both flags. Ignoring them would make the command act
+/// on the wrong machine.
 fn host(spec: Option<&CommandSpec>, args: &mut Args) -> Result<Option<String>, UsageError> {
     let host = args.text("host")?;
     let Some(spec) = spec else { return Ok(host) };
     if args.has("help") {
         return Ok(host);
     }
+
     let path_flag = ["socket", "config", "state-dir"].into_iter().find(|flag| args.has(flag));
+    let has_key_flag = args.has("operator-key");
+
+    // For a command about the whole cluster, any node in the operator's key file can be contacted.
+    // A command about one node can run remotely only if `--host` names that node.
     let access = access_of(spec, args);
+    let is_about_cluster = matches!(access, Access::Remote | Access::View);
+    let is_about_node = access == Access::Node;
+
     let message = match (&host, path_flag) {
-        (None, _) if args.has("operator-key") && access == Access::Node => {
+        (None, _) if has_key_flag && is_about_node => {
             format!("{} is about one node: name it with --host", spec.name)
         }
-        (None, _)
-            if args.has("operator-key") && !matches!(access, Access::Remote | Access::View) =>
-        {
+        (None, _) if has_key_flag && !is_about_cluster => {
             format!("{} works on this machine only: run it without --operator-key", spec.name)
         }
-        (None, Some(flag)) if args.has("operator-key") => {
+        (None, Some(flag)) if has_key_flag => {
             format!("use either --operator-key or --{flag}")
         }
-        (Some(_), _) if !matches!(access, Access::Remote | Access::View | Access::Node) => {
+        (Some(_), _) if !is_about_cluster && !is_about_node => {
             format!("{} works on this machine only: run it on the node, without --host", spec.name)
         }
         (Some(_), Some(flag)) => format!("use either --host or --{flag}"),
@@ -226,6 +262,7 @@ fn host(spec: Option<&CommandSpec>, args: &mut Args) -> Result<Option<String>, U
     Err(args.error(message))
 }
 
+/// Returns the value of `--socket`. Fails if the path is too long for a Unix socket.
 fn socket(args: &mut Args) -> Result<Option<PathBuf>, UsageError> {
     let path = args.path("socket")?;
     let bytes = path.as_ref().map_or(0, |path| path.as_os_str().len());

@@ -6,6 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use crossbeam_channel::Receiver;
 use quorate_config::settings::names;
 use quorate_config::settings::paths::{Remote, ResolvedPath};
 use quorate_config::settings::suggest::meant;
@@ -17,14 +18,26 @@ use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::input;
 use crate::terminal::console::Console;
 
-/// The least time for an answer: callers choose their limits for a local socket.
+/// The minimum timeout for a reply from a remote node. Callers choose their timeouts with a local
+/// socket in mind, and those may be too short for a network.
 pub(crate) const ANSWER_LIMIT_MIN: Duration = Duration::from_secs(1);
 
-/// How long a node without a master waits for a better one to answer.
+/// How long to keep waiting for a node that knows a master, after the first reply from a node that
+/// knows none.
 const BETTER_WITHIN: Duration = Duration::from_secs(1);
 
-/// The node that answers a command about the cluster: the `named` one, unless it is unreachable.
-/// Of the others in the key file, the first to answer that has a master.
+/// The result of asking one node for its status.
+struct Reply {
+    host: String,
+    /// Whether the node knows a master, or the reason why it did not reply.
+    knows_master: Result<bool, ClientError>,
+}
+
+/// Chooses the node to which a command about the cluster is sent.
+///
+/// The `named` node is used if it is reachable. If it is not, or if no node is named, the other
+/// nodes in the key file are queried in parallel. The first one that replies and knows a master is
+/// chosen. If none knows a master, the first one that replied is chosen.
 pub(crate) fn choose(
     key_file: &Path,
     named: Option<String>,
@@ -34,50 +47,69 @@ pub(crate) fn choose(
     let nodes = read_key_file(key_file)?.nodes;
     let mut hosts: Vec<String> = nodes.iter().map(|node| node.id.to_string()).collect();
     let mut errors = Vec::new();
+
     if let Some(named) = named {
-        // An address, such as the end of a tunnel, may be the only way to the cluster.
+        // If `named` is not a node in the key file, treat it as a network address, and try no other
+        // node. The address may be a tunnel, for example, and the only way to reach the cluster.
         let Some(index) = hosts.iter().position(|host| *host == named) else { return Ok(named) };
+        // Fall back to the other nodes only if the named one is unreachable.
         match connect(&remote(&hosts.remove(index)), ANSWER_LIMIT) {
             Ok(_) => return Ok(named),
             Err(error @ ClientError::Unreachable(_)) => errors.push(error),
             Err(error) => return Err(error),
         }
     }
-    let substituted = errors.first().map(ToString::to_string);
-    let (sender, answers) = crossbeam_channel::unbounded();
+
+    // If the user named a node that was unreachable, `errors` holds that error. Save it, to explain
+    // later why another node is used instead.
+    let fallback_reason = errors.first().map(ToString::to_string);
+
+    // Query all remaining nodes in parallel.
+    let (sender, replies) = crossbeam_channel::unbounded();
     for host in hosts {
         let sender = sender.clone();
         let node = ResolvedPath::remote(remote(&host));
-        // Sending fails once another node was chosen.
+        // The send fails if another node has already been chosen. That error is ignored.
         let ask = move || {
-            let has_master = client::status(&node, ANSWER_LIMIT).map(|it| it.master.is_some());
-            sender.send((host, has_master)).ok()
+            let knows_master =
+                client::status(&node, ANSWER_LIMIT).map(|status| status.master.is_some());
+            sender.send(Reply { host, knows_master }).ok()
         };
         spawn("choose", ask).map_err(|error| ClientError::Unreachable(error.to_string()))?;
     }
     drop(sender);
-    let mut chosen = None;
-    loop {
-        let answer = match chosen {
-            Some(_) => answers.recv_timeout(BETTER_WITHIN).ok(),
-            None => answers.recv().ok(),
-        };
-        match answer {
-            Some((host, Ok(true))) => break chosen = Some(host),
-            Some((host, Ok(false))) => chosen = chosen.or(Some(host)),
-            Some((_, Err(error))) => errors.push(error),
-            None => break,
-        }
-    }
-    let host = chosen.ok_or_else(|| of_all(errors))?;
-    if let Some(why) = substituted {
+
+    let Some(host) = best_host(&replies, &mut errors) else { return Err(combine_errors(errors)) };
+    if let Some(why) = fallback_reason {
         console.note(&format!("{why}; asking {host}"));
     }
     Ok(host)
 }
 
-/// A node that has refused the key says more than those that are unreachable.
-fn of_all(mut errors: Vec<ClientError>) -> ClientError {
+/// Returns the first host that replies and knows a master. Failing that, returns the first host
+/// that has replied at all. The errors of the other hosts are appended to `errors`.
+fn best_host(replies: &Receiver<Reply>, errors: &mut Vec<ClientError>) -> Option<String> {
+    let mut first_without_master: Option<String> = None;
+    loop {
+        // If a host has already replied but knows no master, wait only briefly for a reply from a
+        // host that does know one.
+        let reply = match first_without_master {
+            Some(_) => replies.recv_timeout(BETTER_WITHIN).ok(),
+            None => replies.recv().ok(),
+        };
+        let Some(reply) = reply else { return first_without_master };
+
+        match reply.knows_master {
+            Ok(true) => return Some(reply.host),
+            Ok(false) => first_without_master = first_without_master.or(Some(reply.host)),
+            Err(error) => errors.push(error),
+        }
+    }
+}
+
+/// Combines the errors of all nodes into one. If a node has refused the request, only that error is
+/// returned, because it is more informative than a list of unreachable nodes.
+fn combine_errors(mut errors: Vec<ClientError>) -> ClientError {
     let is_refusal =
         |it: &ClientError| matches!(it, ClientError::Forbidden(_) | ClientError::Busy(_));
     match errors.iter().position(is_refusal) {
@@ -89,22 +121,25 @@ fn of_all(mut errors: Vec<ClientError>) -> ClientError {
     }
 }
 
-/// A stream to the node, on which each operation may take `limit`.
+/// Connects to the remote node. Returns a stream whose reads and writes time out after `limit`.
 pub(crate) fn connect(remote: &Remote, limit: Duration) -> Result<UnixStream, ClientError> {
     let host = &remote.host;
     let unreachable = |why| ClientError::Unreachable(format!("cannot connect to {host}: {why}"));
     let file = read_key_file(&remote.key_file)?;
-    let known: Vec<_> = file.nodes.iter().map(|node| node.id.as_str()).collect();
-    let host = meant(host, &known);
+    let node_names: Vec<_> = file.nodes.iter().map(|node| node.id.as_str()).collect();
+    let host = meant(host, &node_names);
+
     let stream = operator_client::connect(&file, host).map_err(|error| match error {
         RemoteError::Unreachable(why) => {
-            if host.contains(['.', ':']) || known.contains(&host) {
+            // If `host` is a known node or looks like an address, report the plain error. Otherwise
+            // it is probably a mistyped or new node name, so also list the known nodes.
+            if host.contains(['.', ':']) || node_names.contains(&host) {
                 return unreachable(why);
             }
             unreachable(format!(
                 "the key file has no such node, only {} (`quorate operator update` adds new \
                  ones); as a host: {why}",
-                names::listed(&known)
+                names::listed(&node_names)
             ))
         }
         RemoteError::Denied(why) => {
@@ -114,24 +149,28 @@ pub(crate) fn connect(remote: &Remote, limit: Duration) -> Result<UnixStream, Cl
             ClientError::Busy(format!("{host} has too many sessions, or is starting: try again"))
         }
     })?;
+
     let limited = stream.set_read_timeout(Some(limit)).and(stream.set_write_timeout(Some(limit)));
     limited.map(|()| stream).map_err(|error| unreachable(error.to_string()))
 }
 
-/// Reads a key file that only its owner has access to.
+/// Reads an operator's key file. Fails if the file is accessible to anyone but its owner.
 pub(crate) fn read_key_file(path: &Path) -> Result<KeyFile, ClientError> {
     let shown = path.display();
     let unusable = |why: String| {
         let advice = "--operator-key names the file that `quorate operator add` printed on a node";
         ClientError::Forbidden(format!("{why}; {advice}"))
     };
-    let found =
+
+    let metadata =
         fs::metadata(path).map_err(|error| unusable(format!("cannot read {shown}: {error}")))?;
     let text = input::read(path).map_err(|error| unusable(error.message))?;
-    // The parser's message may quote the private key.
+    // Discard the JSON parser's error message, because it may quote the private key.
     let file = serde_json::from_slice(text.as_bytes())
         .map_err(|_| unusable(format!("{shown} is not an operator's key")))?;
-    if found.mode() & 0o077 != 0 {
+
+    let is_open_to_others = metadata.mode() & 0o077 != 0;
+    if is_open_to_others {
         let message = format!("{shown} is accessible to others: run `chmod 600 {shown}`");
         return Err(ClientError::Forbidden(message));
     }

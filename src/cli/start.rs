@@ -1,6 +1,8 @@
-//! `--start` of `init` and `join`: sets the node up, has the init start it, and waits until it has
-//! its place in the cluster. What would keep the init from starting it is found out first, so that
-//! no token is spent in vain.
+//! The `--start` option of `init` and `join`. It sets up the node, starts the daemon through the
+//! init system, and waits until the node has its role in the cluster.
+//!
+//! Anything that would prevent the init system from starting the daemon is checked first, so that a
+//! join token is not used up by an attempt that cannot succeed.
 
 use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
@@ -20,30 +22,41 @@ use crate::client::{self, ANSWER_LIMIT};
 use crate::init_service::{self, DAEMON, InitService};
 use crate::terminal::console::{Console, Outcome};
 
-/// The init may be in its pause after an earlier failure, which is 30 s under runit.
+/// How long to wait for the daemon's first status reply. If the daemon has failed before, the init
+/// system may delay its start. runit does so for 30 s.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(40);
+/// How long to wait for the running daemon to find a master and take its role.
 const SETTLES_WITHIN: Duration = Duration::from_secs(60);
 const POLL_EVERY: Duration = Duration::from_millis(100);
-/// So many voters survive the loss of one.
+/// The recommended minimum number of voters. Three voters tolerate the loss of one.
 const VOTERS_WANTED: usize = 3;
 
-/// The service that will run the node at `paths`. `by_hand` sets the node up without an init.
+/// Returns the init system's service for the daemon, after checking that the service can run the
+/// node at `paths`.
+///
+/// `by_hand` is the command that sets up the node without `--start`. Error messages suggest it.
 pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService, Failure> {
     let refuse = |exit, why: String| Failure::new(exit, format!("nothing was changed: {why}"));
     let by_hand =
         format!("Without --start: run `{by_hand}`, then keep `quorate serve` running yourself");
+
     if !rustix::process::geteuid().is_root() {
         return Err(refuse(Exit::Permission, format!("--start needs root: use sudo.\n{by_hand}")));
     }
+
+    // The init system always starts the daemon with the system-wide paths. Fail if the user has
+    // specified any other path.
     let places = [
         (&paths.config, SYSTEM_CONFIG),
         (&paths.state_dir, SYSTEM_STATE_DIR),
         (&paths.socket, SYSTEM_SOCKET),
     ];
-    if let Some((ours, its)) = places.iter().find(|(ours, its)| ours.path != Path::new(its)) {
-        let why = format!("the service uses {its}: leave out {}.\n{by_hand}", ours.origin);
+    let overridden = places.iter().find(|(given, system)| given.path != Path::new(system));
+    if let Some((given, system)) = overridden {
+        let why = format!("the service uses {system}: leave out {}.\n{by_hand}", given.origin);
         return Err(refuse(Exit::Config, why));
     }
+
     if let Some(service) = InitService::find(DAEMON) {
         return Ok(service);
     }
@@ -52,6 +65,7 @@ pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService
         let why = format!("neither systemd, OpenRC nor runit is running.\n{by_hand}");
         return Err(refuse(Exit::Unreachable, why));
     };
+
     let init = init.word();
     let program = std::env::current_exe().unwrap_or("PROGRAM".into());
     let why = format!(
@@ -62,8 +76,8 @@ pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService
     Err(refuse(Exit::Unreachable, why))
 }
 
-/// Runs `set_up`, starts the daemon and waits for it. `cluster` is the name or the id of the
-/// cluster that it has to be in.
+/// Runs `set_up`, starts the daemon, and waits until the node has its role. Fails if the daemon
+/// does not belong to `cluster`, which is a cluster name or id.
 pub(super) fn start(
     service: InitService,
     paths: &Paths,
@@ -78,24 +92,33 @@ pub(super) fn start(
         );
         Failure::new(Exit::TryAgain, message)
     };
-    // The service may have given the state to another user; then root does not open it.
+
+    // If an earlier attempt has already set up the node and started the daemon, the state file
+    // belongs to the daemon's user. Skip `set_up` in that case, because root must not open the file
+    // once another user owns it.
     let state = Path::new(SYSTEM_STATE_DIR).join("state").metadata();
-    if !state.is_ok_and(|state| state.uid() != 0) {
+    let is_owned_by_daemon = state.is_ok_and(|state| state.uid() != 0);
+    if !is_owned_by_daemon {
         set_up()?;
     }
+
+    // Start the daemon, and wait for any status reply.
     service.enable().map_err(unfinished)?;
     let report = await_status(paths, ANSWERS_WITHIN, &|_| true).map_err(unfinished)?;
+
     let StatusReport { cluster: name, cluster_id: id, .. } = &report;
     if cluster != name && cluster != id {
         let message = format!("this node belongs to cluster {name} ({id}), not to {cluster}");
         return Err(Failure::new(Exit::CannotCreate, message));
     }
     console.note("the daemon is running, and will start at boot");
+
     let report = await_status(paths, SETTLES_WITHIN, &is_settled).map_err(unfinished)?;
     print_outcome(paths, &report, console)
 }
 
-/// The first status that is wanted, or the reason why there was none in time.
+/// Polls the daemon until its status satisfies `is_wanted`, and returns that status. If `limit`
+/// expires first, returns the reason why the last attempt failed.
 fn await_status(
     paths: &Paths,
     limit: Duration,
@@ -110,6 +133,7 @@ fn await_status(
             }
             Err(error) => format!("not running: {error}"),
         };
+
         if began.left_of(limit).is_zero() {
             return Err(why);
         }
@@ -117,18 +141,29 @@ fn await_status(
     }
 }
 
-/// Whether the node has a master and its role, or needs a person for that.
+/// Returns whether the command can stop waiting after it has started the daemon. It can stop in two
+/// cases: the node knows a master and has its final role, or the node is waiting for an operator's
+/// approval.
 fn is_settled(report: &StatusReport) -> bool {
     match report.newcomers.iter().find(|it| it.id == report.node) {
+        // This node has joined, but does not have its final role yet. If it is approved, it will be
+        // promoted soon, so keep waiting. Otherwise it needs an operator's approval first, so stop
+        // waiting.
         Some(newcomer) => !newcomer.approved,
         None => {
+            // The role `Winner` means that this node has been elected, but does not act as master
+            // yet.
             let has_master = report.master.is_some() && report.role != CurrentRole::Winner;
-            has_master && report.quiet_left_ms.is_none() && report.accepted == report.committed
+            // Also wait for the end of the quiet period: the time after the daemon's start in which
+            // the node does not vote.
+            let is_quiet = report.quiet_left_ms.is_some();
+            let has_pending_edit = report.accepted != report.committed;
+            has_master && !is_quiet && !has_pending_edit
         }
     }
 }
 
-/// What the node is now, and what to type next.
+/// Prints the node's role in the cluster, and suggests the next command to run.
 fn print_outcome(paths: &Paths, report: &StatusReport, console: &mut Console<'_>) -> Outcome {
     let StatusReport { node, cluster, .. } = report;
     let config = parse_agreed(&client::committed(&paths.socket)?.body, "cluster.yaml")
@@ -138,8 +173,12 @@ fn print_outcome(paths: &Paths, report: &StatusReport, console: &mut Console<'_>
         let message = format!("{node} was removed from {cluster}: run `quorate init --renew`");
         Failure::new(Exit::CannotCreate, message)
     })?;
+
     let role = if report.role == CurrentRole::Master { "master" } else { names::of_role(own.role) };
     let voters = config.members.voters().count();
+
+    // Suggest the most urgent next step. If this node is still in `newcomers`, it needs an
+    // operator's approval: the caller has waited long enough for an approved node to be promoted.
     let mut placements = report.services.iter().flat_map(|it| &it.nodes);
     let lacks_services =
         placements.any(|it| it.node == *node && it.problem == Some(ServiceProblem::Missing));
@@ -153,6 +192,7 @@ fn print_outcome(paths: &Paths, report: &StatusReport, console: &mut Console<'_>
         }
         None => "`quorate service add`, `quorate contact add`, `quorate check add`".to_owned(),
     };
+
     let voters = names::count(voters, "voter");
     let address = own.address.to_string();
     if own_address::is_foreign(&address) {
@@ -162,6 +202,7 @@ fn print_outcome(paths: &Paths, report: &StatusReport, console: &mut Console<'_>
              {node} address=ADDRESS:PORT`"
         ));
     }
+
     console.print(&format!(
         "{node} at {address}: {role} of {cluster}, which has {voters}\nnext: {next}\n"
     ))?;

@@ -1,88 +1,100 @@
-//! What a timing results in, with the calculation, so that `dead_after` can be chosen accordingly.
+//! The values that follow from the timing settings, such as the lease length and the failover time.
+//! They are printed with their formulas, to help an operator choose `dead_after`.
 
 use core::time::Duration;
 
 use quorate_protocol::timing::Timing;
 use serde::Serialize;
 
-/// What a timing results in; milliseconds, rounded down.
+/// The timing settings and the values that follow from them. Durations are in milliseconds, rounded
+/// down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Budget {
     /// How often the master renews its lease.
     pub heartbeat_ms: u64,
-    /// How long a voter keeps a promise, and how long a node may be silent before it counts as
-    /// down.
+    /// How long a node may be silent before it counts as down. A voter that answers a heartbeat
+    /// also promises not to vote for another node for this long.
     pub dead_after_ms: u64,
-    /// Largest rate error of each clock.
+    /// The largest tolerated rate error of each node's clock, in parts per million.
     pub drift_ppm: u64,
-    /// Length of the lease that follows from a promise.
+    /// The length of the master's lease: `dead_after`, reduced to allow for clock drift.
     pub lease_ms: u64,
     /// How long hooks and programs may take to stop.
     pub stop_ms: u64,
-    /// Time reserved for killing them.
+    /// The time reserved for killing hooks and programs that have not stopped in time.
     pub kill_ms: u64,
-    /// The part at the end of each lease in which nothing runs.
+    /// The safety margin at the end of each lease. All hooks and programs must have stopped before
+    /// this margin begins.
     pub margin_ms: u64,
-    /// How long after the latest heartbeat that a majority answered the master starts to stop.
+    /// The time after which a master that cannot renew its lease begins to stop its hooks and
+    /// programs. It is measured from the last heartbeat that a majority answered.
     pub acts_for_ms: u64,
-    /// How many heartbeats in a row, or answers to them, may be lost before the master stops.
+    /// How many consecutive heartbeats, or their replies, may be lost before the master stops.
     pub may_be_lost: u64,
-    /// How much of its lease a newly elected master needs to start.
+    /// The minimum time that must be left on the lease of a newly elected master before it starts
+    /// any work.
     pub begins_with_ms: u64,
-    /// Longest round trip with which a node can be elected and stay master.
+    /// The longest round-trip time with which a node can be elected and stay master.
     pub round_trip_max_ms: u64,
-    /// How long a node waits for each node that is preferred to it.
+    /// How long a node waits before it runs for election, per node that ranks above it.
     pub stagger_ms: u64,
-    /// How long a candidate waits for votes, which have to be written to disk first.
+    /// How long a candidate waits for votes. This allows for each voter to write its vote to disk.
     pub vote_limit_ms: u64,
-    /// Longest time without a master after its loss; in addition a stagger for each preferred voter
-    /// that is also down, and a few round trips.
+    /// The longest time from a failure of the master until a new master can be elected. The whole
+    /// failover takes a few round trips longer. If voters that rank above the new master are down
+    /// as well, add `stagger_ms` for each of them.
     pub failover_ms: u64,
-    /// The shortest promise: dead_after, unless promises adapt.
+    /// The shortest time for which a voter promises not to vote for another node. With fixed
+    /// timing, this equals `dead_after`. With timing that adapts to network delays, the two can
+    /// differ.
     pub shortest_promise_ms: u64,
 }
 
 impl Budget {
-    /// The results of `timing`.
+    /// Computes the values that follow from `timing`.
     pub fn of(timing: &Timing) -> Self {
         let dead_after = timing.dead_after();
         let lease = timing.lease_length(dead_after);
         let acts_for = lease.saturating_sub(timing.stop_budget());
         let beats = acts_for.as_nanos() / timing.heartbeat().as_nanos().max(1);
+
         Self {
-            heartbeat_ms: whole(timing.heartbeat()),
-            dead_after_ms: whole(dead_after),
+            heartbeat_ms: whole_ms(timing.heartbeat()),
+            dead_after_ms: whole_ms(dead_after),
             drift_ppm: timing.drift_ppm(),
-            lease_ms: whole(lease),
-            stop_ms: whole(timing.stop()),
-            kill_ms: whole(timing.kill()),
-            margin_ms: whole(timing.margin()),
-            acts_for_ms: whole(acts_for),
-            // The next heartbeat and its answer must arrive.
+            lease_ms: whole_ms(lease),
+            stop_ms: whole_ms(timing.stop()),
+            kill_ms: whole_ms(timing.kill()),
+            margin_ms: whole_ms(timing.margin()),
+            acts_for_ms: whole_ms(acts_for),
+            // The master sends `beats` heartbeats in the time for which one lease lets it run
+            // services. A single answered heartbeat renews the lease, so all the others may be
+            // lost.
             may_be_lost: u64::try_from(beats).unwrap_or(u64::MAX).saturating_sub(1),
-            begins_with_ms: whole(timing.activation_reserve()),
-            round_trip_max_ms: whole(timing.slack()),
-            stagger_ms: whole(timing.stagger()),
-            vote_limit_ms: whole(timing.vote_limit()),
-            shortest_promise_ms: whole(timing.shortest_promise()),
-            failover_ms: whole(timing.longest_promise()),
+            begins_with_ms: whole_ms(timing.activation_reserve()),
+            round_trip_max_ms: whole_ms(timing.slack()),
+            stagger_ms: whole_ms(timing.stagger()),
+            vote_limit_ms: whole_ms(timing.vote_limit()),
+            shortest_promise_ms: whole_ms(timing.shortest_promise()),
+            failover_ms: whole_ms(timing.longest_promise()),
         }
     }
 
-    /// The drift as a percentage, such as `1%`.
+    /// Formats the clock drift as a percentage without trailing zeros, such as `1%` for 10,000 ppm.
     fn drift(&self) -> String {
         let text = format!("{}.{:04}", self.drift_ppm / 10_000, self.drift_ppm % 10_000);
         format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
     }
 
-    /// The calculation, one result per line.
+    /// Returns the lines of text that show each value with its formula.
     pub fn lines(&self) -> Vec<String> {
         let Self { heartbeat_ms, dead_after_ms, lease_ms, stop_ms, .. } = *self;
         let Self { kill_ms, margin_ms, acts_for_ms, may_be_lost, .. } = *self;
         let Self { begins_with_ms, round_trip_max_ms, stagger_ms, .. } = *self;
         let Self { vote_limit_ms, failover_ms, .. } = *self;
         let drift = self.drift();
+
         let mut lines = vec![
             format!("heartbeat {heartbeat_ms} ms, dead_after {dead_after_ms} ms, drift {drift}"),
             format!(
@@ -112,6 +124,7 @@ impl Budget {
             ),
             "            voter that is down, and about 5 round trips and writes".to_owned(),
         ];
+
         let shortest = self.shortest_promise_ms;
         if shortest < dead_after_ms {
             lines.push(format!(
@@ -119,11 +132,12 @@ impl Budget {
                  length and its reason"
             ));
         }
+
         lines
     }
 }
 
-/// The presets, by name.
+/// Returns each timing preset with its name.
 pub fn presets() -> [(&'static str, Timing); 4] {
     [
         ("lan", Timing::LAN),
@@ -133,28 +147,30 @@ pub fn presets() -> [(&'static str, Timing); 4] {
     ]
 }
 
-/// The presets side by side, one quantity per row, as in contrib/doc/timing.md.
+/// Returns the table that compares the presets, as shown in contrib/doc/timing.md. Each row has the
+/// name of a quantity and its value for each preset.
 pub fn table() -> Vec<[String; 5]> {
     let budgets = presets().map(|(_, timing)| Budget::of(&timing));
-    let row = |name: &str, of: fn(&Budget) -> String| {
+    let row = |name: &str, cell: fn(&Budget) -> String| {
         let [lan, default, wan, auto] = &budgets;
-        [name.to_owned(), of(lan), of(default), of(wan), of(auto)]
+        [name.to_owned(), cell(lan), cell(default), cell(wan), cell(auto)]
     };
+
     vec![
-        row("heartbeat", |b| milliseconds(b.heartbeat_ms)),
-        row("dead_after", |b| milliseconds(b.dead_after_ms)),
-        row("stop", |b| milliseconds(b.stop_ms)),
-        row("stagger", |b| milliseconds(b.stagger_ms)),
+        row("heartbeat", |budget| milliseconds(budget.heartbeat_ms)),
+        row("dead_after", |budget| milliseconds(budget.dead_after_ms)),
+        row("stop", |budget| milliseconds(budget.stop_ms)),
+        row("stagger", |budget| milliseconds(budget.stagger_ms)),
         row("drift", Budget::drift),
-        row("lease", |b| milliseconds(b.lease_ms)),
-        row("kill", |b| milliseconds(b.kill_ms)),
-        row("margin", |b| milliseconds(b.margin_ms)),
-        row("stopping begins after", |b| milliseconds(b.acts_for_ms)),
-        row("heartbeats that may be lost", |b| b.may_be_lost.to_string()),
-        row("a winner begins with", |b| milliseconds(b.begins_with_ms)),
-        row("longest round trip", |b| milliseconds(b.round_trip_max_ms)),
-        row("failover at most", |b| milliseconds(b.failover_ms)),
-        row("shortest promise", |b| milliseconds(b.shortest_promise_ms)),
+        row("lease", |budget| milliseconds(budget.lease_ms)),
+        row("kill", |budget| milliseconds(budget.kill_ms)),
+        row("margin", |budget| milliseconds(budget.margin_ms)),
+        row("stopping begins after", |budget| milliseconds(budget.acts_for_ms)),
+        row("heartbeats that may be lost", |budget| budget.may_be_lost.to_string()),
+        row("a winner begins with", |budget| milliseconds(budget.begins_with_ms)),
+        row("longest round trip", |budget| milliseconds(budget.round_trip_max_ms)),
+        row("failover at most", |budget| milliseconds(budget.failover_ms)),
+        row("shortest promise", |budget| milliseconds(budget.shortest_promise_ms)),
     ]
 }
 
@@ -162,27 +178,28 @@ fn milliseconds(count: u64) -> String {
     format!("{count} ms")
 }
 
-fn whole(span: Duration) -> u64 {
+fn whole_ms(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The timing presets, in the order of their names in `settings::timing`.
+/// The timing presets. The variants must be in the order of `settings::timing::PRESETS`, because
+/// `name` uses them as indices into that list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Preset {
-    /// Nodes on the same switch.
+    /// The timing preset for nodes on the same network switch.
     Lan,
-    /// The timing of a cluster.yaml that sets none.
+    /// The timing preset that applies if cluster.yaml specifies none.
     Default,
-    /// Nodes at different sites.
+    /// The timing preset for nodes at different sites.
     Wan,
-    /// Promises that adapt to delays.
+    /// The timing preset that adapts to the observed network delays.
     Auto,
 }
 
 impl Preset {
     pub const ALL: [Self; 4] = [Self::Lan, Self::Default, Self::Wan, Self::Auto];
 
-    /// Its name in cluster.yaml.
+    /// Returns the preset's name as it is written in cluster.yaml.
     pub fn name(self) -> &'static str {
         quorate_config::settings::timing::PRESETS[self as usize]
     }

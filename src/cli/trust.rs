@@ -1,11 +1,15 @@
-//! Trust in the server at a control socket: whoever can create that socket could claim to be the
-//! master. `facts_of` gathers facts about users and directories, and `why_untrusted` checks them.
+//! Decides whether a client may trust the server behind a control socket. Any user who can create
+//! that socket could claim that the node is master. `facts_of` gathers facts about the users and
+//! directories, and `why_untrusted` applies these rules:
 //!
-//! Root and the current user are trusted. Another user, such as one for the daemon, is trusted only
-//! if nobody but root and that user could have created the socket: nobody else may have write
-//! access to any directory on its path. In a world-writable directory such as /tmp, the socket's
-//! directory must also be ours: anybody else could have created it first, and direct us to another
-//! daemon of ours.
+//! - A server that runs as root or as the current user is trusted.
+//! - A server that runs as another user, such as a dedicated daemon account, is trusted only if no
+//!   directory on the socket's path is world-writable or belongs to a third user. The socket's own
+//!   directory may be group-writable only if the server's user owns it.
+//!
+//! One more rule applies to every server. If the socket's directory is inside a world-writable
+//! directory such as /tmp, it must belong to root or the current user. Another user could otherwise
+//! create that directory first, and use it to redirect the client to a different trusted daemon.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -13,14 +17,18 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::FileType;
 
-/// A directory on the path to a socket, or what exists in its place.
+const ROOT_UID: u32 = 0;
+
+/// One component of the path to a socket. It is normally a directory, but may be a symlink or
+/// another type of file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct PathComponent {
     pub path: PathBuf,
-    /// Whether it is a directory, and not a symlink to one.
+    /// True for a real directory, and false for a symlink to a directory.
     pub is_directory: bool,
+    /// The user id of the owner.
     pub owner: u32,
-    /// Its permission bits.
+    /// The permission bits.
     pub mode: u32,
 }
 
@@ -29,83 +37,101 @@ impl PathComponent {
         self.is_directory && self.mode & 0o002 != 0
     }
 
+    /// Returns whether the group or all users have write permission.
     fn is_writable_by_others(&self) -> bool {
         self.mode & 0o022 != 0
     }
 }
 
-/// The current user, the server's user, and the path of the socket.
+/// The facts that decide whether the server behind a socket is trusted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct SocketFacts {
-    /// The current user.
+    /// The user id of this process.
     pub us: u32,
-    /// The user whose process listens.
+    /// The user id of the server that listens on the socket.
     pub answers: u32,
-    /// The directories on the path, the socket's own first: as given, and with symlinks resolved.
+    /// Each directory on the socket's path as it was given, without resolving symlinks. The list
+    /// starts with the directory that contains the socket, and ends with the root.
     pub named: Vec<PathComponent>,
-    /// See `named`.
+    /// The directories of the socket's path after resolving symlinks, in the same order as `named`.
     pub real: Vec<PathComponent>,
 }
 
-/// Examines the path to `socket`, where a process of user `answers` listens.
-pub(crate) fn facts_of(socket: &Path, answers: u32, us: u32) -> io::Result<SocketFacts> {
-    let named = std::path::absolute(socket)?;
-    let real = named.parent().unwrap_or(Path::new("/")).canonicalize()?;
-    let named = named.ancestors().skip(1).map(component).collect::<io::Result<_>>()?;
-    let real = real.ancestors().map(component).collect::<io::Result<_>>()?;
-    Ok(SocketFacts { us, answers, named, real })
+/// Examines the directories on the path to `socket`. `server_uid` is the user who listens there,
+/// and `own_uid` is the user of this process.
+pub(crate) fn facts_of(socket: &Path, server_uid: u32, own_uid: u32) -> io::Result<SocketFacts> {
+    let socket = std::path::absolute(socket)?;
+    let real_directory = socket.parent().unwrap_or(Path::new("/")).canonicalize()?;
+
+    // `ancestors` begins with the path itself, so the socket has to be skipped.
+    let named = socket.ancestors().skip(1).map(component).collect::<io::Result<_>>()?;
+    let real = real_directory.ancestors().map(component).collect::<io::Result<_>>()?;
+    Ok(SocketFacts { us: own_uid, answers: server_uid, named, real })
 }
 
+/// Examines `path` itself, without following a symlink.
 fn component(path: &Path) -> io::Result<PathComponent> {
-    let found = path.symlink_metadata()?;
-    let is_directory = FileType::from_raw_mode(found.mode()) == FileType::Directory;
-    let mode = found.mode() & 0o7777;
-    Ok(PathComponent { path: path.to_owned(), is_directory, owner: found.uid(), mode })
+    let metadata = path.symlink_metadata()?;
+    let is_directory = FileType::from_raw_mode(metadata.mode()) == FileType::Directory;
+    let mode = metadata.mode() & 0o7777;
+    Ok(PathComponent { path: path.to_owned(), is_directory, owner: metadata.uid(), mode })
 }
 
-/// Why the server is not trusted; `None` if it is.
+/// Returns the reason why the server is not trusted, or `None` if it is trusted.
 pub(crate) fn why_untrusted(facts: &SocketFacts) -> Option<String> {
-    match untrusted_directory(facts) {
-        Some(doubt) => Some(doubt),
-        None if [0, facts.us].contains(&facts.answers) => None,
-        None => untrusted_owner(facts),
+    if let Some(reason) = untrusted_directory(facts) {
+        return Some(reason);
     }
+
+    let is_root_or_current_user = [ROOT_UID, facts.us].contains(&facts.answers);
+    if is_root_or_current_user { None } else { untrusted_owner(facts) }
 }
 
-/// The socket's directory is in a world-writable one, and is not securely ours.
+/// Checks a socket whose directory lies directly in a world-writable directory such as /tmp.
+/// Returns a reason for distrust if another user could have created or modified the socket's
+/// directory. Returns `None` for a socket in any other place.
 fn untrusted_directory(facts: &SocketFacts) -> Option<String> {
-    let [own, above, ..] = facts.named.as_slice() else { return None };
-    if !above.is_world_writable() {
+    let [directory, parent, ..] = facts.named.as_slice() else { return None };
+    if !parent.is_world_writable() {
         return None;
     }
-    let path = own.path.display();
-    if !own.is_directory {
+
+    let path = directory.path.display();
+    if !directory.is_directory {
         return Some(format!("{path} is not a directory, and any user could have created it"));
     }
-    if ![0, facts.us].contains(&own.owner) {
+    if ![ROOT_UID, facts.us].contains(&directory.owner) {
         return Some(format!(
             "{path} belongs to user {}, who could have replaced the socket",
-            own.owner
+            directory.owner
         ));
     }
-    own.is_writable_by_others()
-        .then(|| format!("others can write to {path} (mode {:04o})", own.mode))
+    directory
+        .is_writable_by_others()
+        .then(|| format!("others can write to {path} (mode {:04o})", directory.mode))
 }
 
-/// The server runs as another user, and somebody else could have created the socket.
+/// Checks a server that runs neither as root nor as the current user. Returns a reason for distrust
+/// if the socket could have been created by anyone except root, the current user or the server's
+/// user.
 fn untrusted_owner(facts: &SocketFacts) -> Option<String> {
-    let trusted = [0, facts.us, facts.answers];
-    let own =
-        [&facts.named, &facts.real].map(|components| components.first()).into_iter().flatten();
-    let group = own
+    let trusted = [ROOT_UID, facts.us, facts.answers];
+
+    // The directory that contains the socket must not be writable by its group or by all users,
+    // unless it belongs to the server's user.
+    let socket_directories = facts.named.first().into_iter().chain(facts.real.first());
+    let group_writable = socket_directories
         .filter(|component| component.is_directory && component.owner != facts.answers)
         .find(|component| component.is_writable_by_others());
-    let all = facts
+
+    // No directory on the path may be world-writable or belong to an untrusted user.
+    let insecure = facts
         .named
         .iter()
         .chain(&facts.real)
         .find(|component| component.is_world_writable() || !trusted.contains(&component.owner));
-    group.or(all).map(|component| {
+
+    group_writable.or(insecure).map(|component| {
         format!(
             "it runs as user {}, and users other than root can write to {} (owner {}, mode {:04o})",
             facts.answers,

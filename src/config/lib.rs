@@ -1,13 +1,14 @@
-//! What quorate reads, writes and sends, without doing any of it: no module here opens a socket.
+//! quorate's configuration files and data formats, and the assessment of a cluster's health. This
+//! crate only parses, encodes and evaluates data. It does not open sockets.
 //!
 //! | module | subject | begin at |
 //! |---|---|---|
 //! | [`settings`] | parses node.yaml, cluster.yaml and service files | [`settings::keys`], where a key is declared |
 //! | [`wire`] | encodes messages, the state file, control requests and reports | [`wire::codec`] |
-//! | [`assessment`] | finds what keeps a cluster from being well, and why | its `mod.rs` |
+//! | [`assessment`] | finds the problems of a cluster, and their causes | its `mod.rs` |
 //!
-//! It uses `protocol` and `system`. The keys about monitoring belong to other crates, which add them
-//! through [`settings::extension`].
+//! This crate depends on `protocol` and `system`. The configuration keys for monitoring are defined
+//! in other crates, which register them through [`settings::extension`].
 
 pub mod assessment;
 pub mod settings;

@@ -1,5 +1,5 @@
-//! The cluster of the demo: its directory, its files, its nodes and the network between them, and
-//! the actions on them.
+//! The demo's cluster. This module creates its directory, configuration files and proxy, and
+//! provides the actions on its nodes, such as starting, killing or disconnecting them.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -19,7 +19,8 @@ use crate::processes::{NodeProcess, Program};
 use crate::proxy::{self, Proxy};
 use crate::{DemoOptions, Traces};
 
-/// How long the preferred node must be back before it is master again: short enough to watch.
+/// The failback delay: how long the preferred node must be up again before it becomes master. It is
+/// short so that the user can watch the failback.
 pub(super) const COOLDOWN: Duration = Duration::from_secs(3);
 
 /// The nodes' names, in order of preference.
@@ -29,23 +30,24 @@ const NAMES: [&str; 9] =
 /// The program of the service `shop`, which runs on the master.
 const SERVICE_PROGRAM: &str = "/bin/sleep";
 
-/// How long a node may take to stop after SIGTERM at the end of the demo. A master whose peers
-/// have exited stops its service at once, but would then wait until its lease has expired.
+/// How long to wait for a node to exit after SIGTERM at the end of the demo, before killing it. The
+/// master would take much longer: its peers are exiting too, so it cannot hand over, and waits
+/// until its lease expires.
 const LEAVE_LIMIT: Duration = Duration::from_secs(1);
 
-/// Longest path of a unix socket, in bytes.
+/// The maximum length of a Unix socket's path, in bytes.
 const SOCKET_PATH_MAX: usize = 107;
 
-/// How many lines of a log are shown.
+/// The number of lines that are shown from the end of each node's log after a failure.
 const LAST_LINES: usize = 12;
 
 /// The state of a node's process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ProcessState {
     Running,
-    /// It is stopped by SIGSTOP.
+    /// The process is stopped by SIGSTOP.
     Paused,
-    /// It has ended.
+    /// The process has exited, or has not been started yet.
     Ended,
 }
 
@@ -55,14 +57,17 @@ struct Node {
     socket: ResolvedPath,
     process: Option<NodeProcess>,
     process_state: ProcessState,
+    /// Whether the proxy blocks all traffic between this node and the others.
     is_cut: bool,
+    /// The address of the node's web page.
     page: SocketAddr,
 }
 
-/// The whole cluster. Dropping it ends its processes and removes its files.
+/// The demo's cluster. Dropping it kills its processes and removes its files.
 #[derive(Debug)]
 pub(super) struct Cluster {
-    /// Declared before the directory, so that all processes have ended when it is removed.
+    /// The nodes. This field is declared before `directory`, so that their processes are killed
+    /// before the directory is removed.
     nodes: Vec<Node>,
     proxy: Proxy,
     program: Program,
@@ -70,7 +75,7 @@ pub(super) struct Cluster {
     timing: Preset,
 }
 
-/// A directory that is removed when dropped, unless it is kept.
+/// A directory that is removed on drop, unless `traces` says to keep it.
 #[derive(Debug)]
 struct TemporaryDirectory {
     path: PathBuf,
@@ -89,32 +94,37 @@ impl Drop for TemporaryDirectory {
 }
 
 impl Cluster {
-    /// Creates the identities, the cluster.yaml and the initial state of each node. Starts nothing.
+    /// Creates the keys, the cluster.yaml and the initial state of each node, but does not start
+    /// the nodes.
     pub(super) fn build(options: &DemoOptions) -> Result<Self, Failure> {
         let directory = TemporaryDirectory { path: make_directory()?, traces: options.traces };
-        let mut listen =
+        let FreeAddresses { listen, pages } =
             free_addresses(options.nodes).map_err(|error| cannot("find a port", &error))?;
-        let pages = listen.split_off(options.nodes);
+
         let proxy = Proxy::open(&listen).map_err(|error| cannot("open the proxy", &error))?;
         let program = Program::this().map_err(|error| cannot("find this program", &error))?;
-        let node = |(name, page): (&&str, SocketAddr)| {
+
+        let mut nodes = Vec::new();
+        for (name, page) in NAMES.into_iter().zip(pages) {
             let home = directory.path.join(name);
             let path = home.join("quorate.sock");
-            Node {
+            nodes.push(Node {
                 directory: home,
                 socket: ResolvedPath::local(path, "the demo"),
                 process: None,
                 process_state: ProcessState::Ended,
                 is_cut: false,
                 page,
-            }
-        };
-        let nodes = NAMES[..options.nodes].iter().zip(pages).map(node).collect();
+            });
+        }
+
         let cluster = Self { nodes, proxy, program, directory, timing: options.timing };
         cluster.initialize(&listen)?;
         Ok(cluster)
     }
 
+    /// Writes the configuration files of all nodes, and initializes their state directories.
+    /// `listen` has the address of each node.
     fn initialize(&self, listen: &[SocketAddr]) -> Result<(), Failure> {
         let mut document = String::new();
         for (index, address) in listen.iter().enumerate() {
@@ -125,11 +135,13 @@ impl Cluster {
                 .recursive(true)
                 .create(&services)
                 .map_err(|error| cannot("create a directory", &error))?;
+
             if self.has_service() {
                 let text = format!("run: {{command: [{SERVICE_PROGRAM}, \"86400\"]}}\n");
                 atomic_file::replace(&services.join("shop.yaml"), text.as_bytes(), 0o600)
                     .map_err(|error| cannot("write a service file", &error))?;
             }
+
             let settings = format!(
                 "id: \"{}\"\nlisten: \"{address}\"\nadvertise: \"{}\"\nhttp: \"{}\"\n",
                 NAMES[index],
@@ -137,12 +149,17 @@ impl Cluster {
                 node.page
             );
             write(&node.directory.join("node.yaml"), &settings)?;
+
+            // The first `quorate init` prints a whole cluster.yaml. Each later call prints one node
+            // entry, which is appended.
             if index == 0 {
                 document = self.run_init(index, &["--cluster".into(), "demo".into()])?;
             } else {
                 document.push_str(&self.run_init(index, &[])?);
             }
         }
+
+        // Insert the demo's settings before the list of nodes.
         let lines = format!(
             "\ntiming: {}\nelection: {{policy: lowest-id, failback: {}ms}}\nnodes:\n",
             self.timing.name(),
@@ -151,6 +168,8 @@ impl Cluster {
         let document = document.replacen("\nnodes:\n", &lines, 1);
         let path = self.directory.path.join("cluster.yaml");
         write(&path, &document)?;
+
+        // Initialize each node from the complete cluster.yaml.
         for index in 0..self.nodes.len() {
             self.run_init(index, &["--from".into(), path.clone().into()])?;
         }
@@ -158,21 +177,25 @@ impl Cluster {
     }
 
     /// Runs `quorate init` for one node and returns what it printed.
-    fn run_init(&self, index: usize, more: &[OsString]) -> Result<String, Failure> {
-        let mut words = vec![OsString::from("init")];
-        words.extend(self.place_flags(index));
-        words.extend_from_slice(more);
+    fn run_init(&self, index: usize, extra_args: &[OsString]) -> Result<String, Failure> {
+        let mut argv = vec![OsString::from("init")];
+        argv.extend(self.path_flags(index));
+        argv.extend_from_slice(extra_args);
+
         let Output { status, stdout, stderr } =
-            self.program.run(&words).map_err(|error| cannot("run quorate init", &error))?;
+            self.program.run(&argv).map_err(|error| cannot("run quorate init", &error))?;
         if !status.success() {
             let errors = String::from_utf8_lossy(&stderr);
             let message = format!("quorate init for {} failed: {}", NAMES[index], errors.trim());
             return Err(Failure::new(Exit::No, message));
         }
+
         Ok(String::from_utf8_lossy(&stdout).into_owned())
     }
 
-    fn place_flags(&self, index: usize) -> [OsString; 6] {
+    /// Returns the command-line flags that select a node's configuration file, state directory and
+    /// control socket.
+    fn path_flags(&self, index: usize) -> [OsString; 6] {
         let node = &self.nodes[index];
         [
             "--config".into(),
@@ -184,7 +207,8 @@ impl Cluster {
         ]
     }
 
-    /// Whether the nodes have a service: not if its program is missing, or others could change it.
+    /// Whether the nodes run the example service. The service is left out if its program is
+    /// missing, or if other users could modify the program or the demo's directory.
     pub(super) fn has_service(&self) -> bool {
         trusted_path::check(Path::new(SERVICE_PROGRAM)).is_ok()
             && trusted_path::check_owners(self.directory()).is_ok()
@@ -215,7 +239,8 @@ impl Cluster {
         &self.nodes[index].socket
     }
 
-    /// URL of the web page, at the node that is preferred least and is therefore master last.
+    /// Returns the URL of the web page of the last node. That node has the lowest preference, so it
+    /// is the least likely to be master.
     pub(super) fn page(&self) -> String {
         let page = self.nodes.last().map(|node| node.page.to_string());
         format!("http://{}/", page.unwrap_or_default())
@@ -236,31 +261,34 @@ impl Cluster {
         if self.nodes[index].process_state != ProcessState::Ended {
             return Ok(());
         }
+
         let log = OpenOptions::new().create(true).append(true).open(self.log_path(index));
         let log: File = log.map_err(|error| cannot("open a log", &error))?;
-        let mut words = vec![OsString::from("serve")];
-        words.extend(self.place_flags(index));
-        let process = self.program.start(&words, log);
+
+        let mut argv = vec![OsString::from("serve")];
+        argv.extend(self.path_flags(index));
+        let process = self.program.start(&argv, log);
+
         let node = &mut self.nodes[index];
         node.process = Some(process.map_err(|error| cannot("start a node", &error))?);
         node.process_state = ProcessState::Running;
         Ok(())
     }
 
-    /// SIGKILL.
+    /// Kills a node's daemon with SIGKILL, by dropping its `NodeProcess`.
     pub(super) fn kill(&mut self, index: usize) {
         self.nodes[index].process = None;
         self.nodes[index].process_state = ProcessState::Ended;
     }
 
-    /// SIGTERM. The daemon hands over before it ends.
+    /// Sends SIGTERM to a node's daemon. A master hands over to another node before it exits.
     pub(super) fn terminate(&mut self, index: usize) {
         if let Some(process) = &self.nodes[index].process {
             process.terminate();
         }
     }
 
-    /// SIGSTOP.
+    /// Pauses a node's daemon with SIGSTOP.
     pub(super) fn pause(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         if let (Some(process), ProcessState::Running) = (&node.process, node.process_state) {
@@ -269,7 +297,7 @@ impl Cluster {
         }
     }
 
-    /// SIGCONT.
+    /// Resumes a paused daemon with SIGCONT.
     pub(super) fn resume(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         if let (Some(process), ProcessState::Paused) = (&node.process, node.process_state) {
@@ -298,7 +326,8 @@ impl Cluster {
         }
     }
 
-    /// The nodes whose process has ended since the last call, with the exit status.
+    /// Returns the index and the exit status of each node whose process has exited since the last
+    /// call.
     pub(super) fn reap(&mut self) -> Vec<(usize, ExitStatus)> {
         let mut ended = Vec::new();
         for (index, node) in self.nodes.iter_mut().enumerate() {
@@ -311,22 +340,23 @@ impl Cluster {
         ended
     }
 
-    /// Stops all nodes, with SIGTERM first.
+    /// Stops all nodes with SIGTERM, and kills those that do not exit in time.
     pub(super) fn stop(&mut self) {
         for index in 0..self.size() {
             self.resume(index);
             self.terminate(index);
         }
+
         for node in &mut self.nodes {
             if let Some(mut process) = node.process.take() {
-                // One that does not stop in time is killed when it is dropped.
+                // A process that does not exit in time is killed when `process` is dropped.
                 process.ended_within(LEAVE_LIMIT);
             }
             node.process_state = ProcessState::Ended;
         }
     }
 
-    /// The last lines of every node's log.
+    /// Returns the last lines of every node's log.
     pub(super) fn last_log_lines(&self) -> String {
         let mut text = String::new();
         for (index, name) in NAMES[..self.size()].iter().enumerate() {
@@ -334,7 +364,9 @@ impl Cluster {
             let lines: Vec<&str> = log.lines().collect();
             let from = lines.len().saturating_sub(LAST_LINES);
             text.push_str(&format!("--- the end of {name}'s log\n"));
-            lines[from..].iter().for_each(|line| text.push_str(&format!("{line}\n")));
+            for line in &lines[from..] {
+                text.push_str(&format!("{line}\n"));
+            }
         }
         text
     }
@@ -344,7 +376,7 @@ impl Cluster {
         &self.directory.path
     }
 
-    /// The directory, if it is kept.
+    /// Returns the demo's directory if it will be kept after the demo ends.
     pub(super) fn kept(&self) -> Option<&Path> {
         (self.directory.traces == Traces::Kept).then_some(self.directory.path.as_path())
     }
@@ -357,6 +389,7 @@ impl Cluster {
 /// Creates a directory that only this user can enter.
 fn make_directory() -> Result<PathBuf, Failure> {
     let path = std::env::temp_dir().join(format!("quorate-demo-{}", std::process::id()));
+    // Check the longest possible socket path. No name in `NAMES` is longer than `charlie`.
     let longest = path.join("charlie/quorate.sock");
     if longest.as_os_str().len() > SOCKET_PATH_MAX {
         let message = format!(
@@ -365,18 +398,33 @@ fn make_directory() -> Result<PathBuf, Failure> {
         );
         return Err(Failure::new(Exit::CannotCreate, message));
     }
+
     DirBuilder::new().mode(0o700).create(&path).map_err(|error| {
         Failure::new(Exit::CannotCreate, format!("cannot create {}: {error}", path.display()))
     })?;
     Ok(path)
 }
 
-/// A port for each node on its own loopback address, and another for each node's web page. All
-/// listeners stay open until all ports are found, so that none is found twice.
-fn free_addresses(nodes: usize) -> io::Result<Vec<SocketAddr>> {
-    let bind = |index| TcpListener::bind((proxy::loopback_address(index), 0));
-    let held = (0..nodes).chain(0..nodes).map(bind).collect::<io::Result<Vec<TcpListener>>>()?;
-    held.iter().map(TcpListener::local_addr).collect()
+/// Two unused socket addresses for each node, by the node's index.
+struct FreeAddresses {
+    /// The addresses on which the daemons listen for their peers.
+    listen: Vec<SocketAddr>,
+    /// The addresses of the web pages.
+    pages: Vec<SocketAddr>,
+}
+
+/// Finds two free ports on each node's loopback address. All listeners stay open until this
+/// function returns, so that no port is chosen twice.
+fn free_addresses(nodes: usize) -> io::Result<FreeAddresses> {
+    let mut listeners = Vec::new();
+    for index in (0..nodes).chain(0..nodes) {
+        listeners.push(TcpListener::bind((proxy::loopback_address(index), 0))?);
+    }
+
+    let mut listen =
+        listeners.iter().map(TcpListener::local_addr).collect::<io::Result<Vec<_>>>()?;
+    let pages = listen.split_off(nodes);
+    Ok(FreeAddresses { listen, pages })
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {

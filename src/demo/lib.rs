@@ -1,13 +1,17 @@
-//! `quorate demo`: a real cluster on loopback, to watch and to break. It uses nothing outside its
-//! temporary directory.
+//! `quorate demo` runs a real cluster on the loopback interface, so that the user can watch it and
+//! inject faults. The demo uses no files outside its temporary directory.
 //!
-//! ```text
-//! processes: this program, N times    cluster: directory, files, actions (start, kill, cut, ...)
-//! proxy: the network between nodes    watcher: status and events of each node, as observations
-//! state: what is known of each node   scenario: --once       tui, view: the live screen and keys
-//! ```
+//! | module | purpose |
+//! |---|---|
+//! | `processes` | runs this program once for each node |
+//! | `proxy` | the network between the nodes, in which links can be cut |
+//! | `cluster` | the directory, the files, and the actions on nodes (start, kill, cut) |
+//! | `watcher` | observes the status and the events of each node |
+//! | `state` | what the observations say about each node |
+//! | `scenario` | the scripted run of `--once` |
+//! | `tui`, `view` | the interactive screen and its keys |
 //!
-//! It uses `cli` and the crates below it. Begin reading at `scenario.rs`.
+//! This crate depends on `cli` and the crates below it. Begin reading at `scenario.rs`.
 
 use cluster::Cluster;
 use quorate_cli::args::{Args, UsageError};
@@ -29,7 +33,7 @@ mod scenario;
 mod view;
 mod watcher;
 
-/// What the demo adds to the program.
+/// The commands that this crate adds to the `quorate` program.
 pub const CAPABILITY: Capability =
     Capability { commands: &[DEMO, NODE], listed_before: "init", groups: &[], daemon: None };
 
@@ -52,31 +56,31 @@ pub(crate) const DEMO: CommandSpec = CommandSpec {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DemoOptions {
-    /// How many nodes, 1 to 9.
+    /// The number of nodes, from 1 to 9.
     pub nodes: usize,
-    /// The live view or the scenario.
+    /// Whether to show the interactive view or run the scripted scenario.
     pub show: Show,
     /// The timing of the cluster.
     pub timing: Preset,
-    /// Whether the directory is kept.
+    /// Whether the directory with state and logs is kept after the demo.
     pub traces: Traces,
 }
 
 /// How the demo is shown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Show {
-    /// Live, if there is a terminal.
+    /// Show the interactive view. Without a terminal, the scripted scenario runs instead.
     Live,
-    /// The scenario, once.
+    /// Run the scripted scenario once, and exit.
     Once,
 }
 
-/// What a demo leaves behind.
+/// What happens to the demo's directory when the demo ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Traces {
-    /// Nothing.
+    /// The directory is removed.
     Removed,
-    /// Its directory.
+    /// The directory is kept, with the state and logs of all nodes.
     Kept,
 }
 
@@ -91,11 +95,13 @@ impl DemoOptions {
                 }
             },
         };
-        // The first choice applies without the flag. It survives a compiler on the same machine, and
-        // its failover is slow enough to follow.
+
+        // The first preset in this list is the default for `--timing`. It tolerates a heavily
+        // loaded machine, and its failover is slow enough to watch.
         let presets = [Preset::Default, Preset::Lan, Preset::Wan, Preset::Auto];
         let presets = presets.map(|preset| (preset.name(), preset));
         let timing = args.choice("timing", &presets)?;
+
         let show = if args.has("once") { Show::Once } else { Show::Live };
         let traces = if args.has("keep") { Traces::Kept } else { Traces::Removed };
         Ok(Self { nodes, show, timing, traces })
@@ -105,20 +111,27 @@ impl DemoOptions {
 fn demo(args: &mut Args) -> Parsed {
     let options = DemoOptions::parse(args)?;
     action(move |_, console| {
-        // The proxy is the nodes' network. At a lower priority than theirs, it would delay their
-        // heartbeats on a busy machine.
+        // All traffic between the nodes passes through a proxy in this process. On a busy machine,
+        // the proxy would delay their heartbeats. So give this process the same raised priority as
+        // the nodes.
         child_limits::run_ahead();
+
         let signals = signals::catch_terminal()?;
         let mut cluster = Cluster::build(&options)?;
+
+        // The interactive view needs a terminal, and only a terminal has a size.
         let is_live = options.show == Show::Live && console.style.size.is_some();
         let outcome = if is_live {
             tui::show(&mut cluster, &signals, console.style)
         } else {
             scenario::run(&mut cluster, &signals, console)
         };
+
+        // Show the logs only if the demo has failed (`Exit::No`), not if it was interrupted.
         if outcome.as_ref().is_err_and(|failure| failure.exit == Exit::No) {
             console.note(&cluster.last_log_lines());
         }
+
         cluster.stop();
         if let Some(kept) = cluster.kept() {
             console.note(&format!("state and logs are kept in {}", kept.display()));

@@ -1,5 +1,7 @@
-//! Processes of the demo: starts them, signals them, and waits for them to end.
-//! No process is left behind: dropping kills it, and the kernel kills it if the demo itself dies.
+//! Starts the demo's child processes, sends them signals, and waits for them to exit.
+//!
+//! No process is left behind. Dropping a `NodeProcess` kills the process, and the kernel kills it
+//! if the demo itself dies.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -15,31 +17,35 @@ use rustix::process::{Pid, Signal, getppid, kill_process, set_parent_process_dea
 /// How often to check whether a process has ended.
 const POLL_EVERY: Duration = Duration::from_millis(5);
 
+/// The path of the `quorate` executable.
 #[derive(Clone, Debug)]
 pub(super) struct Program(PathBuf);
 
 impl Program {
-    /// Finds the path.
+    /// Finds the executable of the current process.
     pub(super) fn this() -> io::Result<Self> {
         std::env::current_exe().map(Self)
     }
 
-    /// Runs the program to its end, and returns its output.
+    /// Runs the program to completion, and returns its output.
     pub(super) fn run(&self, arguments: &[OsString]) -> io::Result<Output> {
         self.command(arguments).stdin(Stdio::null()).output()
     }
 
-    /// Starts a daemon that writes its log into `log` and ends with this process.
+    /// Starts a daemon that writes its output to `log`. The daemon is killed when this process
+    /// exits.
     pub(super) fn start(&self, arguments: &[OsString], log: File) -> io::Result<NodeProcess> {
         let parent = std::process::id().to_string();
-        let mut words = vec![OsString::from("demo-node"), OsString::from(parent)];
-        words.extend_from_slice(arguments);
+        let mut argv = vec![OsString::from("demo-node"), OsString::from(parent)];
+        argv.extend_from_slice(arguments);
+
         let child = self
-            .command(&words)
+            .command(&argv)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // A process group of its own: ^C in the terminal is for the demo, which then cleans up.
+            // Use a separate process group, so that Ctrl-C in the terminal reaches only the demo,
+            // which then stops the nodes.
             .process_group(0)
             .spawn()?;
         Ok(NodeProcess { child })
@@ -54,21 +60,26 @@ impl Program {
     }
 }
 
-/// Turns this process into a node that the kernel kills when the demo ends for any reason.
-/// `arguments` are the demo's process id and the node's own command line. Returns only on failure.
+/// Replaces this process with a node's daemon, which the kernel kills when the demo exits for any
+/// reason. `arguments` holds the demo's process id, followed by the daemon's command line. Returns
+/// only on failure.
 pub(super) fn become_node(arguments: &[OsString]) -> io::Error {
     let Some((parent, rest)) = arguments.split_first() else {
         return io::Error::new(io::ErrorKind::InvalidInput, "this is for quorate demo only");
     };
+
     if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
         return error.into();
     }
-    // The demo may have ended before the line above; then nothing would end this process.
+
+    // The demo may have exited before this process requested the parent-death signal, which would
+    // then never arrive. Detect that case by checking whether the demo is still the parent.
     let is_orphan = getppid()
         .is_none_or(|pid| OsStr::new(&pid.as_raw_nonzero().to_string()) != parent.as_os_str());
     if is_orphan {
         return io::Error::new(io::ErrorKind::NotFound, "the demo has ended");
     }
+
     match Program::this() {
         Ok(program) => program.command(rest).exec(),
         Err(error) => error,
@@ -82,34 +93,34 @@ pub(super) struct NodeProcess {
 }
 
 impl NodeProcess {
-    /// SIGKILL. Waits until the process has ended.
+    /// Kills the process with SIGKILL, and waits until it has exited.
     pub(super) fn kill(&mut self) {
-        // If it has already ended, there is nothing to kill or to wait for.
+        // Errors are ignored: they mean that the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     pub(super) fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT.
     pub(super) fn resume(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// SIGTERM.
+    /// Sends SIGTERM.
     pub(super) fn terminate(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// Its exit status, if it has ended.
+    /// Returns the exit status if the process has exited.
     pub(super) fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().ok().flatten()
     }
 
-    /// Waits at most `limit` for it to end.
+    /// Waits at most `limit` for the process to exit, and returns its exit status if it did.
     pub(super) fn ended_within(&mut self, limit: Duration) -> Option<ExitStatus> {
         let waited = Stopwatch::start();
         loop {
@@ -122,10 +133,11 @@ impl NodeProcess {
     }
 
     fn signal(&self, signal: Signal) {
-        // It has not been waited for, so the id is still valid. That it has ended is noticed
-        // elsewhere.
-        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw);
-        if let Some(Err(error)) = pid.map(|pid| kill_process(pid, signal)) {
+        // The child has not been reaped, so its process id cannot have been reused by another
+        // process. If sending the signal fails, only log that: the method `ended` will notice if
+        // the child has exited.
+        let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) else { return };
+        if let Err(error) = kill_process(pid, signal) {
             log::debug!("signal {signal:?} not delivered: {error}");
         }
     }

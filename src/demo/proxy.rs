@@ -1,6 +1,8 @@
-//! Proxy between the demo's nodes, so that links can be cut without privileges. The nodes connect
-//! to each other through a port of the proxy, which identifies the caller by its loopback address.
-//! Once a link is cut, no more bytes pass over it.
+//! A TCP proxy between the demo's nodes, which allows links to be cut without privileges.
+//!
+//! The proxy has one port for each node, and the other nodes connect to that port instead of to the
+//! node. The proxy identifies the calling node by its loopback source address. Once a link is cut,
+//! the proxy forwards no more bytes over it.
 //!
 //! ```text
 //! alpha 127.0.0.11 --> proxy port of bravo --> bravo 127.0.0.12
@@ -20,18 +22,20 @@ pub(super) fn loopback_address(index: usize) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 0, last)
 }
 
-/// One direction of a link: the caller and the called node.
+/// One direction of a link: the index of the calling node, and the index of the called node.
 type Link = (usize, usize);
 
 /// The links that are cut, and the open connections.
 #[derive(Debug, Default)]
 struct Links {
     cut: BTreeSet<Link>,
+    /// The open connections by id, each with its link and its two sockets.
     open: BTreeMap<u64, (Link, [TcpStream; 2])>,
-    next: u64,
+    /// The id of the most recent connection.
+    last_id: u64,
 }
 
-/// The proxy of a whole cluster.
+/// The TCP proxy that carries all connections between the demo's nodes.
 #[derive(Debug)]
 pub(super) struct Proxy {
     links: Arc<Mutex<Links>>,
@@ -42,13 +46,14 @@ impl Proxy {
     /// Opens one port for each node; the node at `index` listens at `targets[index]`.
     ///
     /// # Errors
-    /// There is no port or no thread left.
+    /// Fails if a port cannot be bound or a thread cannot be started.
     pub(super) fn open(targets: &[SocketAddr]) -> io::Result<Self> {
         let links = Arc::new(Mutex::new(Links::default()));
         let mut addresses = Vec::new();
         for (to, target) in targets.iter().copied().enumerate() {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
             addresses.push(listener.local_addr()?);
+
             let links = Arc::clone(&links);
             thread::spawn("proxy", move || {
                 for caller in listener.incoming().flatten() {
@@ -58,6 +63,7 @@ impl Proxy {
                 }
             })?;
         }
+
         Ok(Self { links, addresses })
     }
 
@@ -66,13 +72,14 @@ impl Proxy {
         self.addresses[index]
     }
 
-    /// Cuts the link from `from` to `to`. Open connections go silent, as if a cable had been
-    /// unplugged.
+    /// Cuts the link from `from` to `to`. Its connections stay open but drop all data, as if a
+    /// cable had been unplugged.
     pub(super) fn cut(&self, from: usize, to: usize) {
         lock(&self.links).cut.insert((from, to));
     }
 
-    /// Restores the link for new connections. The old ones have lost bytes, so they are closed.
+    /// Restores the link for new connections. Existing connections are closed, because they may
+    /// have lost bytes.
     pub(super) fn reconnect(&self, from: usize, to: usize) {
         let mut links = lock(&self.links);
         links.cut.remove(&(from, to));
@@ -92,7 +99,8 @@ impl Drop for Proxy {
     }
 }
 
-/// Connects a caller with the node that it calls, unless the link is cut or the caller is unknown.
+/// Forwards the connection `caller` to the node with the index `to`, which listens at `target`. The
+/// connection is closed instead if the link is cut or the caller is not a node.
 fn connect(
     links: &Arc<Mutex<Links>>,
     caller: TcpStream,
@@ -107,17 +115,22 @@ fn connect(
     if lock(links).cut.contains(&(from, to)) {
         return Ok(());
     }
+
     let called = TcpStream::connect(target)?;
     caller.set_nodelay(true)?;
     called.set_nodelay(true)?;
+
+    // Register both sockets, so that `reconnect` and `drop` can close them.
     let ends = [caller.try_clone()?, called.try_clone()?];
     let id = {
         let mut links = lock(links);
-        links.next += 1;
-        let id = links.next;
+        links.last_id += 1;
+        let id = links.last_id;
         links.open.insert(id, ((from, to), ends));
         id
     };
+
+    // Start one thread for each direction.
     let pairs = [(caller.try_clone()?, called.try_clone()?), (called, caller)];
     for (source, sink) in pairs {
         let links = Arc::clone(links);
@@ -126,8 +139,9 @@ fn connect(
     Ok(())
 }
 
-/// Copies bytes in one direction until an end closes. Bytes that meet a cut link are dropped, and
-/// so is everything after them on this connection, although its ends do not signal.
+/// Copies bytes from `source` to `sink` until either side closes. Once data arrives while the link
+/// is cut, the stream has a gap. That data and all later data are silently dropped, even if the
+/// link is restored.
 fn pump(links: &Mutex<Links>, id: u64, link: Link, mut source: TcpStream, mut sink: TcpStream) {
     let mut buffer = [0; 16 * 1024];
     let mut is_broken = false;
@@ -137,6 +151,8 @@ fn pump(links: &Mutex<Links>, id: u64, link: Link, mut source: TcpStream, mut si
             break;
         }
     }
+
+    // The first of the connection's two threads to end unregisters the connection.
     let removed = lock(links).open.remove(&id);
     match removed {
         Some((_, ends)) => close(&ends),
@@ -146,7 +162,7 @@ fn pump(links: &Mutex<Links>, id: u64, link: Link, mut source: TcpStream, mut si
 
 fn close(ends: &[TcpStream; 2]) {
     for end in ends {
-        // It may be closed already.
+        // The socket may already be closed.
         let _ = end.shutdown(Shutdown::Both);
     }
 }

@@ -1,4 +1,4 @@
-//! What the demo knows about its nodes: the latest status of each, and the latest events.
+//! The demo's view of its nodes: the latest status of each node, and the latest events.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -10,36 +10,38 @@ use quorate_config::wire::words::EventLevel;
 
 use crate::watcher::{Observation, Seen};
 
-/// How many lines are kept.
+/// The maximum number of lines in the on-screen log.
 const LINES_MAX: usize = 100;
 
-/// Up to this many nodes there is room for messages about missing peers.
+/// The largest cluster for which the on-screen log shows events about unreachable peers. In a
+/// larger cluster they would fill the screen.
 const FEW_NODES: usize = 4;
 
-/// What is known about a node.
+/// The demo's view of one node.
 #[derive(Debug, Default)]
 pub(super) struct DemoNode {
-    /// Its latest status, if it answers.
+    /// The node's latest status, or `None` if it does not answer.
     pub(super) status: Option<StatusReport>,
-    /// When that status was requested.
+    /// When the status was last polled.
     pub(super) seen_at: Duration,
-    /// When its current process started: earlier observations belong to another one.
+    /// When the node's current process started. Earlier observations are about a previous process,
+    /// and are ignored.
     began_at: Duration,
-    /// The highest sequence number of an event from its current process.
+    /// The highest sequence number among the events of the node's current process.
     last_seq: u64,
-    /// When it last reported that it stopped acting as master.
+    /// When the node last reported that it had stopped acting as master.
     pub(super) demoted_at: Option<Duration>,
-    /// When it last reported that it was elected.
+    /// When the node last reported that it was elected.
     pub(super) elected_at: Option<Duration>,
 }
 
 impl DemoNode {
-    /// Whether it acts as master, as far as its status shows.
+    /// Whether the node is the active master, according to its latest status.
     pub(super) fn is_acting(&self) -> bool {
         self.status.as_ref().is_some_and(|status| is_acting(status, 0))
     }
 
-    /// The master that it follows.
+    /// Returns the name of the master that the node follows.
     pub(super) fn follows(&self) -> Option<&str> {
         self.status.as_ref()?.master.as_ref().map(|master| master.id.as_str())
     }
@@ -49,37 +51,38 @@ impl DemoNode {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Line {
     pub(super) at: Duration,
-    /// The node, or `you`.
+    /// The name of the node that reported the event, or `you` for an action of the user.
     pub(super) who: String,
-    /// What happened.
+    /// The message.
     pub(super) what: String,
-    /// None for an action of the user.
+    /// The severity of the event, or `None` for an action of the user.
     pub(super) level: Option<EventLevel>,
 }
 
-/// What is known about all nodes.
+/// The demo's view of all nodes.
 #[derive(Debug)]
 pub(super) struct DemoState {
     /// The nodes, by index.
     pub(super) nodes: Vec<DemoNode>,
-    /// The lines, newest last.
+    /// The lines of the on-screen log, newest last.
     pub(super) lines: VecDeque<Line>,
 }
 
 impl DemoState {
-    /// Nothing is known yet.
+    /// Creates the state for `nodes` nodes, none of which has been observed yet.
     pub(super) fn new(nodes: usize) -> Self {
         let nodes = core::iter::repeat_with(DemoNode::default).take(nodes).collect();
         Self { nodes, lines: VecDeque::new() }
     }
 
-    /// Takes an observation into account.
+    /// Updates the state with a status or an event that was observed on a node.
     pub(super) fn take(&mut self, observation: Observation) {
         let Observation { node, at, seen } = observation;
         let entry = &mut self.nodes[node];
         if at < entry.began_at {
             return;
         }
+
         match seen {
             Seen::Status(status) => {
                 entry.status = Some(*status);
@@ -90,6 +93,8 @@ impl DemoState {
                 entry.seen_at = at;
             }
             Seen::Event(event) => {
+                // After a reconnection, the node sends its recent events again. Skip those that are
+                // known.
                 if event.seq > entry.last_seq {
                     entry.last_seq = event.seq;
                     self.note_event(node, at, *event);
@@ -98,7 +103,8 @@ impl DemoState {
         }
     }
 
-    /// Resets a node whose process has ended or is new. It numbers its events from one again.
+    /// Resets the state of a node whose process has exited or was just started. A new process
+    /// numbers its events from 1 again.
     pub(super) fn restart(&mut self, node: usize, at: Duration) {
         self.nodes[node] = DemoNode { began_at: at, seen_at: at, ..DemoNode::default() };
     }
@@ -110,8 +116,10 @@ impl DemoState {
             "demoted" => entry.demoted_at = Some(at),
             _ => {}
         }
+
         if is_worth_a_line(&event, self.nodes.len()) {
             let EventReport { node: who, message: what, level, .. } = event;
+            // A level that this release does not know is shown as info.
             self.add(Line { at, who, what, level: level.known().or(Some(EventLevel::Info)) });
         }
     }
@@ -128,33 +136,39 @@ impl DemoState {
         self.lines.push_back(line);
     }
 
-    /// The service that the acting master runs, and that node's name.
+    /// Returns the name of the service that runs on the active master, and the name of that master.
     pub(super) fn running_service(&self) -> Option<(&str, &str)> {
         let status = self.nodes[self.acting()?].status.as_ref()?;
-        let runs = |it: &&ServiceReport| {
-            it.state == ServiceState::Running && it.node.as_ref() == Some(&status.node)
+        let runs_here = |service: &&ServiceReport| {
+            service.state == ServiceState::Running && service.node.as_ref() == Some(&status.node)
         };
-        status.services.iter().find(runs).map(|it| (it.name.as_str(), status.node.as_str()))
+        let service = status.services.iter().find(runs_here)?;
+        Some((service.name.as_str(), status.node.as_str()))
     }
 
-    /// Two nodes that are both master in the same term, if there ever are any.
+    /// Returns two nodes that both claim to be master in the same term. This must never happen.
     pub(super) fn two_masters(&self) -> Option<(usize, usize)> {
         let term = |index: usize| self.nodes[index].status.as_ref().map(|status| status.term);
-        let acting = |index: &usize| self.nodes[*index].is_acting();
-        let mut claims: Vec<usize> = (0..self.nodes.len()).filter(acting).collect();
-        claims.sort_by_key(|claim| term(*claim));
-        let pair = claims.windows(2).find(|pair| term(pair[0]) == term(pair[1]));
-        pair.map(|pair| (pair[0], pair[1]))
+        let mut masters: Vec<usize> =
+            (0..self.nodes.len()).filter(|index| self.nodes[*index].is_acting()).collect();
+
+        // After sorting, masters of the same term are neighbors.
+        masters.sort_by_key(|index| term(*index));
+        let pair = masters.windows(2).find(|pair| term(pair[0]) == term(pair[1]))?;
+        Some((pair[0], pair[1]))
     }
 
-    /// The acting master. If an earlier one still appears to act, the one with the later term.
+    /// Returns the index of the active master. If a former master still appears to be active, the
+    /// node with the higher term is returned.
     pub(super) fn acting(&self) -> Option<usize> {
-        let term = |index: &usize| self.nodes[*index].status.as_ref().map_or(0, |s| s.term);
+        let term =
+            |index: &usize| self.nodes[*index].status.as_ref().map_or(0, |status| status.term);
         (0..self.nodes.len()).filter(|index| self.nodes[*index].is_acting()).max_by_key(term)
     }
 }
 
-/// The events of every node about every other would hide the important ones.
+/// Whether `event` is shown in the on-screen log of a cluster with `nodes` nodes. Routine events
+/// are hidden, because every node reports them and they would crowd out the important ones.
 fn is_worth_a_line(event: &EventReport, nodes: usize) -> bool {
     match event.code.as_str() {
         "master-changed" | "peer-heard" | "document-committed" | "standing" => false,

@@ -1,5 +1,5 @@
-//! The live demo: draws the state of the cluster, and carries out what the keys ask for. Requests
-//! that may take long run in threads of their own.
+//! The interactive demo. It draws the state of the cluster, and performs the actions that the user
+//! selects by key. Requests that may be slow run in separate threads.
 
 use core::time::Duration;
 
@@ -28,10 +28,10 @@ const DRAW_EVERY: Duration = Duration::from_millis(200);
 /// How long a handover may take before its outcome counts as unknown.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(30);
 
-/// Hold-off after a step-down.
+/// How long a node avoids running for election after the user has made it step down.
 const HOLD_OFF_MS: u64 = 10_000;
 
-/// Shows the cluster until `q`, ^C or a signal.
+/// Runs the interactive view until the user presses `q` or Ctrl-C, or a signal ends the demo.
 pub(super) fn show(
     cluster: &mut Cluster,
     signals: &Receiver<TerminalSignal>,
@@ -43,17 +43,22 @@ pub(super) fn show(
     for index in 0..cluster.size() {
         cluster.start(index)?;
     }
+
     let (answers_in, answers) = bounded(16);
     let state = DemoState::new(cluster.size());
     let mut live = Live { cluster, state, clock, selected: 0, answers_in };
-    // If the demo itself is killed, the user finds the files there and can remove them.
-    let place = live.cluster.directory().display().to_string();
-    live.note(format!("state and logs are in {place} until the demo ends"));
+
+    // Show the directory, so that the user can remove it if the demo is killed before it can clean
+    // up.
+    let directory = live.cluster.directory().display().to_string();
+    live.note(format!("state and logs are in {directory} until the demo ends"));
     live.note(format!("web page of the cluster: {}", live.cluster.page()));
+
     let mut screen = Screen::enter()?;
     let keys = screen::keys()?;
     let mut drawn = Stopwatch::start();
     live.draw(&mut screen, style)?;
+
     loop {
         select! {
             recv(observations) -> observation => match observation {
@@ -61,6 +66,7 @@ pub(super) fn show(
                 Err(_) => return Err(Failure::new(Exit::No, "the watchers have stopped")),
             },
             recv(keys) -> key => {
+                // The channel closes when the input ends, which counts as `q`.
                 if live.press(key.unwrap_or(b'q'))? == KeyAction::Leave {
                     return Ok(Exit::Done);
                 }
@@ -74,6 +80,7 @@ pub(super) fn show(
             },
             default(drawn.left_of(DRAW_EVERY)) => {}
         }
+
         if drawn.elapsed() >= DRAW_EVERY {
             live.reap();
             live.draw(&mut screen, style)?;
@@ -82,22 +89,26 @@ pub(super) fn show(
     }
 }
 
-/// What the loop does after a key.
+/// Whether the main loop continues or exits after a key press.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum KeyAction {
     Stay,
     Leave,
 }
 
+/// The state of the interactive demo.
 struct Live<'a> {
     cluster: &'a mut Cluster,
     state: DemoState,
     clock: Stopwatch,
+    /// The index of the selected node, on which the user's key presses act.
     selected: usize,
+    /// The channel on which the request threads send the outcome of a transfer or step-down.
     answers_in: Sender<String>,
 }
 
 impl Live<'_> {
+    /// Performs the action of `key` on the selected node.
     fn press(&mut self, key: u8) -> Result<KeyAction, Failure> {
         let index = self.selected;
         match key {
@@ -175,28 +186,30 @@ impl Live<'_> {
         self.ask(index, Request::StepDown { hold_off_ms: HOLD_OFF_MS })
     }
 
-    /// Sends the request to the acting master; without one, to the selected node, which then gives
-    /// the reason.
+    /// Sends `request` to the active master. If there is no master, the request goes to the
+    /// selected node, whose answer explains why it fails.
     fn ask_master(&mut self, request: Request) -> Result<(), Failure> {
         let index = self.state.acting().unwrap_or(self.selected);
         self.ask(index, request)
     }
 
+    /// Sends `request` to a node from a new thread. The answer appears in the on-screen log.
     fn ask(&mut self, index: usize, request: Request) -> Result<(), Failure> {
         let socket = self.cluster.socket(index).clone();
         let answers = self.answers_in.clone();
+
         thread::spawn("handover", move || {
-            let words = match client::ask::<HandoverReport>(&socket, &request, HANDOVER_LIMIT) {
+            let message = match client::ask::<HandoverReport>(&socket, &request, HANDOVER_LIMIT) {
                 Ok(report) => report.message,
                 Err(error) => error.to_string(),
             };
-            // When the demo has ended, nothing waits for the answer.
-            let _ = answers.send(words);
+            // Sending fails only if the demo has already ended.
+            let _ = answers.send(message);
         })?;
         Ok(())
     }
 
-    /// Reports the nodes that have ended without being asked to.
+    /// Logs the nodes whose daemon has exited unexpectedly.
     fn reap(&mut self) {
         for (index, status) in self.cluster.reap() {
             self.state.restart(index, self.clock.elapsed());
@@ -222,6 +235,7 @@ impl Live<'_> {
             timing: self.cluster.timing().name(),
             now: self.clock.elapsed(),
         };
+
         let size = screen::size();
         let style = Style { size: Some(size), ..style };
         screen.draw(&view::screen(&content, style), size)?;

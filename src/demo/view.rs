@@ -1,4 +1,5 @@
-//! Layout of the live demo: one screen of text, 80 by 24.
+//! The layout of the interactive demo. It renders one screen of text, which is 80 by 24 characters
+//! by default.
 
 use core::time::Duration;
 
@@ -10,13 +11,13 @@ use quorate_protocol::status::CurrentRole;
 use crate::cluster::ProcessState;
 use crate::state::{DemoNode, DemoState, Line};
 
-/// A node on the screen.
+/// The data for one row of the table of nodes.
 pub(super) struct Row<'a> {
     pub(super) name: &'a str,
     pub(super) process_state: ProcessState,
-    /// Whether it is cut off.
+    /// Whether the node is disconnected from the other nodes.
     pub(super) is_cut: bool,
-    /// What is known about it.
+    /// What the demo has observed about the node, including its latest status.
     pub(super) entry: &'a DemoNode,
 }
 
@@ -24,22 +25,23 @@ pub(super) struct Row<'a> {
 pub(super) struct ScreenText<'a> {
     /// All nodes, in order.
     pub(super) rows: Vec<Row<'a>>,
-    /// What is known about all nodes.
+    /// The latest status of all nodes, and the event log.
     pub(super) state: &'a DemoState,
     /// Index of the selected node.
     pub(super) selected: usize,
-    /// The preset's name.
+    /// The name of the timing preset.
     pub(super) timing: &'a str,
-    /// The time since the start.
+    /// The time since the demo started.
     pub(super) now: Duration,
 }
 
-/// The whole screen.
+/// Renders the whole screen.
 pub(super) fn screen(content: &ScreenText<'_>, style: Style) -> String {
     let (columns, rows) = style.size.unwrap_or((80, 24));
     let mut lines = vec![title(content, style), String::new()];
     lines.push(master(content, style));
     lines.push(String::new());
+
     let header = format!(
         "   #  {:<9}{:<10}{:<11}{:>5}  {:<9} {:<22}",
         "node", "process", "role", "term", "follows", "lease or promise"
@@ -49,30 +51,35 @@ pub(super) fn screen(content: &ScreenText<'_>, style: Style) -> String {
         lines.push(node(content, index, style));
     }
     lines.push(String::new());
+
+    // Show as many of the newest events as fit between the table and the footer.
     let footer = footer(content, style);
     let room = rows.saturating_sub(lines.len() + footer.len() + 1);
-    let happened = &content.state.lines;
-    let shown = happened.iter().skip(happened.len().saturating_sub(room));
+    let events = &content.state.lines;
+    let shown = events.iter().skip(events.len().saturating_sub(room));
     lines.extend(shown.map(|line| event_line(line, columns, style)));
+
     lines.resize(rows.saturating_sub(footer.len()), String::new());
     lines.extend(footer);
     lines.join("\n")
 }
 
-/// What the cluster is made of, as far as there is room for it.
+/// Renders the title line. Its last parts are dropped if the terminal is too narrow.
 fn title(content: &ScreenText<'_>, style: Style) -> String {
     let nodes = content.rows.len();
     let seconds = content.now.as_secs();
     let clock = format!("{:02}:{:02}", seconds / 60, seconds % 60);
-    let heard = content.rows.iter().find_map(|row| row.entry.status.as_ref());
-    let dead = heard.map(|status| format!("dead after {}", span(status.dead_after_ms)));
+    let any_status = content.rows.iter().find_map(|row| row.entry.status.as_ref());
+    let dead_after = any_status.map(|status| format!("dead after {}", span(status.dead_after_ms)));
+
     let mut parts = vec![
         style.paint(Tone::Strong, "quorate demo"),
         style.paint(Tone::Quiet, &clock),
         format!("{nodes} nodes, quorum {}", nodes / 2 + 1),
         format!("timing {}", content.timing),
     ];
-    parts.extend(dead);
+    parts.extend(dead_after);
+
     let line = |parts: &[String]| format!(" {}", parts.join("  "));
     while parts.len() > 1 && width::width(&line(&parts)) > style.columns() {
         parts.pop();
@@ -80,11 +87,13 @@ fn title(content: &ScreenText<'_>, style: Style) -> String {
     line(&parts)
 }
 
+/// Renders the line that says which node is master.
 fn master(content: &ScreenText<'_>, style: Style) -> String {
     let Some(acting) = content.state.acting() else {
         let mark = style.glyph("○", "!");
         return format!(" {}", style.paint(Tone::Bad, &format!("{mark} no master")));
     };
+
     let row = &content.rows[acting];
     let status = row.entry.status.as_ref().expect("a node is acting by its status");
     let mark = style.paint(Tone::Good, style.glyph("●", "*"));
@@ -96,42 +105,56 @@ fn master(content: &ScreenText<'_>, style: Style) -> String {
     format!(" {mark} {name} is master in term {term}, for {since}{}", service.unwrap_or_default())
 }
 
+/// Renders the table row of the node at `index`.
 fn node(content: &ScreenText<'_>, index: usize, style: Style) -> String {
     let row = &content.rows[index];
     let mark = if index == content.selected { style.glyph(" ▸", " >") } else { "  " };
-    let process = match (row.process_state, row.is_cut) {
+    let (label, label_tone) = match (row.process_state, row.is_cut) {
         (ProcessState::Ended, _) => ("ended", Some(Tone::Bad)),
         (ProcessState::Paused, _) => ("paused", Some(Tone::Warn)),
         (ProcessState::Running, true) => ("cut off", Some(Tone::Warn)),
         (ProcessState::Running, false) => ("running", None),
     };
-    let painted = |text: String, tone: Option<Tone>| {
-        tone.map_or(text.clone(), |tone| style.paint(tone, &text))
-    };
-    let process = painted(format!("{:<10}", process.0), process.1);
+    let process = painted(style, label_tone, format!("{label:<10}"));
     let head = format!(" {mark}{}  {:<9}{process}", index + 1, row.name);
+
     let Some(status) = &row.entry.status else {
         return format!("{head}{}", style.paint(Tone::Quiet, "does not answer"));
     };
+
     let tone = match status.role.known() {
         Some(CurrentRole::Master) => Some(Tone::Good),
         Some(CurrentRole::Follower) => None,
         _ => Some(Tone::Warn),
     };
-    let role = painted(format!("{:<11}", status.role), tone);
+    let role = painted(style, tone, format!("{:<11}", status.role));
     let follows = row.entry.follows().unwrap_or("none");
+
+    // The bar shows the time left on the master's lease, or on a follower's promise not to vote for
+    // another master. The status was polled a moment ago, so subtract its `age`.
     let age = u64::try_from(content.now.saturating_sub(row.entry.seen_at).as_millis());
     let age = age.unwrap_or(u64::MAX);
-    let held = status.lease_left_ms.or(status.promise_left_ms);
-    let bar = held.map_or(String::new(), |left| {
+    let left_ms = status.lease_left_ms.or(status.promise_left_ms);
+    let bar = left_ms.map_or(String::new(), |left| {
         let left = left.saturating_sub(age);
         format!("{} {}", style.bar(left, status.dead_after_ms, 12), span(left))
     });
+
     format!("{head}{role}{:>5}  {follows:<9} {bar}", status.term)
 }
 
+/// Returns `text` in the color of `tone`, or unchanged if there is no tone.
+fn painted(style: Style, tone: Option<Tone>, text: String) -> String {
+    match tone {
+        Some(tone) => style.paint(tone, &text),
+        None => text,
+    }
+}
+
+/// Renders one line of the event log, truncated to `columns`.
 fn event_line(line: &Line, columns: usize, style: Style) -> String {
     let at = format!("{:>8.3}", line.at.as_secs_f64());
+    // The time, the node's name and the spaces between them take 19 columns.
     let room = columns.saturating_sub(19);
     let what = style.cut(&line.what, room);
     let what = match line.level {
@@ -143,6 +166,7 @@ fn event_line(line: &Line, columns: usize, style: Style) -> String {
     format!(" {} {:<8} {what}", style.paint(Tone::Quiet, &at), line.who)
 }
 
+/// Renders the list of keys, wrapped to the width of the terminal.
 fn footer(content: &ScreenText<'_>, style: Style) -> Vec<String> {
     let row = &content.rows[content.selected];
     let pause = if row.process_state == ProcessState::Paused { "resume" } else { "pause" };
@@ -157,8 +181,11 @@ fn footer(content: &ScreenText<'_>, style: Style) -> Vec<String> {
         ("s".to_owned(), "step down"),
         ("q".to_owned(), "quit"),
     ];
-    let key = |(key, what): &(String, &str)| format!("{} {what}", style.paint(Tone::Strong, key));
-    let keys: Vec<String> = keys.iter().map(key).collect();
+
+    let keys: Vec<String> = keys
+        .iter()
+        .map(|(key, action)| format!("{} {action}", style.paint(Tone::Strong, key)))
+        .collect();
     let room = style.columns().saturating_sub(1);
     let lines = width::filled(keys.iter().map(String::as_str), "  ", room);
     lines.iter().map(|line| format!(" {line}")).collect()

@@ -1,5 +1,5 @@
-//! Watchers of the demo's nodes: they put all events on one channel, and the status after each
-//! event and at regular intervals.
+//! Threads that watch the demo's nodes. They send all events of all nodes to one channel. They also
+//! send a node's status after each of its events, and at regular intervals.
 
 use core::time::Duration;
 
@@ -17,17 +17,17 @@ const ANSWER_LIMIT: Duration = Duration::from_millis(300);
 /// Time between attempts to connect to a node that is down.
 const RETRY_EVERY: Duration = Duration::from_millis(10);
 
-/// Most observations in the queue.
+/// The capacity of the channel of observations.
 const QUEUE_MAX: usize = 4096;
 
-/// What was observed.
+/// The content of an observation.
 #[derive(Debug)]
 pub(super) enum Seen {
     /// The status of the node.
     Status(Box<StatusReport>),
     /// An event of the node.
     Event(Box<EventReport>),
-    /// It does not answer.
+    /// The node did not answer a status request.
     Nothing,
 }
 
@@ -35,13 +35,13 @@ pub(super) enum Seen {
 #[derive(Debug)]
 pub(super) struct Observation {
     pub(super) node: usize,
-    /// The time on the demo's stopwatch.
+    /// When the observation was made, as the time since the demo started.
     pub(super) at: Duration,
-    /// What was observed.
     pub(super) seen: Seen,
 }
 
-/// Starts to watch all nodes. The status of each is requested at this interval.
+/// Starts the threads that watch the nodes at `sockets`, and returns the channel of their
+/// observations. The status of each node is polled at the interval `every`.
 pub(super) fn watch(
     sockets: impl Iterator<Item = ResolvedPath>,
     clock: Stopwatch,
@@ -51,20 +51,25 @@ pub(super) fn watch(
     for (node, socket) in sockets.enumerate() {
         let watcher = NodeWatcher { node, socket, clock, sender: sender.clone() };
         let events = watcher.clone();
+        // Each thread ends when it finds that the receiver has been dropped.
         thread::spawn("status", move || {
             while watcher.poll_status() {
                 pause(every)
             }
         })?;
+
         thread::spawn("events", move || {
             while events.follow() {
                 pause(RETRY_EVERY)
             }
         })?;
     }
+
     Ok(receiver)
 }
 
+/// Observes one node. The thread that polls the node's status and the thread that follows its
+/// events each have a clone.
 #[derive(Clone)]
 struct NodeWatcher {
     node: usize,
@@ -74,7 +79,8 @@ struct NodeWatcher {
 }
 
 impl NodeWatcher {
-    /// Requests the status once. False if nothing receives the observations any more.
+    /// Requests the node's status once, and sends the result to the channel. Returns false if the
+    /// receiver has been dropped.
     fn poll_status(&self) -> bool {
         match client::status(&self.socket, ANSWER_LIMIT) {
             Ok(report) => self.send(Seen::Status(Box::new(report))),
@@ -82,11 +88,11 @@ impl NodeWatcher {
         }
     }
 
-    /// Follows the events until the node goes away. False if nothing receives the observations any
-    /// more.
+    /// Forwards the node's events until the connection to the node ends. Returns false if the
+    /// receiver of the observations has been dropped.
     fn follow(&self) -> bool {
         match self.read_events() {
-            Ok(is_wanted) => is_wanted,
+            Ok(has_receiver) => has_receiver,
             Err(error) => {
                 log::trace!("node {} is not followed: {error}", self.node);
                 true
@@ -94,10 +100,13 @@ impl NodeWatcher {
         }
     }
 
+    /// Subscribes to the node's events, and sends each event to the channel, followed by the node's
+    /// current status. Returns false if the channel's receiver has been dropped.
     fn read_events(&self) -> Result<bool, ClientError> {
         let mut client = Client::connect(&self.socket, ANSWER_LIMIT)?;
         client.send(&Request::Events { follow: true })?;
         client.set_read_timeout(None)?;
+
         while let Response::Event(event) = client.receive()? {
             if !self.send(Seen::Event(event)) || !self.poll_status() {
                 return Ok(false);
@@ -106,6 +115,7 @@ impl NodeWatcher {
         Ok(true)
     }
 
+    /// Sends an observation to the channel. Returns false if the receiver has been dropped.
     fn send(&self, seen: Seen) -> bool {
         let observation = Observation { node: self.node, at: self.clock.elapsed(), seen };
         self.sender.send(observation).is_ok()

@@ -1,5 +1,6 @@
-//! `quorate import --apply`: shows what an import adds to the cluster or to this node, tries it,
-//! asks, and then adds it. What exists already is never replaced.
+//! `quorate import --apply`, which adds the result of an import to the cluster or to this node. It
+//! shows a preview, tests the new checks or services, and asks for confirmation first. Existing
+//! entries are never replaced.
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -7,9 +8,9 @@ use std::time::Duration;
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::client::{self, ANSWER_LIMIT, ClientError, committed};
 use quorate_cli::command::{DRY_RUN, Flag, WAIT, switch};
-use quorate_cli::commands::services;
+use quorate_cli::commands::services::{self, FileChange};
 use quorate_cli::edit::propose::{self, DECIDED_WITHIN, TRY_EVERY, conclude, is_moved};
-use quorate_cli::edit::rebase::answers_yes;
+use quorate_cli::edit::rebase::ask_yes_or_no;
 use quorate_cli::input::{self, invalid};
 use quorate_cli::terminal::console::{Console, Format, Outcome};
 use quorate_cli::terminal::diff::difference;
@@ -23,7 +24,7 @@ use quorate_config::settings::{duration, service};
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::services::ServiceNodeReport;
 use quorate_monitor::commands::probe::{probe_all, proposal_of_nodes};
-use quorate_monitor::formats::ReportedOutcome;
+use quorate_monitor::formats::{ProbesReport, ReportedOutcome};
 use quorate_monitor::settings::FullSections;
 use quorate_monitor::settings::Monitoring;
 use quorate_monitor::settings::fragment;
@@ -34,10 +35,11 @@ use serde_json::Value;
 
 use super::keepalived::Imported;
 
-/// With more checks than this, each probe gets only [`TIMEOUT_OF_MANY`].
+/// If an import has more checks than this, the timeout of each trial probe is limited to
+/// [`TIMEOUT_OF_MANY`].
 const FEW_CHECKS_MAX: usize = 100;
 const TIMEOUT_OF_MANY: Duration = Duration::from_secs(3);
-/// Progress is reported after this many probes.
+/// The number of probed checks between two progress messages.
 const PROGRESS_EVERY: usize = 100;
 
 pub(super) const FLAGS: &[Flag] = &[
@@ -48,23 +50,28 @@ pub(super) const FLAGS: &[Flag] = &[
     WAIT,
 ];
 
-/// The flags of `--apply`.
+/// The command-line flags that control `import --apply`.
 #[derive(Clone, Copy)]
 pub(super) struct ApplyFlags {
+    /// Whether to skip the confirmation.
     is_forced: bool,
+    /// Whether to probe the new checks before adding them.
     is_probed: bool,
     is_dry_run: bool,
+    /// How long to wait for a master, and for the edit to be committed.
     timeout: Duration,
 }
 
 impl ApplyFlags {
-    /// None without `--apply`.
+    /// Parses the flags. Returns `None` if `--apply` was not given.
     pub(super) fn parse(args: &mut Args) -> Result<Option<Self>, UsageError> {
         if !args.has("apply") {
-            let other = FLAGS.iter().find(|flag| args.has(flag.long));
-            return other
-                .map_or(Ok(None), |it| Err(args.error(format!("--{} needs --apply", it.long))));
+            if let Some(flag) = FLAGS.iter().find(|flag| args.has(flag.long)) {
+                return Err(args.error(format!("--{} needs --apply", flag.long)));
+            }
+            return Ok(None);
         }
+
         Ok(Some(Self {
             is_forced: args.has("force"),
             is_probed: !args.has("no-probe"),
@@ -73,7 +80,8 @@ impl ApplyFlags {
         }))
     }
 
-    /// Adds the fragment `lines` to cluster.yaml, in one revision. `name` is that of its file.
+    /// Merges the YAML fragment `lines` into cluster.yaml as a single revision. `name` is the
+    /// fragment's file name, for error messages.
     pub(super) fn add_checks(
         self,
         socket: &ResolvedPath,
@@ -85,34 +93,45 @@ impl ApplyFlags {
         let mut before = committed(socket)?;
         propose::require_secrets(&before.body)?;
         let mut merged = fragment::merge(&before.body, lines, name).map_err(invalid)?;
-        merged.renamed.iter().for_each(|it| console.note(it));
+        for message in &merged.renamed {
+            console.note(message);
+        }
+
+        // This node's copy of cluster.yaml already has everything that the import would add. But
+        // the copy may be outdated, so ask the cluster, and start again if there is a newer
+        // revision.
         if merged.text == before.body {
             let report = propose::unchanged(socket, &before, self.timeout)?;
             if is_moved(&report) {
                 return self.add_checks(socket, lines, name, console);
             }
             conclude(report, Format::Text, console)?;
-            return kept(&merged.differences);
+            return report_conflicts(&merged.differences);
         }
+
+        // Show the changes, and the warnings that they introduce.
         let document = ClusterDocument::parse(&merged.text, name).map_err(invalid)?;
         let warnings = propose::check(&before.body, &document, "", name).map_err(invalid)?;
         console.print(&difference(&before.body, &merged.text, ["committed", "wanted"]))?;
-        let known = ClusterDocument::committed(&before.body).map_err(invalid)?;
-        let known = propose::warnings(&known);
-        warnings.iter().filter(|it| !known.contains(it)).for_each(|it| console.note(it));
+        let old_document = ClusterDocument::committed(&before.body).map_err(invalid)?;
+        let old_warnings = propose::warnings(&old_document);
+        for warning in warnings.iter().filter(|warning| !old_warnings.contains(warning)) {
+            console.note(warning);
+        }
         propose::warn_of_outdated_voters(socket, &merged.text, console)?;
+
         if let Some(settings) = &FullSections::of(&document).monitoring {
             self.try_checks(socket, &merged.text, settings, &merged.checks, console)?;
         }
-        let [checks, contacts] = [(&merged.checks, "check"), (&merged.contacts, "contact")]
-            .map(|(names, noun)| count(names.len(), noun));
-        if !self.is_agreed(
-            &format!("This adds {checks} and {contacts}"),
-            &merged.differences,
-            console,
-        )? {
+
+        let checks = count(merged.checks.len(), "check");
+        let contacts = count(merged.contacts.len(), "contact");
+        let summary = format!("This adds {checks} and {contacts}");
+        if !self.confirm(&summary, &merged.differences, console)? {
             return Ok(Exit::Done);
         }
+
+        // Propose the edit. If another edit is committed first, merge again and retry.
         let asked = Stopwatch::start();
         loop {
             let left = asked.left_of(self.timeout);
@@ -121,9 +140,14 @@ impl ApplyFlags {
                 conclude(report, Format::Text, console)?;
                 break;
             }
+
             pause(TRY_EVERY);
             before = committed(socket)?;
             let again = fragment::merge(&before.body, lines, name).map_err(invalid)?;
+
+            // Fail if the new merge would add a check that the user has not seen in the preview.
+            // That happens if cluster.yaml had the check at the time of the preview, and the
+            // concurrent edit has removed it.
             if again.checks.iter().any(|check| !merged.checks.contains(check)) {
                 return Err(unchanged(
                     Exit::No,
@@ -132,14 +156,15 @@ impl ApplyFlags {
             }
             merged = again;
         }
+
         if let Some(contact) = merged.contacts.first() {
             console.note(&format!("next: test each new contact: quorate contact test '{contact}'"));
         }
-        kept(&merged.differences)
+        report_conflicts(&merged.differences)
     }
 
-    /// Adds the services of a keepalived.conf to this node, and its election settings to the
-    /// cluster.
+    /// Applies the result of converting a keepalived.conf: adds its services to this node, and its
+    /// election settings to cluster.yaml.
     pub(super) fn add_services(
         self,
         paths: &Paths,
@@ -149,24 +174,32 @@ impl ApplyFlags {
         if paths.socket.remote.is_some() {
             return Err(unchanged(Exit::Usage, "services are files of each node: run this there"));
         }
-        let mut new = Vec::new();
+
+        // Preview the new service files, and collect the existing ones that differ.
+        let mut new_services = Vec::new();
         let mut differences = Vec::new();
-        let mut is_fine = true;
+        let mut can_run = true;
         for (name, text) in &imported.services {
             let path = services::file_of(paths, name);
             if !path.exists() {
-                is_fine &= services::preview(paths, name, ["", text], console)?;
-                new.push((name, text));
-            } else if service::parse(name, &input::read(&path)?, "")
-                != service::parse(name, text, "")
-            {
+                can_run &= FileChange { name, old: "", new: text }.preview(paths, console)?;
+                new_services.push((name, text));
+                continue;
+            }
+
+            let existing = service::parse(name, &input::read(&path)?, "");
+            if existing != service::parse(name, text, "") {
                 differences.push(path.display().to_string());
             }
         }
-        if !is_fine {
+
+        if !can_run {
             let why = "this node could not run the service; without --apply, it is only printed";
             return Err(unchanged(Exit::No, why));
         }
+
+        // The election settings are part of cluster.yaml, which can be edited only through a
+        // running daemon.
         let edits = match client::status(&paths.socket, ANSWER_LIMIT) {
             Err(ClientError::NotRunning(_)) => {
                 console.note(
@@ -174,47 +207,49 @@ impl ApplyFlags {
                 );
                 Vec::new()
             }
-            status => {
-                status?;
+            Err(error) => return Err(error.into()),
+            Ok(_) => {
+                // Wait for a master. Then request the status again, because it may have changed
+                // during the wait.
                 self.await_master(&paths.socket)?;
                 let status = client::status(&paths.socket, ANSWER_LIMIT)?;
-                for (name, text) in &new {
+                for (name, text) in &new_services {
                     refuse_difference(name, text, imported, &status)?;
                 }
-                election(&paths.socket, &status.node, imported, &mut differences, console)?
+                election_edits(&paths.socket, &status.node, imported, &mut differences, console)?
             }
         };
-        if new.is_empty() && edits.is_empty() {
+
+        if new_services.is_empty() && edits.is_empty() {
             console.note("nothing to do");
-            return kept(&differences);
+            return report_conflicts(&differences);
         }
-        let services = count(new.len(), "service");
+
+        let services = count(new_services.len(), "service");
         let settings = count(edits.len(), "election setting");
-        if !self.is_agreed(
-            &format!("This adds {services} and {settings}"),
-            &differences,
-            console,
-        )? {
+        let summary = format!("This adds {services} and {settings}");
+        if !self.confirm(&summary, &differences, console)? {
             return Ok(Exit::Done);
         }
+
         if !edits.is_empty() {
-            conclude(
-                propose::edited(&paths.socket, |_| Ok(edits.clone()))?,
-                Format::Text,
-                console,
-            )?;
+            let report = propose::edited(&paths.socket, |_| Ok(edits.clone()))?;
+            conclude(report, Format::Text, console)?;
         }
-        for (name, text) in &new {
-            services::install(paths, name, ["", text], console)?;
+
+        for (name, text) in &new_services {
+            FileChange { name, old: "", new: text }.install(paths, console)?;
         }
-        if !new.is_empty() && !edits.is_empty() {
+
+        if !new_services.is_empty() && !edits.is_empty() {
             console
                 .note("note: a pull copies no priority: import on each node that ran keepalived");
         }
-        kept(&differences)
+        report_conflicts(&differences)
     }
 
-    /// So that the user does not wait for probes of what cannot be committed.
+    /// Waits until the cluster has a master, except in a dry run. Callers do this before the
+    /// probes, so that the user does not wait for probes when the edit cannot be committed anyway.
     fn await_master(self, socket: &ResolvedPath) -> Result<(), Failure> {
         let asked = Stopwatch::start();
         while !self.is_dry_run && client::status(socket, ANSWER_LIMIT)?.master.is_none() {
@@ -229,7 +264,8 @@ impl ApplyFlags {
         Ok(())
     }
 
-    /// Probes the checks with these `names`, and reports those that would alert.
+    /// Probes the checks called `names` once from all nodes, and reports those that would alert.
+    /// `body` is the text of cluster.yaml with the new checks.
     fn try_checks(
         self,
         socket: &ResolvedPath,
@@ -238,18 +274,21 @@ impl ApplyFlags {
         names: &[String],
         console: &mut Console<'_>,
     ) -> Result<(), Failure> {
+        // Paused checks are not probed. Neither are `beat` checks, which have no target and only
+        // wait for a job to report in.
         let mut probed = Vec::new();
         let mut paused = Vec::new();
         let mut beats = Vec::new();
         for name in names {
-            if settings.config.checks.get(&**name).is_some_and(|it| it.is_paused) {
+            if settings.config.checks.get(&**name).is_some_and(|check| check.is_paused) {
                 paused.push(name.as_str());
-            } else if settings.check(name).is_some_and(|it| it.probe.is_none()) {
+            } else if settings.check(name).is_some_and(|check| check.probe.is_none()) {
                 beats.push(name.as_str());
             } else if self.is_probed {
                 probed.push(name.clone());
             }
         }
+
         let total = probed.len();
         let is_many = probed.len() > FEW_CHECKS_MAX;
         if total > 0 {
@@ -257,39 +296,121 @@ impl ApplyFlags {
             let limit = if is_many { &limit } else { "" };
             console.note(&format!("probing {} from all nodes{limit}", count(total, "check")));
         }
+
         let timeout_max = if is_many { TIMEOUT_OF_MANY } else { Duration::MAX };
         let bodies = fragment::for_probes(body, settings, &probed, timeout_max);
-        let mut failing = Vec::new();
-        let mut not_up = 0;
-        let mut done = 0;
-        let mut proposals = Vec::new();
+
+        // Pair each check with a minimal cluster.yaml that defines it. The closure tells
+        // `probe_all` whether a check is a `beat` (heartbeat) check. Those were filtered out above,
+        // so it always returns false.
         let checks = probed.into_iter().zip(bodies.into_iter().map(Some)).collect();
+        let mut results = TrialResults::default();
         probe_all(socket, checks, &|_| false, &mut |report| {
-            done += 1;
+            results.add(settings, &report);
+            let done = results.done;
             if done % PROGRESS_EVERY == 0 && done < total {
                 console.note(&format!("{done} of {total} are probed"));
             }
-            proposals.extend(proposal_of_nodes(settings, &report));
-            let bad: Vec<_> =
-                report.probes.iter().filter(|it| it.outcome != ReportedOutcome::Up).collect();
-            not_up += usize::from(!bad.is_empty());
-            for (index, first) in bad.iter().enumerate() {
-                let outcome = &first.outcome;
-                let check = &report.check;
-                let reason = &first.reason;
-                if bad[..index].iter().all(|it| it.outcome != *outcome) {
-                    let same = bad.iter().filter(|it| it.outcome == *outcome);
-                    let nodes: Vec<_> = same.map(|it| it.node.as_str()).collect();
-                    failing.push(format!("{outcome:<8}{check}, at {}: {reason}", nodes.join(", ")));
-                }
-            }
             Ok(())
         })
-        .map_err(|it| {
-            unchanged(it.exit, &format!("{}; --no-probe skips the probes", it.message))
+        .map_err(|failure| {
+            unchanged(failure.exit, &format!("{}; --no-probe skips the probes", failure.message))
         })?;
-        failing.iter().try_for_each(|line| console.print(&(sanitized(line) + "\n")))?;
-        if !failing.is_empty() {
+        results.print(total, console)?;
+
+        let remarks =
+            [(paused, "paused, and not probed"), (beats, "down unless a job reports in time")];
+        for (names, remark) in &remarks {
+            if !names.is_empty() {
+                console.note(&format!("{remark}: {}", abridged(names, names.len())));
+            }
+        }
+        Ok(())
+    }
+
+    /// Prints the summary `what` and the `differences`, and asks the user for confirmation. Returns
+    /// true if the import may proceed, and false in a dry run. If the user declines, the result is
+    /// an error.
+    fn confirm(
+        self,
+        what: &str,
+        differences: &[String],
+        console: &mut Console<'_>,
+    ) -> Result<bool, Failure> {
+        for entry in differences {
+            console.note(&format!("exists, differs and stays: {entry}"));
+        }
+        console.note(&format!("{what}."));
+
+        if self.is_dry_run {
+            return Ok(false);
+        }
+        if self.is_forced {
+            return Ok(true);
+        }
+        if !io::stdin().is_terminal() {
+            return Err(unchanged(Exit::NeedsForce, "there is no terminal to ask on; add --force"));
+        }
+
+        if ask_yes_or_no("Go on? [y/N]", console)? {
+            Ok(true)
+        } else {
+            Err(unchanged(Exit::No, "declined"))
+        }
+    }
+}
+
+/// The results of probing the imported checks before they are added.
+#[derive(Default)]
+struct TrialResults {
+    /// The number of checks that have been probed.
+    done: usize,
+    /// The number of checks for which at least one node reported an outcome other than "up".
+    not_up: usize,
+    /// The lines that describe the failures.
+    failing: Vec<String>,
+    /// Suggested commands for the user. Each would restrict a check to the nodes that could reach
+    /// its target.
+    proposals: Vec<String>,
+}
+
+impl TrialResults {
+    /// Adds the probe results of one check, which `report` holds for all nodes.
+    fn add(&mut self, settings: &Monitoring, report: &ProbesReport) {
+        self.done += 1;
+        self.proposals.extend(proposal_of_nodes(settings, report));
+
+        let failures: Vec<_> =
+            report.probes.iter().filter(|probe| probe.outcome != ReportedOutcome::Up).collect();
+        if !failures.is_empty() {
+            self.not_up += 1;
+        }
+
+        // Write one line for each distinct outcome. The line lists all nodes that had this outcome,
+        // and shows the reason that the first such node gave.
+        let check = &report.check;
+        for (index, failure) in failures.iter().enumerate() {
+            let outcome = &failure.outcome;
+            let has_line = failures[..index].iter().any(|earlier| earlier.outcome == *outcome);
+            if has_line {
+                continue;
+            }
+
+            let same = failures.iter().filter(|probe| probe.outcome == *outcome);
+            let nodes: Vec<_> = same.map(|probe| probe.node.as_str()).collect();
+            let reason = &failure.reason;
+            self.failing.push(format!("{outcome:<8}{check}, at {}: {reason}", nodes.join(", ")));
+        }
+    }
+
+    /// Prints the failures, a summary for the `total` checks, and the proposed commands.
+    fn print(&self, total: usize, console: &mut Console<'_>) -> Result<(), Failure> {
+        for line in &self.failing {
+            console.print(&(sanitized(line) + "\n"))?;
+        }
+
+        if !self.failing.is_empty() {
+            let not_up = self.not_up;
             console.note(&format!(
                 "warning: {not_up} of {total} are not up on every node. What is down will alert at \
                  once, unless it has `paused: true` in the file"
@@ -297,44 +418,27 @@ impl ApplyFlags {
         } else if total > 0 {
             console.note("all are up");
         }
-        if !proposals.is_empty() {
+
+        if !self.proposals.is_empty() {
             console.note(
                 "only some nodes reach these targets. If the others are not meant to, run this \
                  after the import:",
             );
-            proposals.iter().for_each(|command| console.note(&format!("  {command}")));
-        }
-        let remarks =
-            [(paused, "paused, and not probed"), (beats, "down unless a job reports in time")];
-        for (names, remark) in remarks.iter().filter(|it| !it.0.is_empty()) {
-            console.note(&format!("{remark}: {}", abridged(names, names.len())));
+            for command in &self.proposals {
+                console.note(&format!("  {command}"));
+            }
         }
         Ok(())
     }
-
-    /// Asks for consent to `what`. It is false only in a dry run.
-    fn is_agreed(
-        self,
-        what: &str,
-        differences: &[String],
-        console: &mut Console<'_>,
-    ) -> Result<bool, Failure> {
-        differences.iter().for_each(|it| console.note(&format!("exists, differs and stays: {it}")));
-        console.note(&format!("{what}."));
-        if self.is_dry_run || self.is_forced {
-            return Ok(!self.is_dry_run);
-        }
-        if !io::stdin().is_terminal() {
-            return Err(unchanged(Exit::NeedsForce, "there is no terminal to ask on; add --force"));
-        }
-        answers_yes("Go on? [y/N]", console)?
-            .then_some(true)
-            .ok_or_else(|| unchanged(Exit::No, "declined"))
-    }
 }
 
-/// Each machine has its own keepalived.conf, but all nodes need the same service. Otherwise one
-/// node would be told to pull the other's file, and with it arguments that were not meant for it.
+/// Fails if another node already has the imported service with a different definition or under a
+/// different name.
+///
+/// Each machine has its own keepalived.conf, but all nodes need the same service file. If the
+/// imports on two machines produced different files, quorate would later advise the user to copy
+/// one over the other. One machine would then run its scripts with arguments that were meant for
+/// the other.
 fn refuse_difference(
     name: &str,
     text: &str,
@@ -342,16 +446,28 @@ fn refuse_difference(
     status: &StatusReport,
 ) -> Result<(), Failure> {
     let own = service::parse(name, text, "").map_err(invalid)?;
-    let master = status.master.as_ref().map(|it| it.id.as_str());
-    for theirs in status.services.iter().filter(|it| !it.removed) {
-        let others = theirs.nodes.iter().filter(|it| it.node != status.node && it.digest.is_some());
-        let best = others.max_by_key(|it| (!it.differs, Some(it.node.as_str()) == master));
+    let master = status.master.as_ref().map(|master| master.id.as_str());
+
+    for theirs in status.services.iter().filter(|service| !service.removed) {
+        // Choose one other node, in order to compare its copy of the service with the imported one.
+        // Prefer the nodes that have the cluster's current version of the service file. Among
+        // those, prefer the master.
+        let others =
+            theirs.nodes.iter().filter(|peer| peer.node != status.node && peer.digest.is_some());
+        let best = others.max_by_key(|peer| (!peer.differs, Some(peer.node.as_str()) == master));
         let Some(ServiceNodeReport { node, digest, .. }) = best else { continue };
+
+        // The other node may have the imported service under a different name. Recognize it by an
+        // equal definition (`is_same`) or by a shared IP address. Ignore link-local addresses,
+        // which unrelated services may share.
         let other = &theirs.name;
         let is_same = digest.as_ref() == Some(&own.digest);
-        let is_shared = |it: &ServiceAddress| {
-            it.link().is_none() && theirs.addresses.contains(&it.ip.to_string())
-        };
+        let shares_address = own.addresses.iter().any(|address: &ServiceAddress| {
+            address.link().is_none() && theirs.addresses.contains(&address.ip.to_string())
+        });
+        let is_name_imported =
+            imported.services.iter().any(|(imported_name, _)| imported_name == other);
+
         let why = if other == name && !is_same {
             format!(
                 "the service {name} differs from that of {node}, and all nodes need the same one; \
@@ -360,9 +476,7 @@ fn refuse_difference(
                  QUORATE_MASTER_ADDRESS instead, and remove that argument here and in the service \
                  file on {node}. Then repeat the command"
             )
-        } else if imported.services.iter().all(|it| it.0 != *other)
-            && (is_same || own.addresses.iter().any(is_shared))
-        {
+        } else if !is_name_imported && (is_same || shares_address) {
             format!(
                 "{node} has the service {name} under the name {other}, and all nodes need the same \
                  one: give the instance the same name as in keepalived.conf on {node}, and repeat \
@@ -371,13 +485,15 @@ fn refuse_difference(
         } else {
             continue;
         };
+
         return Err(unchanged(Exit::No, &why));
     }
     Ok(())
 }
 
-/// Shows and returns the edits for those election settings that cluster.yaml does not have yet.
-fn election(
+/// Prints and returns the edits that add the imported election settings to cluster.yaml. A setting
+/// that already has another value is left alone, and is added to `differences`.
+fn election_edits(
     socket: &ResolvedPath,
     node: &str,
     imported: &Imported,
@@ -387,18 +503,25 @@ fn election(
     let body = committed(socket)?.body;
     let tree: Value =
         serde_json::from_slice(changes::as_json(&body).as_bytes()).unwrap_or_default();
+
     let mut edits = Vec::new();
-    for (key, word) in [("policy", "priority"), ("failback", &imported.failback)] {
+    for (key, imported_value) in [("policy", "priority"), ("failback", &imported.failback)] {
         let present = &tree["election"][key];
         if present.is_null() {
-            edits.push(YamlEdit::at(&["election", key], Some(YamlValue::Word(word.into()))));
-        } else if present != word {
-            differences.push(format!("`{key}` of `election`, which would be {word}"));
+            edits.push(YamlEdit::at(
+                &["election", key],
+                Some(YamlValue::Word(imported_value.into())),
+            ));
+        } else if present != imported_value {
+            differences.push(format!("`{key}` of `election`, which would be {imported_value}"));
         }
     }
-    let own = tree["nodes"].as_array().and_then(|all| all.iter().find(|it| it["id"] == node));
-    let present = own.and_then(|it| it["priority"].as_u64());
-    if let Some((id, wanted)) = NodeId::new(node).zip(imported.priority.map(u64::from))
+
+    // Set this node's priority, unless it already has the imported one.
+    let own = tree["nodes"].as_array().and_then(|all| all.iter().find(|entry| entry["id"] == node));
+    let present = own.and_then(|entry| entry["priority"].as_u64());
+    if let Some(id) = NodeId::new(node)
+        && let Some(wanted) = imported.priority.map(u64::from)
         && wanted != present.unwrap_or(PRIORITY_DEFAULT.into())
     {
         match present {
@@ -406,14 +529,16 @@ fn election(
             Some(_) => differences.push(format!("`priority` of {id}, which would be {wanted}")),
         }
     }
+
     let text =
-        yaml_edit::write(&body, &edits).map_err(|it| unchanged(Exit::No, &it.to_string()))?;
+        yaml_edit::write(&body, &edits).map_err(|error| unchanged(Exit::No, &error.to_string()))?;
     console.print(&difference(&body, &text, ["committed", "wanted"]))?;
     Ok(edits)
 }
 
-/// The outcome of an import that has left these `differences`.
-fn kept(differences: &[String]) -> Outcome {
+/// Returns the final outcome of an import. It is an error if `differences` lists existing entries
+/// that differ from the imported ones.
+fn report_conflicts(differences: &[String]) -> Outcome {
     if differences.is_empty() {
         return Ok(Exit::Done);
     }
@@ -425,6 +550,7 @@ fn kept(differences: &[String]) -> Outcome {
     Err(Failure::new(Exit::No, message))
 }
 
+/// Creates an error which says that nothing was changed, and why.
 fn unchanged(exit: Exit, why: &str) -> Failure {
     Failure::new(exit, format!("nothing was changed: {why}"))
 }

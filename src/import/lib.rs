@@ -1,15 +1,20 @@
-//! `quorate import`: converts the configuration of another monitor into lines for cluster.yaml,
-//! and that of keepalived into service files.
+//! `quorate import` converts the configuration of another monitoring tool into lines for
+//! cluster.yaml, and the configuration of keepalived into service files.
 //!
 //! ```text
 //! sources ─► foreign ─► a tool's converter ─► draft ─► conversion ─► lines for cluster.yaml
 //!               └─ keys that nothing has read ────────────► └─ what the parser refuses ─► notes
 //! ```
 //!
-//! No check is up on less evidence than its original: one that has lost a condition is paused.
+//! `sources` reads the files, and `foreign` parses them into a tree. A converter builds a `draft`
+//! of each check and contact from that tree, and `conversion` validates the drafts. Everything that
+//! is lost on the way is reported to the user in a note.
 //!
-//! It uses `monitor` and the crates below it. Begin reading at `TOOLS` in this file; `quptime.rs` is a
-//! typical converter.
+//! An imported check must never report "up" where the original would report "down". A check that
+//! has lost a condition in the conversion is therefore paused.
+//!
+//! This crate depends on `monitor` and the crates below it. Begin reading at `TOOLS` in this file;
+//! `quptime.rs` is a typical converter.
 
 mod sources;
 mod sqlite;
@@ -56,21 +61,47 @@ use self::sources::Source;
 use self::table::UrlTable;
 use self::variables::Variables;
 
-/// What the importers add to the program.
+/// The command that this crate adds to the `quorate` program.
 pub const CAPABILITY: Capability =
     Capability { commands: &[IMPORT], listed_before: "config check", groups: &[], daemon: None };
 
-/// The name of a tool, whether a file is its own, and its converter.
-type Tool = (&'static str, fn(&Foreign) -> bool, fn(&mut Foreign, &mut Conversion));
+/// A monitoring tool whose configuration can be imported.
+struct Tool {
+    name: &'static str,
+    /// Whether a parsed file is a configuration of this tool.
+    is_recognized: fn(&Foreign) -> bool,
+    convert: fn(&mut Foreign, &mut Conversion),
+}
 
-/// The first that recognizes a file gets it: Prometheus has a key of gatus, and healthchecks.io one
-/// of QUptime.
+impl Tool {
+    /// Returns the first of `TOOLS` that recognizes the parsed `file`.
+    fn of(file: &Foreign) -> Option<&'static Self> {
+        TOOLS.iter().find(|tool| (tool.is_recognized)(file))
+    }
+
+    /// Whether the tool replaces environment variables in a file before it parses the file.
+    fn expands_variables(&self) -> bool {
+        self.name == "gatus"
+    }
+}
+
+/// The supported tools. A file is converted by the first tool that recognizes it, so the order
+/// matters. Blackbox exporter must precede gatus, because a prometheus.yml can also have the key
+/// `alerting`. healthchecks.io must precede QUptime, because both use the key `checks`.
 const TOOLS: [Tool; 5] = [
-    ("uptime-kuma", kuma::is_recognized, kuma::convert),
-    ("blackbox exporter", blackbox::is_recognized, blackbox::convert),
-    ("gatus", gatus::is_recognized, gatus::convert),
-    ("healthchecks.io", healthchecks::is_recognized, healthchecks::convert),
-    ("QUptime", quptime::is_recognized, quptime::convert),
+    Tool { name: "uptime-kuma", is_recognized: kuma::is_recognized, convert: kuma::convert },
+    Tool {
+        name: "blackbox exporter",
+        is_recognized: blackbox::is_recognized,
+        convert: blackbox::convert,
+    },
+    Tool { name: "gatus", is_recognized: gatus::is_recognized, convert: gatus::convert },
+    Tool {
+        name: "healthchecks.io",
+        is_recognized: healthchecks::is_recognized,
+        convert: healthchecks::convert,
+    },
+    Tool { name: "QUptime", is_recognized: quptime::is_recognized, convert: quptime::convert },
 ];
 
 pub(crate) const IMPORT: CommandSpec = CommandSpec {
@@ -115,14 +146,18 @@ fn parse(args: &mut Args) -> Parsed {
     action(move |paths, console| import(&files, flags.map(|flags| (flags, paths)), console))
 }
 
-/// Where the result is added; none if it is only printed.
+/// The flags and paths with which `--apply` adds the result to the cluster, or `None` if the result
+/// is only printed.
 type Destination<'a> = Option<(ApplyFlags, &'a Paths)>;
 
+/// Runs `quorate import`. A keepalived.conf is converted into services. A file in quorate's own
+/// format is added unchanged. All other `files` are converted into checks and contacts.
 fn import(files: &[OsString], to: Destination<'_>, console: &mut Console<'_>) -> Outcome {
     match &sources::read_all(files, console)?[..] {
         [only] if keepalived::is_recognized(&only.text) => {
             import_services(&only.path, &only.text, to, console)
         }
+        // The file already has checks and contacts in quorate's own format.
         [only] if fragment::is_fragment(&only.text) => {
             let name = input::name_of(&only.path);
             let why = format!("{name} needs no conversion: add it with --apply");
@@ -136,25 +171,38 @@ fn import(files: &[OsString], to: Destination<'_>, console: &mut Console<'_>) ->
     }
 }
 
+/// Converts the keepalived.conf at `file`, whose content is `text`, and prints or adds its
+/// services.
 fn import_services(
     file: &Path,
     text: &str,
     to: Destination<'_>,
     console: &mut Console<'_>,
 ) -> Outcome {
+    // keepalived compares its conditional `@NAME` lines with the host name without the domain.
     let host = input::read(Path::new("/proc/sys/kernel/hostname"))?;
     let host = host.trim().split('.').next().unwrap_or_default();
+
     let mut read_included =
         |path: &Path| sources::read(path, console).map_err(|error| error.message);
     let imported = keepalived::convert(text, file, host, &mut read_included)
         .map_err(|why| Failure::new(Exit::BadData, why))?;
+
     if to.is_none() {
         console.print(&imported.text)?;
     }
-    imported.notes.iter().for_each(|note| console.note(&one_line(note, NOTE_BYTES_MAX)));
-    to.map_or(Ok(Exit::Done), |(flags, paths)| flags.add_services(paths, &imported, console))
+    for note in &imported.notes {
+        console.note(&one_line(note, NOTE_BYTES_MAX));
+    }
+
+    match to {
+        Some((flags, paths)) => flags.add_services(paths, &imported, console),
+        None => Ok(Exit::Done),
+    }
 }
 
+/// Converts `sources` into checks and contacts, and prints or adds them. `name` names the files in
+/// error messages.
 fn import_checks(
     name: &str,
     sources: &[Source],
@@ -166,10 +214,12 @@ fn import_checks(
     let tool = convert(name, sources, &mut conversion, console)?;
     let lines = conversion.lines().map_err(|why| bad(&why))?;
     let summary = conversion.summary(tool);
+
     if let Some((flags, paths)) = to {
         console.note(&summary);
         return flags.add_checks(&paths.socket, &lines, "the converted file", console);
     }
+
     console.print(&format!("# {summary}\n{lines}"))?;
     console.note(&format!("{summary} Review the output, and add it with --apply."));
     if masks::has_secrets(&lines) {
@@ -178,55 +228,93 @@ fn import_checks(
     Ok(Exit::Done)
 }
 
-/// Converts `sources` as one configuration, reports the notes, and returns the name of the tool.
+/// The files of one import, sorted by what they contain.
+#[derive(Default)]
+struct SortedSources<'a> {
+    /// The tool that has recognized a file. All recognized files must belong to the same tool.
+    tool: Option<&'static Tool>,
+    /// The top-level entries of the files that `tool` has recognized.
+    root: Foreign,
+    /// The top-level entries of the YAML or JSON files that no tool recognizes.
+    unrecognized: Vec<Foreign>,
+    /// The texts that are lists of URLs, each with its layout if it is a table.
+    url_lists: Vec<(&'a str, Option<UrlTable<'a>>)>,
+    /// The environment variables that were expanded in the files.
+    variables: Variables,
+}
+
+impl<'a> SortedSources<'a> {
+    /// Parses `source`, and adds it to `url_lists`, `unrecognized` or `root`. Returns the reason if
+    /// the file is invalid, or belongs to another tool than the earlier files.
+    fn add(
+        &mut self,
+        source: &'a Source,
+        conversion: &mut Conversion,
+        console: &mut Console<'_>,
+    ) -> Result<(), String> {
+        let text = source.text.as_str();
+        let as_written = Foreign::parse(text);
+        let tool_as_written = as_written.as_ref().ok().and_then(Tool::of);
+        if tool_as_written.is_none() {
+            let table = UrlTable::find(text);
+            if table.is_some() || urls::is_recognized(text) {
+                self.url_lists.push((text, table));
+                return Ok(());
+            }
+        }
+
+        // Expand environment variables if the file's tool does so, or if no tool recognizes the
+        // unexpanded file. An unrecognized file may be a gatus file that is valid YAML only after
+        // the expansion.
+        let needs_expansion =
+            tool_as_written.is_none_or(Tool::expands_variables) && text.contains('$');
+        let parsed =
+            if needs_expansion { Foreign::parse(&self.variables.expand(text)) } else { as_written };
+        let mut file = parsed.map_err(|why| format!("not YAML or JSON: {why}"))?;
+
+        let Some(tool) = Tool::of(&file) else {
+            self.unrecognized.append(&mut file.children);
+            return Ok(());
+        };
+        if let Some(Tool { name: other, .. }) = self.tool
+            && *other != tool.name
+        {
+            return Err(format!("it is of {}, not of {other}: import them one by one", tool.name));
+        }
+        self.tool = Some(tool);
+
+        // A prometheus.yml may name further files that list its targets.
+        blackbox::read_targets(&mut file, &source.path, conversion, console);
+        self.root.children.append(&mut file.children);
+        Ok(())
+    }
+}
+
+/// Converts all `sources` together as one configuration, prints the notes, and returns the name of
+/// the tool that they belong to.
 fn convert(
     name: &str,
     sources: &[Source],
     conversion: &mut Conversion,
     console: &mut Console<'_>,
 ) -> Result<&'static str, Failure> {
-    let tool_of = |file: &Foreign| TOOLS.iter().find(|(_, is_own, _)| is_own(file));
-    let mut root = Foreign::default();
-    let mut variables = Variables::default();
-    let mut found = None;
-    let mut lists = Vec::new();
-    let mut others = Vec::new();
-    for Source { path, text } in sources {
-        let bad =
-            |why: &str| Failure::new(Exit::BadData, format!("{}: {why}", input::name_of(path)));
-        let mut parsed = Foreign::parse(text);
-        let own = parsed.as_ref().ok().and_then(tool_of);
-        if own.is_none() {
-            let table = UrlTable::find(text);
-            if table.is_some() || urls::is_recognized(text) {
-                lists.push((text, table));
-                continue;
-            }
-        }
-        // A variable can be all that keeps a file of gatus from being YAML.
-        if own.is_none_or(|tool| tool.0 == "gatus") && text.contains('$') {
-            parsed = Foreign::parse(&variables.expand(text));
-        }
-        let mut file = parsed.map_err(|why| bad(&format!("not YAML or JSON: {why}")))?;
-        let Some(tool) = tool_of(&file) else {
-            others.append(&mut file.children);
-            continue;
-        };
-        if let Some((other, ..)) = found.replace(tool).filter(|other| other.0 != tool.0) {
-            return Err(bad(&format!(
-                "it is of {}, not of {other}: import them one by one",
-                tool.0
-            )));
-        }
-        blackbox::read_targets(&mut file, path, conversion, console);
-        root.children.append(&mut file.children);
+    let mut sorted = SortedSources::default();
+    for source in sources {
+        sorted.add(source, conversion, console).map_err(|why| {
+            Failure::new(Exit::BadData, format!("{}: {why}", input::name_of(&source.path)))
+        })?;
     }
-    // A file of gatus with only `maintenance` belongs to the rest. Lists are files of targets.
-    root.children.extend(others.into_iter().filter(|it| !it.key.is_empty()));
+    let SortedSources { tool: found_tool, mut root, unrecognized, url_lists, variables } = sorted;
+
+    // Also merge in the top-level entries of the files that no tool recognized, such as a gatus
+    // file that has only `maintenance`. Skip entries without a key. They come from a file that is a
+    // plain list, such as a list of Prometheus targets.
+    root.children.extend(unrecognized.into_iter().filter(|it| !it.key.is_empty()));
     root.coalesce();
-    match found {
-        Some((_, _, convert)) => convert(&mut root, conversion),
-        None if lists.is_empty() => {
+
+    match found_tool {
+        Some(tool) => (tool.convert)(&mut root, conversion),
+        None if url_lists.is_empty() => {
             let message = format!(
                 "{name}: this is not a keepalived.conf, a list of URLs, or the configuration of \
                  uptime-kuma, gatus, healthchecks.io, blackbox exporter or QUptime; see \
@@ -236,19 +324,23 @@ fn convert(
         }
         None => {}
     }
-    for (text, table) in lists {
+
+    for (text, table) in url_lists {
         match table {
             Some(table) => table.convert(conversion),
             None => urls::convert(text, conversion),
         }
     }
+
     let unread = root.unread();
     if !unread.is_empty() {
-        conversion.lose(&unread.join(", "));
+        conversion.note_lost(&unread.join(", "));
     }
-    let notes = conversion.notes.lines().map(|note| variables.hidden_in(&note));
+
+    // A note may quote the file, so hide the values of environment variables in it.
+    let notes = conversion.notes.lines().map(|note| variables.redact_values(&note));
     for note in notes.chain(variables.note()) {
         console.note(&one_line(&note, NOTE_BYTES_MAX));
     }
-    Ok(found.map_or("a list of URLs", |tool| tool.0))
+    Ok(found_tool.map_or("a list of URLs", |tool| tool.name))
 }

@@ -1,7 +1,8 @@
-//! The reports of monitoring, as `--json` and HTTP give them. Times are RFC 3339 in
-//! UTC, in whole seconds.
+//! The monitoring reports that `--json` and the HTTP API return. Times are in RFC 3339 format, in
+//! UTC and in whole seconds.
 //!
-//! A state, an outcome or a severity is a [`Word`], so that one of a later release passes through.
+//! States, outcomes and severities are wrapped in [`Word`], so that an unknown value from a later
+//! release is passed through unchanged.
 
 use quorate_alerting::config::Severity;
 use quorate_alerting::observation::ProbeOutcome;
@@ -10,18 +11,19 @@ use quorate_config::vocabulary;
 use quorate_config::wire::words::{Vocabulary, Word};
 use serde::{Deserialize, Serialize};
 
-/// `quorate checks --json`: all checks, as the queried node sees them.
+/// The output of `quorate check list --json`: all checks, as the queried node sees them.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChecksReport {
     /// Always 1.
     pub schema: u32,
-    /// The master, which judges and alerts; null if there is none, or if the queried node does not
-    /// get its commits.
+    /// The master, which decides the states and sends the alerts. Null if there is no master, or if
+    /// the queried node does not receive its commits.
     pub master: Option<String>,
-    /// The checks in the order of the document; one with `on: each` once for each of its nodes.
+    /// The checks in the order of cluster.yaml. A check with `on: each` appears once for each of
+    /// its nodes.
     pub checks: Vec<CheckReport>,
-    /// The nodes whose own network is down; their probes do not count.
+    /// The nodes whose own network is down. Their probes do not count.
     pub isolated: Vec<String>,
 }
 
@@ -29,191 +31,204 @@ pub struct ChecksReport {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckReport {
-    /// Its name.
+    /// The name of the check.
     pub name: String,
-    /// With `on: each`: the node that this state is about; else null.
+    /// For a check with `on: each`, the node that this state refers to. Otherwise null.
     pub node: Option<String>,
-    /// `http`, `tcp`, `udp`, `ping`, `tls`, `dns`, `domain`, `command`, `process`, `unit` or `beat`.
+    /// The kind of the check: `http`, `tcp`, `udp`, `ping`, `tls`, `dns`, `domain`, `command`,
+    /// `process`, `unit` or `beat`.
     pub kind: String,
-    /// What it probes, without secrets.
+    /// The target that the check probes, with secrets removed.
     pub target: String,
-    /// Its group; null if it has none.
+    /// The group of the check, or null.
     pub group: Option<String>,
-    /// `up`, `warning`, `partly`, `down`, `unreachable`, `paused` or `unknown`. Without a master
-    /// every check that is not paused is `unknown`.
+    /// The state: `up`, `warning`, `partly`, `down`, `unreachable`, `paused` or `unknown`. Without
+    /// a master, every check that is not paused is `unknown`.
     pub state: Word<ReportedState>,
-    /// Without a master: the state that the last one recorded; else null.
+    /// While there is no master, the state that the last master recorded. Otherwise null.
     pub last_state: Option<Word<ReportedState>>,
-    /// Since when it has that state; null without a master, and before the first verdict.
+    /// When the check entered its current state. Null without a master, and before the first
+    /// verdict.
     pub since: Option<String>,
-    /// How long it has had that state; null if `since` is.
+    /// How long the check has been in its current state. Null if `since` is null.
     pub since_ms: Option<u64>,
-    /// Why it is not up, in one line; null if there is nothing to report.
+    /// Why the check is not up, in one line. Null if there is nothing to report.
     pub reason: Option<String>,
-    /// Its share of the monitored time of the last 24 hours in which it was up; null if none.
+    /// The uptime over the last 24 hours, in parts per million of the monitored time. Null if the
+    /// check was not monitored.
     pub uptime_24h_ppm: Option<u64>,
-    /// The same for 30 days.
+    /// The uptime over the last 30 days, in parts per million of the monitored time. Null if the
+    /// check was not monitored.
     pub uptime_30d_ppm: Option<u64>,
-    /// The mean latency at the nodes that see it up; null if none does.
+    /// The mean latency measured by the nodes that see the target up. Null if no node does.
     pub latency_us: Option<u64>,
-    /// The nodes that see it up.
+    /// The nodes that see the target up.
     pub up_at: Vec<String>,
-    /// Those among them that warn.
+    /// The nodes in `up_at` that report a warning.
     #[serde(default)]
     pub warning_at: Vec<String>,
-    /// The nodes that see it down.
+    /// The nodes that see the target down.
     pub down_at: Vec<String>,
-    /// Its other nodes: they have no current result, cannot run the probe, are isolated, or have
-    /// never reached the target.
+    /// The check's nodes that are in neither `up_at` nor `down_at`. Such a node has no current
+    /// result, cannot run the probe, is isolated, or has never reached the target.
     pub unknown_at: Vec<String>,
-    /// The number of its open outage, or else of its open warning; null if there is none.
+    /// The number of the check's open incident, or null. If both an outage and a warning are open,
+    /// this is the outage.
     pub incident: Option<u64>,
-    /// Whether that incident is acknowledged.
+    /// Whether the open incident is acknowledged.
     pub acknowledged: bool,
-    /// Whether it keeps changing between up and down.
+    /// Whether the check keeps changing between up and down.
     pub flapping: bool,
-    /// The end of the silence or maintenance window that covers it; null if none does.
+    /// The end of the silence or maintenance window that currently covers the check, or null.
     pub silenced_until: Option<String>,
-    /// Whether it is under planned work, which counts as neither up nor down.
+    /// Whether the check is under planned work. Such time counts as neither up nor down.
     #[serde(default)]
     pub planned: bool,
-    /// The severity of its outages: `critical`, `error`, `warning` or `info`.
+    /// The severity of the check's outages: `critical`, `error`, `warning` or `info`.
     #[serde(default)]
     pub severity: Word<ReportedSeverity>,
-    /// Its description; null if it has none.
+    /// The description of the check, or null.
     pub description: Option<String>,
-    /// The URL of its runbook; null if it has none.
+    /// The URL of the check's runbook, or null.
     pub runbook: Option<String>,
-    /// The earliest `certificate_expires` in the current results of its nodes; null if none has one.
+    /// The earliest certificate expiry in the current results of the check's nodes. Null if no
+    /// result has one.
     pub certificate_expires: Option<String>,
 }
 
-/// `quorate checks NAME --json`: one check in full.
+/// The output of `quorate check show NAME --json`: the details of one check.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckDetailReport {
     /// Always 1.
     pub schema: u32,
-    /// The master, which judges and alerts; null if there is none, or if the queried node does not
-    /// get its commits.
+    /// The master, which decides the states and sends the alerts. Null if there is no master, or if
+    /// the queried node does not receive its commits.
     pub master: Option<String>,
-    /// Its state; with `on: each`, one for each of its nodes.
+    /// The state of the check. A check with `on: each` has one entry for each of its nodes.
     pub states: Vec<CheckReport>,
-    /// The interval between the probes of one node, or between beats.
+    /// The interval between two probes by the same node, or between two beats.
     pub every_ms: u64,
-    /// Its contacts, without those that are paused.
+    /// The contacts that the check alerts, except for paused ones.
     pub notify: Vec<String>,
-    /// The checks that it depends on.
+    /// The checks that this check depends on.
     pub needs: Vec<String>,
-    /// Its last recorded beat; of frequent beats one in ten minutes is recorded. Else null.
+    /// The time of the last recorded beat, or null. If beats are frequent, only one beat every ten
+    /// minutes is recorded.
     pub last_beat: Option<String>,
-    /// The cron schedule and time zone of a beat; null if it has a period.
+    /// The cron schedule and time zone of a beat check. Null if the check has a fixed period
+    /// instead.
     #[serde(default)]
     pub schedule: Option<String>,
-    /// The recorded start of its job, until that has a result. Else null.
+    /// When the job reported its start, as long as it has not reported a result. Otherwise null.
     #[serde(default)]
     pub started: Option<String>,
-    /// The last recorded line that its job has logged since its last start. Else null.
+    /// The last recorded log line of the job since its last start, or null.
     #[serde(default)]
     pub log: Option<String>,
-    /// The latest result of each of its nodes.
+    /// The latest result from each of the check's nodes.
     pub probes: Vec<ProbeReport>,
-    /// The latest failure that a node has reported to the running daemon; null if there is none.
+    /// The latest failure that any node has reported since the queried daemon started, or null.
     pub last_failure: Option<ProbeReport>,
-    /// Its open and recent incidents, the newest first.
+    /// The open and recent incidents of the check, newest first.
     pub incidents: Vec<IncidentReport>,
 }
 
-/// What one node found when it probed a check.
+/// The result of one node's probe of a check.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProbeReport {
-    /// The node.
+    /// The node that made the probe.
     pub node: String,
-    /// `up`, `warning`, `down`, `error` if the probe could not run, or `unknown` without a current
-    /// result.
+    /// The outcome: `up`, `warning` or `down`. It is `error` if the probe could not run, and
+    /// `unknown` if the node has no current result.
     pub outcome: Word<ReportedOutcome>,
-    /// Since when the node has found that; null for `unknown`, and for a single probe.
+    /// Since when the node has been getting this outcome. Null for `unknown`, and for an on-demand
+    /// probe.
     pub since: Option<String>,
     /// The result in one line.
     pub reason: String,
-    /// How long the target took; null for `error` and `unknown`.
+    /// How long the target took to respond. Null for `error` and `unknown`.
     pub latency_us: Option<u64>,
-    /// The request and the response of a failure, in several lines; else empty.
+    /// For a failure, the request and the response, in several lines. Otherwise empty.
     pub detail: String,
-    /// When the accepted chain of certificates expires, or the first of several after redirects.
-    /// Null without TLS, for a refused chain, and from a node before 0.10.
+    /// When the accepted certificate chain expires. If redirects led to several chains, this is the
+    /// earliest expiry. Null without TLS, for a rejected chain, and if the node runs a release
+    /// before 0.10.
     pub certificate_expires: Option<String>,
 }
 
-/// A single probe from all nodes of a check, `quorate check --now --json`: one object per line.
+/// The results of probing one check from all of its nodes. `quorate check test --json` prints one
+/// such object per line.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProbesReport {
     /// Always 1.
     pub schema: u32,
-    /// The check.
+    /// The name of the check.
     pub check: String,
-    /// The result of each of its nodes; none for a beat.
+    /// The result from each of the check's nodes. Empty for a beat check.
     pub probes: Vec<ProbeReport>,
 }
 
-/// `quorate incidents --json`: incidents, silences and notes.
+/// The output of `quorate incidents --json`: incidents, silences and notes.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IncidentsReport {
     /// Always 1.
     pub schema: u32,
-    /// The master; null if the queried node knows of none. All else may then be out of date.
+    /// The master, or null if the queried node knows of none. Without a master, the other fields
+    /// may be outdated.
     pub master: Option<String>,
-    /// The open incidents, then ended ones; of each the newest first.
+    /// The open incidents, followed by the ended ones. Both groups are sorted newest first.
     pub incidents: Vec<IncidentReport>,
-    /// The silences of `quorate silence` that are in force.
+    /// The active silences that were set with `quorate silence`.
     pub silences: Vec<SilenceReport>,
-    /// The notes of `quorate note`, the newest first.
+    /// The notes that were added with `quorate note`, newest first.
     pub notes: Vec<NoteReport>,
 }
 
-/// One outage or warning of a check, or a time in which nothing could be delivered to a contact.
+/// One incident, such as an outage or a warning of a check, or a period in which no message could
+/// be delivered to a contact.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IncidentReport {
-    /// Its number within the cluster.
+    /// The number of the incident, which is unique within the cluster.
     pub number: u64,
-    /// Its key, as contacts get it.
+    /// The key that identifies the incident in messages to contacts.
     pub key: String,
-    /// What was down: `CHECK`, `CHECK on NODE` or `contact CONTACT`.
+    /// The subject of the incident, such as `CHECK`, `CHECK on NODE` or `contact CONTACT`.
     pub subject: String,
-    /// The check; null for a contact.
+    /// The name of the check. Null if the incident is not about a check.
     pub check: Option<String>,
-    /// When it began.
+    /// When the incident began.
     pub since: String,
-    /// When it ended; null while it is open.
+    /// When the incident ended. Null while it is open.
     pub ended: Option<String>,
-    /// Its duration, up to now while it is open.
+    /// The duration of the incident. For an open incident, this is the duration so far.
     pub lasted_ms: u64,
-    /// Why it began, in one line.
+    /// Why the incident began, in one line.
     pub reason: String,
-    /// The nodes that saw it begin.
+    /// The nodes that observed the failure when the incident began.
     pub seen_by: Vec<String>,
-    /// Whether it ended because its subject was removed or paused.
+    /// Whether the incident ended because its subject was removed or paused.
     pub withdrawn: bool,
-    /// Whether its subject keeps changing between up and down.
+    /// Whether the subject keeps changing between up and down.
     pub flapping: bool,
-    /// Whether it is a warning, and no outage.
+    /// Whether the incident is a warning rather than an outage.
     #[serde(default)]
     pub warning: bool,
-    /// `critical`, `error`, `warning` or `info`.
+    /// The severity: `critical`, `error`, `warning` or `info`.
     #[serde(default)]
     pub severity: Word<ReportedSeverity>,
-    /// Whether it began during planned work, and has not outlasted that.
+    /// Whether the incident began during planned work, and has not lasted beyond it.
     #[serde(default)]
     pub planned: bool,
-    /// USER@NODE: who acknowledged it; null if it is not acknowledged.
+    /// Who acknowledged the incident, as USER@NODE. Null if it is not acknowledged.
     pub acknowledged_by: Option<String>,
-    /// When that was; null if it is not acknowledged.
+    /// When the incident was acknowledged, or null.
     pub acknowledged_at: Option<String>,
-    /// The last notice for each contact.
+    /// The last notice about this incident for each contact.
     pub notices: Vec<NoticeReport>,
 }
 
@@ -221,27 +236,29 @@ pub struct IncidentReport {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NoticeReport {
-    /// The contact.
+    /// The name of the contact.
     pub contact: String,
-    /// `down`, `still-down` or `up`.
+    /// What the notice reports: `down`, `still-down`, `acknowledged` or `up`.
     pub state: Word<NoticeState>,
-    /// `delivered`, `partly-delivered` (not to every mail address), `due` or `given-up`.
+    /// The delivery status: `delivered`, `partly-delivered` (some mail addresses were not reached),
+    /// `due` or `given-up`.
     pub delivery: Word<NoticeDelivery>,
-    /// When it was delivered or given up, or since when it is due.
+    /// When the notice was delivered or given up. For a notice that is still due, when it became
+    /// due.
     pub time: String,
-    /// When the first alert was delivered, if this is a later notice; null if that is not known.
+    /// For a follow-up notice, when the first alert was delivered. Null if that is unknown.
     pub alerted: Option<String>,
 }
 
-/// A time without messages.
+/// A silence, which is a period in which no alerts are sent.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SilenceReport {
-    /// The check; null for all checks.
+    /// The silenced check. Null if all checks are silenced.
     pub check: Option<String>,
-    /// When it ends.
+    /// When the silence ends.
     pub until: String,
-    /// USER@NODE: who asked for it.
+    /// Who set the silence, as USER@NODE.
     pub by: String,
 }
 
@@ -249,17 +266,17 @@ pub struct SilenceReport {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NoteReport {
-    /// Its number, for `quorate note --remove`.
+    /// The number of the note, for `quorate note --remove`.
     pub number: u64,
-    /// The check that it is about; null if it is about none.
+    /// The check that the note is about. Null for a general note.
     pub check: Option<String>,
-    /// When it was written.
+    /// When the note was written.
     pub time: String,
-    /// The text.
+    /// The text of the note.
     pub text: String,
 }
 
-/// `quorate report --json`: the uptime of all checks in one period.
+/// The output of `quorate report --json`: the uptime of all checks in one period.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UptimesReport {
@@ -267,62 +284,63 @@ pub struct UptimesReport {
     pub schema: u32,
     /// The start of the period.
     pub from: String,
-    /// Its end, or now if that is earlier.
+    /// The end of the period, or the current time if the period is not over yet.
     pub until: String,
-    /// The checks in the order of the document; one with `on: each` once for each of its nodes.
+    /// The checks in the order of cluster.yaml. A check with `on: each` appears once for each of
+    /// its nodes.
     pub checks: Vec<UptimeReport>,
 }
 
-/// The uptime of one check. Planned work, and time in which it was not monitored, count as neither
-/// up nor down.
+/// The uptime of one check. Planned work, and time in which the check was not monitored, count as
+/// neither up nor down.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UptimeReport {
-    /// Its name.
+    /// The name of the check.
     pub name: String,
-    /// With `on: each`: the node that these figures are about; else null.
+    /// For a check with `on: each`, the node that these figures refer to. Otherwise null.
     pub node: Option<String>,
-    /// The share of the monitored time in which it was up; null if it was not monitored.
+    /// The uptime, in parts per million of the monitored time. Null if the check was not monitored.
     pub uptime_ppm: Option<u64>,
-    /// How long it was up.
+    /// How long the check was up.
     pub up_ms: u64,
-    /// How long it was down.
+    /// How long the check was down.
     pub down_ms: u64,
-    /// The number of its outages that were open during the period, without planned ones.
+    /// The number of unplanned outages that were open at some time during the period.
     pub incidents: usize,
-    /// The same for its warnings.
+    /// The number of unplanned warnings that were open at some time during the period.
     #[serde(default)]
     pub warnings: usize,
-    /// Its mean latency; null if none was measured.
+    /// The mean latency. Null if none was measured.
     pub latency_us: Option<u64>,
 }
 
-/// The outcome of `quorate ack`, `silence`, `beat` and `note`, or of one message of `notify test`
-/// and `checks --rehearse`: one object per line.
+/// The outcome of `quorate ack`, `silence`, `beat` or `note`, or of one message sent by `contact
+/// test` or `check show --rehearse`. These commands print one object per line.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ActionReport {
     /// Always 1.
     pub schema: u32,
-    /// `done`, `failed`, or `unknown` if it may or may not have been done.
+    /// The outcome: `done`, `failed`, or `unknown` if the action may or may not have taken effect.
     pub outcome: Word<ActionOutcome>,
-    /// The contact of a message; else null.
+    /// The contact that a message was sent to. Null if the command sends no message.
     pub contact: Option<String>,
     /// What happened, and what to do about it.
     pub message: String,
 }
 
-/// `/uptime` over HTTP: the history of checks.
+/// The response of the HTTP endpoint `/uptime`: the uptime history of checks.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UptimeSeriesReport {
     /// Always 1.
     pub schema: u32,
-    /// The time, which lies within the last sample of each series.
+    /// The current time, which lies within the last sample of each series.
     pub time: String,
-    /// The length of a sample: a minute, an hour, or a day in UTC.
+    /// The length of one sample: a minute, an hour, or a day in UTC.
     pub step_ms: u64,
-    /// The checks by name; one with `on: each` once for each of its nodes.
+    /// The checks, sorted by name. A check with `on: each` appears once for each of its nodes.
     pub checks: Vec<CheckSeriesReport>,
 }
 
@@ -330,19 +348,21 @@ pub struct UptimeSeriesReport {
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckSeriesReport {
-    /// Its name.
+    /// The name of the check.
     pub name: String,
-    /// With `on: each`: the node; else null.
+    /// For a check with `on: each`, the node that this series refers to. Otherwise null.
     pub node: Option<String>,
-    /// The mean latency in each sample, or null; empty unless the request names this check.
+    /// The mean latency in each sample, or null where none was measured. The list is empty unless
+    /// the request names this check in the parameter `check`.
     pub latency_us: Vec<Option<u64>>,
-    /// The share of the monitored time in which it was up; null if there was none.
+    /// The uptime over the whole series, in parts per million of the monitored time. Null if the
+    /// check was not monitored.
     pub uptime_ppm: Option<u64>,
-    /// The downtime in each sample; null if it was not monitored.
+    /// The downtime in each sample, or null where the check was not monitored.
     pub down_ms: Vec<Option<u32>>,
 }
 
-/// `/public/status.json` over HTTP: what the public page shows.
+/// The response of the HTTP endpoint `/public/status.json`: the content of the public page.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PublicStatusReport {
@@ -354,13 +374,14 @@ pub struct PublicStatusReport {
     pub title: String,
     /// The most serious state of any check.
     pub state: Word<PublicState>,
-    /// That state as a sentence.
+    /// The overall state as a sentence.
     pub headline: String,
-    /// The public checks, in the order of the document.
+    /// The public checks, in the order of cluster.yaml.
     pub checks: Vec<PublicCheckReport>,
-    /// Their open incidents, then ended ones; of each the newest first.
+    /// The open incidents of the public checks, followed by the ended ones. Both groups are sorted
+    /// newest first.
     pub incidents: Vec<PublicIncidentReport>,
-    /// The notes on them and the general ones, the newest first.
+    /// The general notes and the notes about public checks, newest first.
     pub notes: Vec<NoteReport>,
 }
 
@@ -368,23 +389,29 @@ pub struct PublicStatusReport {
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PublicCheckReport {
-    /// Its name.
+    /// The name of the check.
     pub name: String,
-    /// Its group; null if it has none.
+    /// The group of the check, or null.
     pub group: Option<String>,
-    /// `down`, `degraded`, `unknown`, `maintenance`, `up` or `paused`.
+    /// The state: `down`, `degraded`, `unknown`, `maintenance`, `up` or `paused`.
     pub state: Word<PublicState>,
-    /// The start of its current maintenance window, or of one within a week; else null.
+    /// The start of the check's current maintenance window, or of its next one within a week.
+    /// Otherwise null.
     pub maintenance_from: Option<String>,
-    /// The end of that window, or of the silence under which it is now; else null.
+    /// The end of the maintenance window that begins at `maintenance_from`, or of the silence that
+    /// currently covers the check. Null if there is neither.
     pub maintenance_until: Option<String>,
-    /// The share of the monitored time of 90 days in which it was up; null if there was none.
+    /// The uptime over the last 90 days, in parts per million of the monitored time. Null if the
+    /// check was not monitored.
     pub uptime_ppm: Option<u64>,
-    /// The downtime on each of these days in UTC, today last; null if it was not monitored.
+    /// The downtime on each of the last 90 days in UTC, ending with today. An entry is null if the
+    /// check was not monitored on that day.
     pub down_ms: Vec<Option<u32>>,
-    /// The same for the rest of the year before them, from its first monitored day on.
+    /// The downtime on each day that precedes the 90 days of `down_ms`, oldest first. The list
+    /// starts on the first day on which the check was monitored, but at most a year ago.
     pub earlier_down_ms: Vec<Option<u32>>,
-    /// The share of the monitored time of 365 days in which it was up; null if there was none.
+    /// The uptime over the last 365 days, in parts per million of the monitored time. Null if the
+    /// check was not monitored.
     pub year_uptime_ppm: Option<u64>,
 }
 
@@ -392,13 +419,13 @@ pub struct PublicCheckReport {
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PublicIncidentReport {
-    /// Its number.
+    /// The number of the incident.
     pub number: u64,
-    /// Its check.
+    /// The name of the affected check.
     pub check: String,
-    /// When it began.
+    /// When the incident began.
     pub since: String,
-    /// When it ended; null while it is open.
+    /// When the incident ended. Null while it is open.
     pub ended: Option<String>,
     /// `down` for an outage, `degraded` for a warning.
     pub state: Word<PublicState>,
@@ -432,7 +459,7 @@ impl From<CheckState> for ReportedState {
 }
 
 vocabulary! {
-    /// The outcome of a probe. It is unknown if the node has no current result.
+    /// The outcome of a probe. It is `unknown` if the node has no current result.
     enum ReportedOutcome {
         Up = "up",
         Warning = "warning",
@@ -496,7 +523,8 @@ impl From<NoticeKind> for NoticeState {
 }
 
 impl NoticeState {
-    /// What people read if the incident is only a warning.
+    /// Returns the word that is displayed for this state when the incident is a warning rather than
+    /// an outage.
     pub(crate) fn word_for_warning(self) -> &'static str {
         match self {
             Self::Down => "warning",
@@ -517,7 +545,7 @@ vocabulary! {
 }
 
 vocabulary! {
-    /// How a command or a test message has ended.
+    /// The outcome of a command or of a test message.
     enum ActionOutcome {
         Done = "done",
         Failed = "failed",
@@ -526,7 +554,7 @@ vocabulary! {
 }
 
 vocabulary! {
-    /// The state of a public check, from the least to the most serious.
+    /// The state of a public check. The values are ordered from the least to the most serious.
     #[derive(PartialOrd, Ord)]
     enum PublicState {
         Paused = "paused",

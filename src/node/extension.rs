@@ -1,5 +1,7 @@
-//! What the full build adds to a node: monitoring, and the web interface. The node calls them only
-//! through [`Extension`]. The small build starts none.
+//! The interface for the optional parts of the daemon: monitoring and the web interface.
+//!
+//! The daemon calls these parts only through [`Extension`]. They exist only in the full build; the
+//! small build starts no extensions.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -29,16 +31,17 @@ use crate::control::Control;
 use crate::core::driver::Driver;
 use crate::peer_requests::PeerRequests;
 
-/// An extension that is not running yet.
+/// The entry points of an extension that has not been started yet.
 #[derive(Clone, Copy, Debug)]
 pub struct ExtensionSpec {
-    /// Starts it, and registers its requests between nodes.
+    /// Starts the extension, and registers its handlers for requests from other nodes.
     pub start: fn(&ExtensionContext<'_>) -> Arc<dyn Extension>,
-    /// What the machine of a node lacks for a valid cluster.yaml. It needs no daemon.
+    /// Takes a node's settings and the text of a valid cluster.yaml, and lists what this machine
+    /// lacks to run that configuration. It works without a running daemon.
     pub inspect: fn(&NodeSettings, &str) -> Vec<String>,
 }
 
-/// The parts of the node that exist when an extension starts.
+/// The parts of the daemon that an extension can use when it starts.
 #[derive(Clone, Copy)]
 pub struct ExtensionContext<'a> {
     pub driver: &'a Arc<Driver>,
@@ -51,7 +54,7 @@ pub struct ExtensionContext<'a> {
 }
 
 impl ExtensionContext<'_> {
-    /// The earlier extension of that type.
+    /// Returns the extension of type `T`, if it has been started already.
     pub fn find<T: Extension>(&self) -> Option<Arc<T>> {
         self.earlier.iter().find_map(|extension| {
             let extension: Arc<dyn Any + Send + Sync> = Arc::<dyn Extension>::clone(extension);
@@ -62,98 +65,117 @@ impl ExtensionContext<'_> {
 
 /// A running extension. Every method does nothing by default.
 pub trait Extension: Any + Debug + Send + Sync {
-    /// Opens its own listeners, once the node can answer clients.
+    /// Opens the extension's own listeners. This is called once the daemon can answer clients.
     fn listen(self: Arc<Self>, _: &Arc<Control>) -> io::Result<()> {
         Ok(())
     }
 
-    /// Decodes a control request, if it is one of this extension.
+    /// Decodes a control request. Returns `None` if the request is not meant for this extension,
+    /// and an error if it is meant for this extension but is malformed.
     fn decode(self: Arc<Self>, _: &Request) -> Option<serde_json::Result<ExtensionCall>> {
         None
     }
 
-    /// The edits that remove from two texts of cluster.yaml those of their differences that the
-    /// permission `operate` allows.
+    /// Returns the edits that remove this extension's *overrides* from cluster.yaml. An override is
+    /// a setting for which the `operate` permission is enough, such as whether a check is paused.
+    ///
+    /// When a user with only that permission changes cluster.yaml, the daemon removes all overrides
+    /// from both the old and the new file. If the results are equal, the user has changed nothing
+    /// else, and the change is permitted.
     fn override_removals(&self, _old: &ClusterDocument, _new: &ClusterDocument) -> Vec<YamlEdit> {
         Vec::new()
     }
 
-    /// Adds its part to a status, and returns what is wrong in the whole cluster.
+    /// Adds the extension's section to a status report, and returns the cluster-wide problems that
+    /// the extension knows of.
     fn extend_status(&self, _: &mut StatusReport) -> Vec<ObstacleReport> {
         Vec::new()
     }
 
-    /// What only `quorate doctor` reports. The status has its findings.
+    /// Returns additional problems that only `quorate doctor` reports. The argument is a status
+    /// report that already lists the problems found on this node.
     fn doctor_obstacles(&self, _: &StatusReport) -> Vec<ObstacleReport> {
         Vec::new()
     }
 
-    /// Its findings about the files of this machine. It may block on a disk.
+    /// Checks the extension's files on this machine, and returns any problems. This may block on
+    /// disk I/O.
     fn examine_files(&self) -> Vec<Finding> {
         Vec::new()
     }
 
-    /// The secrets in its files on this machine, or why they are unknown. It may block on a disk.
+    /// Returns the secrets in the extension's files on this machine, or an error if they cannot be
+    /// determined. This may block on disk I/O.
     fn secrets_in_files(&self) -> Result<Vec<String>, String> {
         Ok(Vec::new())
     }
 
-    /// Its other findings about this node. It does not block.
+    /// Returns the problems on this node that the extension knows of without reading files. This
+    /// must not block.
     fn findings(&self) -> Vec<Finding> {
         Vec::new()
     }
 
-    /// Whether it needs [`Self::observe_cluster`] now.
+    /// Returns whether the extension currently wants calls to [`Self::observe_cluster`].
     fn watches_cluster(&self) -> bool {
         false
     }
 
-    /// On a voter: takes an assessed status, and the reports from which it was assessed.
+    /// Lets the extension see the cluster's status, including the problems that the daemon has
+    /// found. The second argument holds what each node has reported about itself. This is called
+    /// only on voters.
     fn observe_cluster(&self, _: &StatusReport, _: &SelfReports) {}
 
-    /// Takes the states of all services, at each change.
+    /// Receives the states of all services whenever they change.
     fn observe_services(&self, _: &[ServiceReport], _: &ClusterConfig) {}
 
-    /// Its paths for one HTTP listener.
+    /// Returns the routes that the extension serves on the HTTP listener with the given settings.
     fn routes(self: Arc<Self>, _: &HttpSettings) -> Option<Box<dyn HttpRoutes>> {
         None
     }
 
-    /// The daemon is about to hand mastership over and stop.
+    /// Called just before the daemon hands over mastership in order to shut down.
     fn drain(&self) {}
 
-    /// The daemon is about to close its connections.
+    /// Called just before the daemon closes its connections.
     fn announce_stop(&self) {}
 
-    /// The daemon is about to exit: writes what has to be kept, within `_limit`.
+    /// Called just before the daemon exits. The extension must save its persistent state within
+    /// `_limit`.
     fn stop(self: Arc<Self>, _limit: Duration) {}
 }
 
-/// Carries out a request in the name of its author, and returns all answers.
+/// A function that carries out a request on behalf of the given author, and returns all responses.
 type CallBody = Box<dyn FnOnce(Option<Byline>) -> Vec<Response>>;
 
 /// A control request that an extension has decoded.
 pub struct ExtensionCall {
-    /// The least permission that a remote operator needs.
+    /// The minimum permission that a remote operator needs for this request.
     pub permission: Permission,
-    /// The request for the log, without secrets.
+    /// A description of the request for the log. It contains no secrets.
     pub summary: String,
+    /// Carries out the request.
     pub run: CallBody,
 }
 
-/// The HTTP paths of an extension.
+/// The HTTP routes that an extension serves.
 pub trait HttpRoutes: Debug + Send + Sync {
-    /// Whether the path of `request` may face the internet. Such a request may have any method and
-    /// host name, and its answer has no headers about this node.
+    /// Returns whether `request` is for an *exposed* path, which is safe to make reachable from the
+    /// internet.
+    ///
+    /// A request for such a path may use any method and host name. Its response has no headers that
+    /// describe this node.
     fn is_exposed(&self, request: &HttpRequest<'_>) -> bool;
 
-    /// The answer to an exposed request, if it is available without waiting.
+    /// Returns the response to a request for a path that may be exposed to the internet (see
+    /// `is_exposed`). Returns `None` if the response cannot be produced without blocking.
     fn exposed_at_once(&self, _: &HttpRequest<'_>) -> Option<HttpResponse> {
         None
     }
 
-    /// The answer to an exposed request. `source` is none unless the request has a host name of
-    /// this node.
+    /// Returns the response to a request for a path that may be exposed to the internet (see
+    /// `is_exposed`). `source` is the client's address. It is `None` if the host name in the
+    /// request is not one of this node's.
     fn exposed(
         &self,
         request: &HttpRequest<'_>,
@@ -161,13 +183,15 @@ pub trait HttpRoutes: Debug + Send + Sync {
         body: &[u8],
     ) -> HttpResponse;
 
-    /// The answer, if the path is one of its other pages.
+    /// Returns the response for an ordinary path, one for which `is_exposed` is false. Returns
+    /// `None` if this extension does not serve the path.
     fn page(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse>;
 
-    /// Adds its metrics.
+    /// Appends the extension's Prometheus metrics.
     fn measure(&self, _: &mut PrometheusText) {}
 
-    /// Why `/readiness` has to fail although the node is ready. It does not block.
+    /// Returns a reason why `/readiness` must fail even if the node itself is ready. This must not
+    /// block.
     fn why_not_ready(&self) -> Option<&'static str> {
         None
     }

@@ -1,4 +1,5 @@
-//! The interface through which the network passes input to the node, and asks it about its cluster.
+//! The interface through which the network code passes input to the election state machine, and
+//! reads this node's view of the cluster.
 
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::Input;
@@ -10,38 +11,45 @@ use quorate_protocol::types::StorageId;
 
 use crate::events::DaemonEvent;
 
-/// What a running node knows of its cluster.
+/// A running node's view of its cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterState {
-    /// Its latest document.
+    /// The latest cluster.yaml that the node has stored, which may not be committed yet.
     pub accepted: Document,
-    /// The latest document that it knows to be committed.
+    /// The latest cluster.yaml that the node knows to be committed.
     pub committed: Document,
-    /// The master that it knows.
+    /// The current master, if the node knows one.
     pub master: Option<NodeId>,
-    /// What decides whether it gives way to a recovery.
+    /// Whether the cluster has a master, and how long its daemons have been running. If an operator
+    /// has replaced the cluster by a forced recovery, these facts decide whether this node gives
+    /// way to the new cluster.
     pub standing: Standing,
 }
 
 impl ClusterState {
-    /// Whether that is the key of a member.
+    /// Returns whether `pin` is the hash of a member's key. Both the committed cluster.yaml and the
+    /// latest stored one are searched.
     pub(crate) fn has_key(&self, pin: Pin) -> bool {
-        let members = [&self.accepted, &self.committed].map(|one| one.config.members.all());
-        members.into_iter().flatten().any(|one| one.pins().any(|known| known == pin))
+        self.all_members().any(|member| member.pins().any(|key| key == pin))
     }
 
-    /// The lines of the node with that key or that disk, in both documents.
+    /// Returns the members whose key has the hash `pin`, or whose storage id is `storage`. Both the
+    /// latest stored cluster.yaml and the committed one are searched.
     pub(crate) fn lines_of(&self, pin: Pin, storage: StorageId) -> impl Iterator<Item = &Member> {
-        let members = [&self.accepted, &self.committed].map(|one| one.config.members.all());
-        let is_it =
-            move |one: &&Member| one.storage == storage || one.pins().any(|known| known == pin);
-        members.into_iter().flatten().filter(is_it)
+        self.all_members()
+            .filter(move |member| member.storage == storage || member.pins().any(|key| key == pin))
+    }
+
+    /// Returns the members in the accepted cluster.yaml, followed by those in the committed one.
+    fn all_members(&self) -> impl Iterator<Item = &Member> {
+        self.accepted.config.members.all().chain(self.committed.config.members.all())
     }
 }
 
-/// Receives input for the node.
+/// The receiver of input for the election state machine.
 pub trait InputSink: Send + Sync {
-    /// Takes `Received` or `Connected`. May take the core's lock briefly.
+    /// Passes `input`, such as `Received` or `Connected`, to the state machine. May take the
+    /// driver's lock briefly.
     fn deliver(&self, input: Input);
 
     /// Reports an event about a member.
@@ -49,10 +57,11 @@ pub trait InputSink: Send + Sync {
         log::log!(daemon_event.severity.log_level(), "{}", daemon_event.message);
     }
 
-    /// A member has sent its hello, which may announce an address.
+    /// Called when a member has sent its hello message, which may announce a new address.
     fn note_hello(&self) {}
 
-    /// What this node knows of its cluster; none if there is no node.
+    /// Returns this node's view of its cluster, or `None` if this sink is not backed by a running
+    /// node.
     fn cluster_state(&self) -> Option<ClusterState> {
         None
     }

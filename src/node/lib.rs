@@ -1,30 +1,33 @@
-//! The daemon, `quorate serve`: network, disk, programs, HTTP and the control socket around the
-//! protocol. It carries out what `quorate_protocol` decides; no module here decides who is master.
+//! The daemon, `quorate serve`.
 //!
-//! It uses `protocol`, `system`, `config` and `supervisor`. It reaches monitoring and the web
-//! interface only through [`extension`].
+//! This crate connects the election protocol to the network, the disk, programs, HTTP and the
+//! control socket. It carries out the decisions of `quorate_protocol`; no module here decides which
+//! node is master.
+//!
+//! The crate depends on `protocol`, `system`, `config` and `supervisor`. It calls monitoring and
+//! the web interface only through [`extension`].
 //!
 //! Begin reading at [`serve`], which starts and stops everything. The election runs in
 //! [`network::listener`], in the heartbeat senders of [`network::outbound`], and in the election
-//! loop of [`core::driver`], which has the only mutex around the protocol.
+//! loop of [`core::driver`]. The driver holds the only mutex around the protocol's state.
 //!
 //! | folder | subject |
 //! |---|---|
-//! | `core` | the node's state behind the one lock, its clock, and who acts under its lease |
+//! | `core` | the node's state behind the driver's lock, its clock checks, and the programs that run under its lease |
 //! | `network` | connections between nodes: heartbeats and all other messages |
-//! | `storage` | the state file, and disks that fail or are full |
-//! | `documents` | cluster.yaml as a file, its archive, and edits by hand |
+//! | `storage` | the state file, and the handling of failed or full disks |
+//! | `documents` | cluster.yaml as a file, its archive, and manual edits |
 //! | `membership` | edits that the daemon makes itself: joins, promotions, new addresses |
-//! | `workload` | `quorate run`: the lease of each run, and killing what remains of it |
-//! | `runner` | the service runner, a process of its own, which starts and stops the steps |
-//! | `services` | the daemon's side of that runner, and the comparison of services between nodes |
+//! | `workload` | `quorate run`: the lease of each program, and killing its remaining processes |
+//! | `runner` | the service runner, a separate process that starts and stops the steps of services |
+//! | `services` | the daemon's side of the service runner, and the comparison of services between nodes |
 //! | `hooks` | programs that run when the role changes |
-//! | `health` | programs that say whether this node is fit to lead |
+//! | `health` | programs that check whether this node is fit to be master |
 //! | `probes` | the probes that every build has: `command`, `tcp`, `process` and `unit` |
 //! | `control` | the unix socket, remote operators, the status, and the findings of this node |
 //! | `http` | `/master` for load balancers, `/metrics`, and the reports in JSON |
-//! | `events` | log, history and followers |
-//! | `setup` | what happens while no daemon runs: `init`, `join`, `recover` |
+//! | `events` | the log, the event history, and event subscriptions |
+//! | `setup` | commands that run without a daemon: `init`, `join`, `recover` |
 
 pub mod control;
 pub mod core;

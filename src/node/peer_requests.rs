@@ -1,5 +1,8 @@
-//! Requests to other nodes, and the handlers of theirs. Each part of the daemon registers an enum of
-//! requests, and gets the frames that have the name of one of its variants.
+//! Sends requests to other nodes, and dispatches the requests that other nodes send.
+//!
+//! Each part of the daemon registers a handler for an enum of requests. An incoming frame goes to
+//! the handler whose enum has a variant with the name of the request. A *report* is a request that
+//! gets no answer.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,21 +23,25 @@ use serde::{Deserializer, Serialize};
 use crate::core::driver::{Driver, Notice};
 use crate::network::session::Session;
 
-/// How long another node may take for an answer, beyond the time limit of a probe.
+/// How long another node may take to answer a request. If the request runs a probe, the probe's own
+/// timeout is added.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(6);
-/// How long the voters may take to acknowledge a stop.
+/// How long a daemon that is shutting down waits for the voters to acknowledge its stop notice.
 const STOP_NOTED_WITHIN: Duration = Duration::from_secs(1);
 pub const NO_MASTER: &str = "there is no master to record it; `quorate status` shows why";
 
-/// Takes a frame of a peer, and returns the frame of the answer if it is a question.
+/// Handles one frame from a peer. Returns the encoded answer, or `None` if the frame is a report,
+/// which gets no answer.
 type FrameHandler = Arc<dyn Fn(&NodeId, &[u8]) -> Option<Vec<u8>> + Send + Sync>;
 
-/// The channel for requests between nodes.
+/// Sends requests to other nodes, and serves their requests.
 pub struct PeerRequests {
+    /// The driver, which runs the election protocol and owns the network.
     driver: Arc<Driver>,
-    /// By the name of the request.
+    /// The handlers, keyed by the name of the request.
     handlers: Mutex<BTreeMap<&'static str, FrameHandler>>,
-    /// The position of the committed document. The driver takes this lock under its own.
+    /// The position (term and version) of the committed cluster.yaml. The driver takes this lock
+    /// while it holds its own lock, so do not call the driver while holding this one.
     committed: Mutex<Position>,
     committed_changed: Condvar,
 }
@@ -53,37 +60,45 @@ impl PeerRequests {
             committed: Mutex::new(driver.committed().position),
             committed_changed: Condvar::new(),
         });
-        let follower = Arc::clone(&peers);
+
+        let subscriber = Arc::clone(&peers);
         driver.subscribe(move |notice| {
             if let Notice::Committed(document) = notice {
-                *lock(&follower.committed) = document.position;
-                follower.committed_changed.notify_all();
+                *lock(&subscriber.committed) = document.position;
+                subscriber.committed_changed.notify_all();
             }
         });
+
         peers
     }
 
-    /// Passes the requests of the enum `R` to `handler`, each with its sender and its bytes. The
-    /// handler returns the answer and its bytes, or none for a report.
+    /// Registers `handler` for all requests that are variants of the enum `R`.
+    ///
+    /// The handler receives the sender, the request, and the raw bytes that are attached to the
+    /// request. It returns the answer with the bytes to attach to it, or `None` if the request
+    /// needs no answer.
     pub fn register<R: DeserializeOwned, A: Serialize>(
         &self,
         handler: impl Fn(&NodeId, R, &[u8]) -> Option<(A, Vec<u8>)> + Send + Sync + 'static,
     ) {
         let node = self.driver.name().clone();
-        let handler: FrameHandler = Arc::new(move |peer, frame| match peer_link::decode(frame) {
-            Ok((request, bytes)) => {
-                let (answer, bytes) = handler(peer, request, bytes)?;
-                Some(peer_link::encode(&answer, &bytes))
-            }
-            Err(error) => Some(refusal(format!("{node} got {error}"))),
-        });
+        let frame_handler: FrameHandler =
+            Arc::new(move |peer, frame| match peer_link::decode(frame) {
+                Ok((request, request_bytes)) => {
+                    let (answer, answer_bytes) = handler(peer, request, request_bytes)?;
+                    Some(peer_link::encode(&answer, &answer_bytes))
+                }
+                Err(error) => Some(refusal(format!("{node} got {error}"))),
+            });
+
         for name in variant_names::<R>() {
-            let other = lock(&self.handlers).insert(name, Arc::clone(&handler));
+            let other = lock(&self.handlers).insert(name, Arc::clone(&frame_handler));
             assert!(other.is_none(), "the request `{name}` has one handler");
         }
     }
 
-    /// Begins to accept the sessions of peers. Called once, after all handlers are registered.
+    /// Starts to accept requests from peers. Must be called once, after all handlers are
+    /// registered.
     pub(crate) fn listen(self: &Arc<Self>) {
         if let Some(network) = self.driver.network() {
             let peers = Arc::clone(self);
@@ -91,12 +106,16 @@ impl PeerRequests {
         }
     }
 
-    /// Takes a frame of `peer`, and returns the answer if it is a question.
+    /// Dispatches a frame from `peer` to its handler. Returns the encoded answer, or `None` if the
+    /// request needs no answer.
     pub fn serve(&self, peer: &NodeId, frame: &[u8]) -> Option<Vec<u8>> {
         let name = peer_link::request_name(frame).unwrap_or_default();
         let handler = lock(&self.handlers).get(name).cloned();
+
         match handler {
             Some(handler) => handler(peer, frame),
+            // No handler knows this message. If it is a report, its sender expects no answer, so
+            // drop it silently.
             None if REPORTS.contains(&name) => None,
             None => {
                 let node = self.driver.name();
@@ -109,12 +128,13 @@ impl PeerRequests {
         }
     }
 
-    /// Opens a session with `peer`, for reports.
+    /// Opens a session to `peer`, over which the caller can send reports.
     pub fn connect(&self, peer: &NodeId) -> Result<Session, String> {
         self.driver.network().ok_or("this node is still starting")?.open_peer_link(peer)
     }
 
-    /// Asks a node, which may be this one. Returns its answer with its bytes.
+    /// Sends `request` with the attached `bytes` to `node`, which may be this node. Returns the
+    /// answer and the bytes that are attached to it.
     pub fn ask<A: DeserializeOwned>(
         &self,
         node: &str,
@@ -125,72 +145,93 @@ impl PeerRequests {
         let no_answer = |why: String| format!("{node} is not responding: {why}");
         let frame = self.exchange(node, &peer_link::encode(request, bytes), limit);
         let frame = frame.map_err(no_answer)?;
-        let (answer, bytes) = peer_link::decode(&frame).map_err(|it| no_answer(it.to_string()))?;
+        let (answer, bytes) =
+            peer_link::decode(&frame).map_err(|error| no_answer(error.to_string()))?;
         Ok((answer, bytes.to_vec()))
     }
 
-    /// Asks all `nodes` at once. Returns the outcomes that are known within `limit`.
+    /// Sends `request` to all `nodes` in parallel. Returns the results that arrive within `limit`.
+    /// Slower nodes are missing from the map.
     pub fn ask_each<A: DeserializeOwned + Send + 'static>(
         self: &Arc<Self>,
         nodes: &[Name],
         request: impl Serialize + Send + Sync + 'static,
         limit: Duration,
     ) -> BTreeMap<Name, Result<A, String>> {
-        let (answers, answered) = bounded(nodes.len());
+        let (sender, receiver) = bounded(nodes.len());
         let request = Arc::new(request);
+
         for node in nodes {
             let peers = Arc::clone(self);
             let request = Arc::clone(&request);
             let name = node.clone();
-            let answers = answers.clone();
+            let sender = sender.clone();
             let started = spawn("ask", move || {
                 let answer = peers.ask(&name, &*request, &[], limit).map(|(answer, _)| answer);
-                // This fails only if the answer is too late.
-                answers.send((name, answer)).ok();
+                // The send fails only if the caller has already stopped waiting.
+                sender.send((name, answer)).ok();
             });
             if let Err(error) = started {
                 log::warn!("cannot send a request to {node}: {error}");
             }
         }
-        drop(answers);
+
+        // Drop our own sender, so that the channel closes when the last thread has finished.
+        drop(sender);
+
         let deadline = Deadline::after(limit);
-        std::iter::from_fn(|| answered.recv_timeout(deadline.left()).ok()).collect()
+        let mut results = BTreeMap::new();
+        while let Ok((node, result)) = receiver.recv_timeout(deadline.left()) {
+            results.insert(node, result);
+        }
+        results
     }
 
-    /// Asks the master, which may be this node.
+    /// Sends `request` to the master, which may be this node, and returns the answer.
     pub fn ask_master<A: DeserializeOwned>(&self, request: &impl Serialize) -> Result<A, String> {
         let answer = self.ask(&self.master()?, request, &[], ANSWER_LIMIT);
         answer.map(|(answer, _)| answer)
     }
 
-    /// The node that takes requests for the master: the one that has confirmed this node's document
-    /// within two heartbeats, or else the holder of the lease.
+    /// Returns the name of the node to which requests for the master should be sent.
+    ///
+    /// The result is the first of these that exists:
+    /// 1. This node, if it holds the lease.
+    /// 2. An active master that has confirmed, within the last two heartbeat intervals, that this
+    ///    node's cluster.yaml is up to date.
+    /// 3. The holder of the lease, as far as this node knows.
     pub fn master(&self) -> Result<Name, String> {
         let now = clock::now();
         let snapshot = self.driver.snapshot();
         if self.driver.lease().term_at(now).is_some() {
             return Ok(self.driver.name().as_str().into());
         }
-        let confirming = self.driver.last_confirmation().filter(|heard| {
-            let age = Duration::from_nanos(now.boot_ns.saturating_sub(heard.at.boot_ns));
-            heard.is_acting && age <= snapshot.place.heartbeat * 2
-        });
-        let master = confirming.map(|heard| heard.master).or_else(|| snapshot.lease_holder.clone());
+
+        if let Some(confirmation) = self.driver.last_confirmation() {
+            let age = Duration::from_nanos(now.boot_ns.saturating_sub(confirmation.at.boot_ns));
+            if confirmation.is_acting && age <= snapshot.place.heartbeat * 2 {
+                return Ok(confirmation.master.as_str().into());
+            }
+        }
+
+        let master = snapshot.lease_holder.clone();
         Ok(master.ok_or(NO_MASTER)?.as_str().into())
     }
 
-    /// Waits at most `limit` until this node knows that `position` is committed.
+    /// Waits up to `limit` until this node knows that cluster.yaml is committed up to `position`.
     pub fn await_position(&self, position: Position, limit: Duration) {
         let is_behind = |committed: &mut Position| *committed < position;
         drop(self.committed_changed.wait_timeout_while(lock(&self.committed), limit, is_behind));
     }
 
-    /// Before this daemon exits: announces to `voters` that it stops cleanly (M8, M10).
+    /// Notifies `voters` that this daemon is about to stop cleanly, so that they do not report a
+    /// failure (M8, M10).
     pub fn announce_stop(self: &Arc<Self>, voters: &[Name]) {
         let answers = self.ask_each::<PeerAnswer>(voters, PeerNotice::Stopping, STOP_NOTED_WITHIN);
         for why in answers.values().filter_map(|answer| answer.as_ref().err()) {
             log::debug!("the stop was not announced: {why}");
         }
+
         if answers.len() < voters.len() {
             log::info!(
                 "not all voters have acknowledged this stop: they may report it as a failure"
@@ -198,11 +239,16 @@ impl PeerRequests {
         }
     }
 
+    /// Sends one encoded request to `node`, and returns the encoded answer. A request to this node
+    /// itself is served directly.
     fn exchange(&self, node: &str, frame: &[u8], limit: Duration) -> Result<Vec<u8>, String> {
         let peer = NodeId::new(node).ok_or("that is not a node name")?;
         if peer == *self.driver.name() {
+            // `serve` returns `None` only for a message that expects no answer, and callers never
+            // pass such a message to this function.
             return Ok(self.serve(&peer, frame).expect("it is a question"));
         }
+
         let deadline = Deadline::after(limit);
         let mut session = self.connect(&peer)?;
         let answer = session.send_bytes(frame).and_then(|()| session.receive_bytes(deadline));
@@ -210,11 +256,15 @@ impl PeerRequests {
     }
 }
 
+/// Returns the encoded answer that rejects a request for the reason `why`.
 fn refusal(why: String) -> Vec<u8> {
     peer_link::encode(&PeerAnswer::Refused(why), &[])
 }
 
-/// The names of the variants of the enum `R` in JSON.
+/// Returns the names under which the variants of the enum `R` appear in JSON.
+///
+/// serde cannot list them directly. It does pass them to the deserializer, so this function
+/// pretends to deserialize an `R`.
 fn variant_names<R: DeserializeOwned>() -> &'static [&'static str] {
     let mut names: &[&str] = &[];
     let is_decoded = R::deserialize(VariantNames(&mut names)).is_ok();
@@ -222,7 +272,8 @@ fn variant_names<R: DeserializeOwned>() -> &'static [&'static str] {
     names
 }
 
-/// A deserializer without input. It notes the variants that an enum declares to it.
+/// A dummy deserializer that captures the variant names which an enum passes to `deserialize_enum`.
+/// Deserialization itself always fails.
 struct VariantNames<'a>(&'a mut &'static [&'static str]);
 
 impl<'de> Deserializer<'de> for VariantNames<'_> {

@@ -1,5 +1,6 @@
-//! Rate limits: for messages of a peer (H26), and for log lines about callers (H03, H22). No
-//! message is dropped; a peer that sends too many is read more slowly.
+//! Rate limits for the messages from a peer (H26), and for log lines about clients (H03, H22).
+//!
+//! Messages are never dropped. If a peer sends too many, its connection is read more slowly.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,121 +11,148 @@ use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 
-/// The cost of one message, and of each 4 KiB of a long one: 500 messages per second.
+/// The time that the rate limit charges for one message. At 2 ms each, a peer may send 500 small
+/// messages per second. A large message costs another 2 ms for each full 4 KiB.
 const MESSAGE_COST: Duration = Duration::from_millis(2);
-/// How far reading may run ahead of that rate: a burst of 500 messages.
+/// How far a peer may run ahead of its permitted message rate before reading pauses. At 2 ms per
+/// message, this allows a burst of 500 small messages.
 const BURST: Duration = Duration::from_secs(1);
-/// The size that costs as much as one more message, in bytes.
+/// For the rate limit, a message costs one `MESSAGE_COST`, plus another one for each full
+/// `SIZE_UNIT` bytes of its size.
 const SIZE_UNIT: usize = 4 << 10;
 
-/// The rate limit of one session (H26).
+/// Limits the rate at which the messages of one session are read (H26).
+///
+/// This is a leaky bucket that is measured in time. Each message adds a cost, such as 2 ms, and the
+/// total drains in real time. Reading pauses while the total exceeds `BURST`.
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
-    /// When everything read so far is paid for, at the permitted rate.
+    /// The time by which the messages read so far would have arrived at the permitted rate. Each
+    /// message moves this time forward, a small one by `MESSAGE_COST`. Reading pauses while this
+    /// time is more than `BURST` in the future.
     paid_at: Deadline,
 }
 
 impl RateLimiter {
-    /// Starts with a full burst.
+    /// Creates a limiter that allows a full burst immediately.
     pub(crate) fn full() -> Self {
         Self { paid_at: Deadline::now() }
     }
 
-    /// Accounts for one message of `size` bytes. Returns until when to pause, if the peer exceeds
-    /// its limit.
+    /// Accounts for one message of `size` bytes. If the peer has exceeded its limit, returns the
+    /// time until which reading should pause.
     pub(crate) fn charge(&mut self, size: usize) -> Option<Deadline> {
         let now = Deadline::now();
         let units = u32::try_from(1 + size / SIZE_UNIT).unwrap_or(u32::MAX);
         self.paid_at = self.paid_at.max(now).plus(MESSAGE_COST.saturating_mul(units));
-        let overdraft = self.paid_at.since(now).checked_sub(BURST)?;
+
+        // The peer may be up to `BURST` ahead of the permitted rate. Pause for the time by which it
+        // exceeds that allowance.
+        let time_ahead = self.paid_at.since(now);
+        let overdraft = time_ahead.checked_sub(BURST)?;
         Some(now.plus(overdraft))
     }
 }
 
-/// How long a source that used up its lines gets no more.
+/// The length of the period in which at most `SOURCE_LINES` lines are logged about one source
+/// address.
 const SOURCE_QUIET: Duration = Duration::from_secs(10);
-/// Lines about one source before that.
+/// The number of lines that are logged about one source address in each period.
 const SOURCE_LINES: u64 = 1;
-/// The same for a member, whose connections an operator wants to see.
+/// The length of the period in which at most `PEER_LINES` lines are logged about one member.
 const PEER_QUIET: Duration = Duration::from_secs(60);
-/// Lines about one member within that time.
+/// The number of lines that are logged about one member in each period. It is generous, because
+/// operators want to see the connections of members.
 const PEER_LINES: u64 = 100;
-/// How long the same line is not written again.
+/// The period during which an identical log line is not repeated.
 const REASON_QUIET: Duration = Duration::from_secs(60 * 60);
-/// A subject without a line is forgotten after this additional time.
-const FORGOTTEN: Duration = Duration::from_secs(60);
-/// How many subjects are remembered; all others share the last entry.
+/// How long a throttle keeps its entry for an address, member or message after the entry's period
+/// has ended.
+const FORGET_AFTER: Duration = Duration::from_secs(60);
+/// The maximum number of addresses or members that are throttled individually. All further ones
+/// share a single entry.
 const SUBJECTS_MAX: usize = 32;
-/// The same for reasons: each observer may have one.
+/// The maximum number of distinct log lines that are throttled individually. It is high because
+/// each observer can cause a line of its own.
 const REASONS_MAX: usize = 4096;
 
-/// Decides which of many similar events are logged: events about strangers by their address, about
-/// members by their name, and about repeated attempts by the reason.
+/// Limits how many similar events are logged in each period.
+///
+/// Events are grouped by a *subject* of type `K`: the address of an unknown client, the name of a
+/// member, or the text of a repeated message.
 #[derive(Debug)]
 pub(crate) struct LogThrottle<K> {
-    told: Mutex<BTreeMap<Option<K>, Quiet>>,
-    quiet: Duration,
-    allowed: u64,
+    /// The current period of each subject. The key `None` is shared by all subjects beyond
+    /// `subjects_max`.
+    periods: Mutex<BTreeMap<Option<K>, Period>>,
+    period_length: Duration,
+    lines_per_period: u64,
     subjects_max: usize,
 }
 
-/// One subject that was logged.
+/// The number of lines that were logged and suppressed for one subject in the current period.
 #[derive(Debug)]
-struct Quiet {
+struct Period {
     until: Deadline,
-    said: u64,
+    logged: u64,
     suppressed: u64,
 }
 
 impl LogThrottle<IpAddr> {
-    /// For lines about strangers.
+    /// Creates a throttle for lines about unauthenticated clients.
     pub(crate) fn about_strangers() -> Self {
         Self::new(SOURCE_QUIET, SOURCE_LINES, SUBJECTS_MAX)
     }
 }
 
 impl LogThrottle<NodeId> {
-    /// For lines about members that connect and disconnect.
+    /// Creates a throttle for lines about members that connect and disconnect.
     pub(crate) fn about_members() -> Self {
         Self::new(PEER_QUIET, PEER_LINES, SUBJECTS_MAX)
     }
 }
 
 impl LogThrottle<String> {
-    /// For lines that say why something was not done; the line itself is the subject.
+    /// Creates a throttle that suppresses repetitions of the same message. The text of the message
+    /// is the subject.
     pub(crate) fn about_reasons() -> Self {
         Self::new(REASON_QUIET, 1, REASONS_MAX)
     }
 }
 
 impl<K: Ord> LogThrottle<K> {
-    fn new(quiet: Duration, allowed: u64, subjects_max: usize) -> Self {
-        Self { told: Mutex::default(), quiet, allowed, subjects_max }
+    fn new(period_length: Duration, lines_per_period: u64, subjects_max: usize) -> Self {
+        Self { periods: Mutex::default(), period_length, lines_per_period, subjects_max }
     }
 
-    /// Whether a line about `subject` may be written now, and how many were suppressed since its
-    /// last one.
+    /// Decides whether a line about `subject` may be logged now. If so, returns the number of lines
+    /// that were suppressed since the last one. Returns `None` if this line should be suppressed.
     pub(crate) fn admit(&self, subject: K) -> Option<u64> {
-        let mut told = lock(&self.told);
-        told.retain(|_, quiet| !quiet.until.plus(FORGOTTEN).has_passed());
+        let mut periods = lock(&self.periods);
+        periods.retain(|_, period| !period.until.plus(FORGET_AFTER).has_passed());
+
+        // When the table is full, all further subjects share the key `None`.
         let subject = Some(subject);
-        let has_place = told.contains_key(&subject) || told.len() < self.subjects_max;
-        let key = if has_place { subject } else { None };
-        let fresh = Quiet { until: Deadline::after(self.quiet), said: 1, suppressed: 0 };
-        match told.get_mut(&key) {
-            Some(quiet) if quiet.until.has_passed() => {
-                Some(std::mem::replace(quiet, fresh).suppressed)
+        let has_room = periods.contains_key(&subject) || periods.len() < self.subjects_max;
+        let key = if has_room { subject } else { None };
+
+        let fresh = Period { until: Deadline::after(self.period_length), logged: 1, suppressed: 0 };
+        match periods.get_mut(&key) {
+            // The period has ended. Start a new one, and return the number of lines that were
+            // suppressed in the old one.
+            Some(period) if period.until.has_passed() => {
+                Some(std::mem::replace(period, fresh).suppressed)
             }
-            Some(quiet) if quiet.said < self.allowed => {
-                quiet.said += 1;
+            Some(period) if period.logged < self.lines_per_period => {
+                period.logged += 1;
                 Some(0)
             }
-            Some(quiet) => {
-                quiet.suppressed += 1;
+            Some(period) => {
+                period.suppressed += 1;
                 None
             }
             None => {
-                told.insert(key, fresh);
+                periods.insert(key, fresh);
                 Some(0)
             }
         }

@@ -1,5 +1,5 @@
-//! Reads node.yaml, at the start and on SIGHUP, and tells which settings take effect. An invalid
-//! file changes nothing.
+//! Reads node.yaml at start-up and on SIGHUP, and reports which changed settings need a restart. A
+//! reload of an invalid file changes nothing.
 
 use std::path::Path;
 
@@ -8,25 +8,29 @@ use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::core::counters::Counters;
-use crate::events::logger as lines;
+use crate::events::logger;
 use crate::hooks::config::HookConfig;
 use crate::storage::config_files;
 
-/// This node's settings; if the file is missing, the error says what to do.
+/// Reads and parses node.yaml. If the file is missing, the error explains how to create it.
 pub(super) fn read_settings(config: &Path) -> Result<NodeSettings, Failure> {
     let shown = config.display().to_string();
     let text = config_files::read_if_there(config)?.ok_or_else(|| {
         let message = format!("{shown} does not exist: run `quorate init` or `quorate join` first");
         Failure::new(Exit::NoInput, message)
     })?;
+
     node::parse(&text, &shown)
         .map(|settings| settings.located_at(config))
         .map_err(|problem| Failure::new(Exit::Config, problem.to_string()))
 }
 
-/// Reads node.yaml again and applies what can change at run time; an invalid file changes nothing
-/// (F106). Also returns the keys that need a restart. Each reload finds them again until the
-/// restart.
+/// Reads node.yaml again, and applies the settings that can change at run time.
+///
+/// Returns the settings that are then in effect, and the changed keys that need a restart. Until
+/// that restart, the old values of these keys stay in effect, so every reload reports them again.
+///
+/// If the file is invalid, returns `old` and `None`, and changes nothing (F106).
 pub(super) fn reload(
     config: &Path,
     old: NodeSettings,
@@ -36,24 +40,32 @@ pub(super) fn reload(
     let new = match read_settings(config) {
         Ok(new) => new,
         Err(failure) => {
-            counters.refused();
+            counters.record_rejected_reload();
             log::error!("node.yaml was rejected, the old settings stay in effect: {failure}");
             return (old, None);
         }
     };
-    lines::change(level(&new), is_json(&new));
-    // A fence hook delays the start of the workload, which is only prepared for it at the start.
-    let fence = has_fence(&new) && !hooks.is_some_and(HookConfig::gates_fence);
-    let changed: Vec<_> =
-        node::needs_restart(&old, &new).chain(fence.then_some("hooks.fence")).collect();
+
+    logger::change(level(&new), is_json(&new));
+
+    // A newly added `fence` hook needs a restart, because the daemon decides only once, at
+    // start-up, whether it must wait for that hook before acting as master.
+    let has_new_fence = has_fence(&new) && !hooks.is_some_and(HookConfig::has_fence_gate);
+    let mut changed: Vec<_> = node::needs_restart(&old, &new).collect();
+    if has_new_fence {
+        changed.push("hooks.fence");
+    }
     for key in &changed {
         log::warn!("`{key}` in node.yaml changed: it needs a restart to take effect");
     }
+
     if let Some(hook_config) = hooks {
         hook_config.set(new.hooks.clone().unwrap_or_default());
     }
-    counters.taken(clock::read().wall_ns);
+
+    counters.record_reload(clock::read().wall_ns);
     log::info!("node.yaml reloaded");
+    // Only `log` and `hooks` can change at run time.
     (NodeSettings { log: new.log, hooks: new.hooks, ..old }, Some(changed))
 }
 
@@ -65,7 +77,7 @@ pub(super) fn level(settings: &NodeSettings) -> log::LevelFilter {
     settings.log.level
 }
 
-/// Whether the log is JSON.
+/// Returns whether the log format is JSON.
 pub(super) fn is_json(settings: &NodeSettings) -> bool {
     settings.log.format == LogFormat::Json
 }

@@ -1,17 +1,17 @@
-//! sd_notify(3): reports the daemon's state to systemd, or to another service manager with the same
-//! protocol. A send takes at most a second.
+//! Reports the daemon's state to systemd, or to another service manager that supports the
+//! sd_notify(3) protocol. Sending a message takes at most one second.
 //!
-//! | message | sent when |
+//! | message | when it is sent |
 //! |---|---|
-//! | `STATUS=`, `EXTEND_TIMEOUT_USEC=` | programs of an earlier mastership are still being ended |
-//! | `READY=1` | peers and local programs can connect; a majority is not needed |
-//! | `STATUS=` | the one-line status of this node changes |
-//! | `WATCHDOG=1` | the election loop runs, as in `GET /liveness`; four times per timeout |
-//! | `RELOADING=1` | node.yaml is read again; `READY=1` follows, whatever it contains |
-//! | `STOPPING=1` | mastership is being handed over, with the longest time that this takes |
+//! | `STATUS=`, `EXTEND_TIMEOUT_USEC=` | while waiting for programs to stop that this node ran as master |
+//! | `READY=1` | once peers and local programs can connect, even without a majority |
+//! | `STATUS=` | whenever the one-line status of this node changes |
+//! | `WATCHDOG=1` | four times per watchdog timeout, while the election loop is alive (see `GET /liveness`) |
+//! | `RELOADING=1` | before node.yaml is read again; `READY=1` follows, even if the file is invalid |
+//! | `STOPPING=1` | at shutdown, with the maximum time that handing over mastership may take |
 //!
-//! Programs that the daemon starts cannot send such messages: supervisors, hooks and probes get an
-//! environment of their own, without the name of the socket.
+//! Programs that the daemon starts cannot send such messages, because supervisors, hooks and probes
+//! get their own environment without `NOTIFY_SOCKET`.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -30,96 +30,106 @@ use quorate_system::thread::spawn;
 use crate::core::driver::Driver;
 use crate::http::role_check::{ProbeQuestion, ProbeSnapshot};
 
-/// The daemon is ready.
+/// The message that reports that the daemon is ready.
 const READY: &str = "READY=1";
 /// How long the service manager may take to accept a message.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// The interval between checks if nothing happens and there is no watchdog.
+const SEND_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval between status checks if no event occurs and no watchdog is configured.
 const POLL_EVERY: Duration = Duration::from_secs(60);
-/// How often a sign of life is sent per timeout.
-const BEATS: u32 = 4;
+/// How many `WATCHDOG=1` messages are sent per watchdog timeout.
+const PINGS_PER_TIMEOUT: u32 = 4;
 
-/// The service manager that started this daemon, if it accepts messages.
+/// The service manager that started this daemon. If it does not accept notifications, all methods
+/// do nothing.
 #[derive(Debug)]
-pub struct Supervisor {
-    line: Option<Line>,
-    /// Its watchdog timeout, after which it ends a silent daemon.
+pub struct ServiceManager {
+    socket: Option<NotifySocket>,
+    /// The service manager's watchdog timeout. The daemon is killed if it sends no `WATCHDOG=1` for
+    /// this long.
     watchdog: Option<Duration>,
 }
 
 #[derive(Debug)]
-struct Line {
+struct NotifySocket {
     socket: UnixDatagram,
     address: SocketAddr,
 }
 
-impl Supervisor {
-    /// The service manager in the environment, which `variable` reads. One that cannot be reached
-    /// is logged and ignored.
-    pub fn named(variable: impl Fn(&str) -> Option<OsString>) -> Self {
-        let line = variable("NOTIFY_SOCKET").filter(|name| !name.is_empty()).and_then(|name| {
-            let refused = |error| {
+impl ServiceManager {
+    /// Finds the service manager through the environment, which is read with `variable`. If
+    /// `NOTIFY_SOCKET` is unusable, a warning is logged and no notifications are sent.
+    pub fn from_environment(variable: impl Fn(&str) -> Option<OsString>) -> Self {
+        let name = variable("NOTIFY_SOCKET").filter(|name| !name.is_empty());
+        let socket = name.and_then(|name| match NotifySocket::to(&name) {
+            Ok(socket) => Some(socket),
+            Err(error) => {
                 log::warn!(
                     "NOTIFY_SOCKET {}: {error}; the service manager will not be notified",
                     name.display()
                 );
-            };
-            Line::to(&name).map_err(refused).ok()
+                None
+            }
         });
-        Self { line, watchdog: watchdog(variable) }
+        Self { socket, watchdog: watchdog(variable) }
     }
 
-    /// Reports that the daemon is ready, and from now on the state of `driver`.
+    /// Reports that the daemon is ready, and starts a thread that keeps reporting the state of
+    /// `driver`.
     pub fn ready(&self, driver: &Arc<Driver>) -> io::Result<()> {
-        let Some(line) = &self.line else { return Ok(()) };
-        if let Err(error) = line.send(READY) {
+        let Some(socket) = &self.socket else { return Ok(()) };
+        if let Err(error) = socket.send(READY) {
             log::warn!("cannot notify the service manager that the daemon is ready: {error}");
         }
-        let line = line.copy()?;
+
+        let socket = socket.copy()?;
         let driver = Arc::clone(driver);
         let watchdog = self.watchdog;
-        spawn("notify", move || serve(&line, &driver, watchdog)).map(drop)
+        spawn("notify", move || serve(&socket, &driver, watchdog)).map(drop)
     }
 
-    /// Reports that the daemon is not ready yet, because of `words`, and may not be for `timeout`.
-    pub fn waiting(&self, words: &str, timeout: Duration) {
-        self.notify(&format!("STATUS={words}\nEXTEND_TIMEOUT_USEC={}", timeout.as_micros()));
+    /// Reports `status` as the reason why the daemon is waiting, and extends the service manager's
+    /// timeout by `timeout`.
+    pub fn waiting(&self, status: &str, timeout: Duration) {
+        self.notify(&format!("STATUS={status}\nEXTEND_TIMEOUT_USEC={}", timeout.as_micros()));
     }
 
-    /// Reports that node.yaml is being read again. The timestamp lets systemd match the message to
-    /// its signal.
+    /// Reports that node.yaml is being reloaded. The timestamp lets systemd match the message to
+    /// the reload signal that it sent.
     pub(crate) fn reloading(&self) {
         self.notify(&format!("RELOADING=1\nMONOTONIC_USEC={}", clock::monotonic_us()));
     }
 
-    /// Reports that it has been read, and applied or rejected.
+    /// Reports that the reload has finished, whether node.yaml was applied or rejected.
     pub(crate) fn reloaded(&self) {
         self.notify(READY);
     }
 
-    /// Reports that the daemon is ending, which takes at most `timeout`.
+    /// Reports that the daemon is shutting down, which takes at most `timeout`.
     pub fn leaving(&self, timeout: Duration) {
         let extra = timeout.as_micros();
         self.notify(&format!("STOPPING=1\nEXTEND_TIMEOUT_USEC={extra}"));
     }
 
-    fn notify(&self, words: &str) {
-        self.line.iter().for_each(|line| line.notify(words));
+    fn notify(&self, message: &str) {
+        if let Some(socket) = &self.socket {
+            socket.notify(message);
+        }
     }
 }
 
-/// The watchdog timeout, if there is one for this process.
+/// Returns the watchdog timeout, if the environment sets one for this process.
 fn watchdog(variable: impl Fn(&str) -> Option<OsString>) -> Option<Duration> {
     let number = |name| variable(name)?.to_str()?.parse::<u64>().ok();
-    let is_meant = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(std::process::id()));
-    let limit = number("WATCHDOG_USEC").filter(|limit| is_meant && *limit > 0);
-    limit.map(Duration::from_micros)
+    let is_for_this_process =
+        number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(std::process::id()));
+    let timeout_us = number("WATCHDOG_USEC")?;
+    (is_for_this_process && timeout_us > 0).then(|| Duration::from_micros(timeout_us))
 }
 
-impl Line {
+impl NotifySocket {
     fn to(name: &OsStr) -> io::Result<Self> {
         let socket = UnixDatagram::unbound()?;
-        socket.set_write_timeout(Some(PATIENCE))?;
+        socket.set_write_timeout(Some(SEND_TIMEOUT))?;
         Ok(Self { socket, address: address(name)? })
     }
 
@@ -127,18 +137,20 @@ impl Line {
         Ok(Self { socket: self.socket.try_clone()?, address: self.address.clone() })
     }
 
-    fn send(&self, words: &str) -> io::Result<()> {
-        self.socket.send_to_addr(words.as_bytes(), &self.address).map(drop)
+    fn send(&self, message: &str) -> io::Result<()> {
+        self.socket.send_to_addr(message.as_bytes(), &self.address).map(drop)
     }
 
-    fn notify(&self, words: &str) {
-        if let Err(error) = self.send(words) {
-            log::debug!("cannot send {words:?} to the service manager: {error}");
+    /// Sends `message`, and only logs a failure.
+    fn notify(&self, message: &str) {
+        if let Err(error) = self.send(message) {
+            log::debug!("cannot send {message:?} to the service manager: {error}");
         }
     }
 }
 
-/// A path, or an abstract name after `@`.
+/// Parses the value of `NOTIFY_SOCKET`, which is an absolute path or `@` followed by an abstract
+/// socket name.
 fn address(name: &OsStr) -> io::Result<SocketAddr> {
     match name.as_bytes() {
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name),
@@ -147,41 +159,49 @@ fn address(name: &OsStr) -> io::Result<SocketAddr> {
     }
 }
 
-/// Reports the node's state, and signs of life while it is alive; never returns.
-fn serve(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
-    let (_, mut news) = driver.follow_events();
-    let pause = watchdog.map_or(POLL_EVERY, |limit| limit / BEATS);
-    let mut told = String::new();
-    let mut turns = 0;
+/// Sends `STATUS=` whenever the node's status changes, and `WATCHDOG=1` while the election loop is
+/// alive. Runs for the rest of the daemon's life.
+fn serve(socket: &NotifySocket, driver: &Driver, watchdog: Option<Duration>) {
+    let (_, mut events) = driver.follow_events();
+    let pause = watchdog.map_or(POLL_EVERY, |limit| limit / PINGS_PER_TIMEOUT);
+    let mut sent_status = String::new();
+    let mut previous_ended = 0;
+
     loop {
-        // A core that is late but has completed a step since the last check is slow, not dead.
+        // The election loop counts as alive if it has completed a step since the last check, even
+        // if it is running late.
         let ended = driver.loop_progress().marks().ended;
-        let lives =
-            ended != turns || ProbeSnapshot::of(driver).answer(ProbeQuestion::Liveness).is_yes;
-        if watchdog.is_some() && lives {
-            line.notify("WATCHDOG=1");
+        let is_alive = ended != previous_ended
+            || ProbeSnapshot::of(driver).answer(ProbeQuestion::Liveness).is_yes;
+        if watchdog.is_some() && is_alive {
+            socket.notify("WATCHDOG=1");
         }
-        turns = ended;
-        let words = in_short(&driver.status());
-        if words != told {
-            line.notify(&format!("STATUS={words}"));
-            told = words;
+        previous_ended = ended;
+
+        let status = status_summary(&driver.status());
+        if status != sent_status {
+            socket.notify(&format!("STATUS={status}"));
+            sent_status = status;
         }
-        // An event arrives before its effect is visible without the lock.
-        if let Err(RecvTimeoutError::Disconnected) = news.next(pause, clock::wall_text) {
+
+        // Wait for the next event, and then read the status again. The loop has to use
+        // `driver.status()` for that, because the driver's cheaper lock-free snapshot may not
+        // reflect the event yet.
+        if let Err(RecvTimeoutError::Disconnected) = events.next(pause, clock::wall_text) {
             return;
         }
     }
 }
 
-/// A node's status in a few words, for a list of many services.
-pub(crate) fn in_short(status: &Status) -> String {
+/// Returns a short summary of the node's status for the service manager's list of services, for
+/// example "follower of alpha, term 3".
+pub(crate) fn status_summary(status: &Status) -> String {
     let role = status.current_role.word();
-    let whose = match &status.master {
+    let master_suffix = match &status.master {
         Some(master) if master.id != status.node => format!(" of {}", master.id),
         Some(_) => String::new(),
         None => ", no master".to_owned(),
     };
     let quorum = if status.quorum_have >= status.quorum_need { "" } else { ", no quorum" };
-    format!("{role}{whose}, term {}{quorum}", status.term.0)
+    format!("{role}{master_suffix}, term {}{quorum}", status.term.0)
 }

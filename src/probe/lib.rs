@@ -1,13 +1,14 @@
-//! One attempt to reach a target, for the checks of the monitor and the probes of services.
+//! This crate implements probes. A probe is one attempt to reach a target, on behalf of a
+//! monitoring check or of a service's health check.
 //!
 //! | module | subject | begin at |
 //! |---|---|---|
 //! | [`settings`] | the keys of each kind of probe | [`settings::probes`], the table of kinds |
 //! | [`kinds`] | one file for each kind | [`kinds::run`] |
-//! | [`client`] | HTTP, TLS, DNS and RDAP within one deadline; contacts use them too | [`client::stream`] |
+//! | [`client`] | HTTP, TLS, DNS and RDAP clients with a deadline, also used to send alerts | [`client::stream`] |
 //!
-//! It uses `node` for the probes that every build has, and `alerting` for the type of a result. It
-//! knows nothing of checks, contacts or other nodes.
+//! The crate depends on `node` for the kinds of probe that exist in every build, and on `alerting`
+//! for the result type. It has no knowledge of checks, contacts or other nodes.
 
 pub mod client;
 pub mod kinds;

@@ -1,12 +1,15 @@
-//! Switches that disable single rules, so that tests can show that a missing rule is noticed.
+//! Switches for mutation testing. Each switch disables one rule of the protocol, so that a test can
+//! verify that the missing rule is detected.
 //!
-//! Outside of tests every rule holds, at no cost. Every switch is a call of `keeps` in the
-//! condition that it changes: the whole condition of an `if`, or an operand after the real ones.
-//! Read it as `true`. `tests/tidy/rules.rs` checks the form.
+//! Outside of tests every rule is enabled, at no runtime cost. A switch is a call to `keeps` inside
+//! the condition that it affects. When you read the code, take `keeps(..)` as `true`.
+//!
+//! The call must either be the whole condition of an `if`, or follow the real condition after `&&`
+//! or `||`. `tests/tidy/rules.rs` enforces this form.
 
-/// Declares `keeps` for an enum of rules whose switch belongs to a thread: those of jobs, services
-/// and monitoring. The switch exists only under the `cfg` condition. A [`Rule`] of the election is
-/// disabled for a node instead.
+/// Declares a `keeps` function for an enum of rules that tests disable per thread. The rules for
+/// jobs, services and monitoring work this way, whereas an election [`Rule`] is disabled per node.
+/// The switch is compiled in only under the given `cfg` condition.
 #[macro_export]
 macro_rules! rule_switch {
     ($visibility:vis $rule:ty, cfg($condition:meta)) => {
@@ -17,13 +20,13 @@ macro_rules! rule_switch {
                 const { core::cell::Cell::new(None) };
         }
 
-        /// Whether `rule` holds.
+        /// Returns whether `rule` is enabled.
         #[cfg($condition)]
         $visibility fn keeps(rule: $rule) -> bool {
             DISABLED.get() != Some(rule)
         }
 
-        /// Every rule holds.
+        /// Returns `true`, because this build cannot disable rules.
         #[cfg(not($condition))]
         $visibility fn keeps(_: $rule) -> bool {
             true
@@ -31,11 +34,21 @@ macro_rules! rule_switch {
     };
 }
 
-/// Lists the rules once, for the enum and for `ALL`.
+/// Declares the `Rule` enum and `Rule::ALL` from a single list of rules.
 macro_rules! rules {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// A rule that the simulator may disable. Some oracle has to notice the absence of each.
-        /// The comment of a variant describes what goes wrong without the rule.
+        /// A rule that the simulator can disable. For each rule, some invariant check of the
+        /// simulator must detect that the rule is missing.
+        ///
+        /// The comment on a variant says what goes wrong if the rule is disabled, often after
+        /// stating the rule itself. Some terms that these comments use:
+        ///
+        /// - The *document* is the replicated cluster.yaml. Its *position* is its term and version.
+        /// - A *promise* is a voter's commitment not to elect another master for a given time.
+        /// - The *high-water mark* is the longest promise that a node has given or requested, and
+        ///   that may still be running. It is stored on disk, and a restarted node does not vote
+        ///   for that long (the *quiet period*).
+        /// - A *release* is a master's message that it has stopped and gives up its term.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum Rule {
             $($(#[$doc])* $name,)*
@@ -49,236 +62,348 @@ macro_rules! rules {
 }
 
 rules! {
-    /// R2: votes and candidacies are sent before they are on disk.
+    /// Without this rule, votes and candidacies are sent before they are on disk (R2).
     DurableVote,
-    /// R2: a document is acknowledged before it is on disk.
+    /// Without this rule, a node acknowledges a new cluster.yaml before it is on disk (R2).
     DurableAck,
-    /// R2: the master counts its own copy of a document before it is on disk.
+    /// The master counts its own copy of cluster.yaml towards a commit only once that copy is on
+    /// disk. Without this rule, it counts the copy at once (R2).
     DurableCommit,
-    /// R2: a promise longer than M is given before the new M is on disk.
+    /// Without this rule, a voter gives a longer promise than ever before without first storing
+    /// that length (R2).
     DurablePromise,
-    /// R3, R71: a fetched document does not raise the term.
+    /// Without this rule, a node that fetches a newer cluster.yaml does not adopt its term (R3,
+    /// R71).
     FetchTerm,
-    /// R3, R71: an older document replaces a newer one.
+    /// Without this rule, an older cluster.yaml replaces a newer one (R3, R71).
     NewerDocument,
-    /// R4: a node whose disk failed continues as before.
+    /// Without this rule, a node whose disk failed continues as before (R4).
     FailedDisk,
-    /// R4: a record that a full disk refused counts as written.
+    /// Without this rule, a write that a full disk has rejected counts as successful (R4).
     RefusedRecord,
-    /// R8: there is no pre-vote; a candidate takes a new term at once.
+    /// Without this rule, there is no pre-vote, and a candidate takes a new term at once (R8).
     PreVote,
-    /// R8: votes are granted despite a promise to another node.
+    /// Without this rule, votes are granted despite a promise to another node (R8).
     PromiseBinds,
-    /// R9: votes are granted to candidates with older documents.
+    /// Without this rule, votes are granted to a candidate with an older cluster.yaml (R9).
     PositionCheck,
-    /// R9: votes are granted to candidates with a different document at the same position.
+    /// A voter refuses a candidate whose cluster.yaml has the same term and version as its own, but
+    /// different content. Without this rule, it grants the vote (R9).
     SameDocument,
-    /// P3: a node votes twice in one term.
+    /// Without this rule, a node votes twice in one term (P3).
     OneVotePerTerm,
-    /// R9: a vote refused because of a promise, a quiet period or a lease still raises the term.
+    /// A voter keeps its own term if it refuses a candidate because of a promise, its quiet period
+    /// after a start, or its own lease. Without this rule, it adopts the candidate's term (R9).
     RefusedTerm,
-    /// R10: the first heartbeat of a master neither sets the term nor takes the vote in it.
+    /// A follower that receives a master's first heartbeat adopts its term, and counts as having
+    /// voted for that master. Without this rule, it does neither (R10).
     HeartbeatTakesVote,
-    /// R10: a second master in one term is followed like the first.
+    /// Without this rule, a node follows a second master in the same term (R10).
     OneMasterPerTerm,
-    /// R11: a node stands despite its own promise or quiet period.
+    /// A node does not run for election while it is bound by its promise to another node, or during
+    /// the quiet period after its start. Without this rule, it runs anyway (R11).
     OwnPromiseBinds,
-    /// R11, R13: a node stands while programs that it ran are still alive.
+    /// A node does not run for election while programs from its last term as master are alive.
+    /// Without this rule, it runs anyway (R11, R13).
     OwnChildrenBind,
-    /// R12: a restarted voter votes at once.
+    /// Without this rule, a restarted voter votes at once (R12).
     QuietPeriod,
-    /// R12: the quiet period is as long as the present promise, not as the longest ever given.
+    /// After a restart, a voter does not vote until the longest promise that it has given must have
+    /// expired. Without this rule, it waits only for the currently configured promise length, which
+    /// may be shorter (R12).
     HighWater,
-    /// R12: M falls to the present promise at once, while longer promises are still running.
+    /// A node keeps the length of its longest promise on disk until all promises of that length
+    /// have expired. Without this rule, it lowers the stored value as soon as new promises are
+    /// shorter (R12).
     HighWaterStays,
-    /// R12, R13: M covers the promises that this node gave, but not those it received: a restarted
-    /// master votes and stands while programs of its last process may still be alive.
+    /// A master stores the length of its lease on disk. After a restart, it stays out of elections
+    /// for that long, so that its old programs are dead. Without this rule, only the promises that
+    /// it gave as a voter are stored, and the wait can be too short (R12, R13).
     HighWaterOfLeases,
-    /// R12: an only voter sets M to zero when it is told to stop, not when its programs are dead.
+    /// The only voter of a cluster may vote at once after a restart, if it has recorded a clean
+    /// shutdown. It records that only after its programs are dead. Without this rule, it records
+    /// the shutdown earlier, and may then vote while its old programs are alive (R12).
     SettledWhenFree,
-    /// R13, R68: every voter stands, including witnesses and nodes with incomplete data.
+    /// Without this rule, every voter runs for election, including witnesses and nodes with
+    /// incomplete data (R13, R68).
     LeadersMayLead,
-    /// R14, R70: a node that knows of a newer document does not fetch it.
+    /// Without this rule, a node that learns of a newer cluster.yaml does not fetch it (R14, R70).
     FetchWhenBehind,
-    /// R13, R15: a candidacy continues although the document, and with it the voters, changed.
+    /// A candidate gives up when its cluster.yaml changes, because the set of voters may have
+    /// changed too. Without this rule, the candidacy continues (R13, R15).
     CandidacyOfOneDocument,
-    /// R15: replies to earlier requests count as votes.
+    /// Without this rule, replies to earlier requests count as votes (R15).
     AnswerToQuestion,
-    /// R16: a winner without a lease sends heartbeats for ever.
+    /// Without this rule, an election winner that never obtains a lease keeps sending heartbeats
+    /// forever (R16).
     CheckQuorumForWinner,
-    /// R17: a lease holder steps down for every later term that it hears of.
+    /// Without this rule, a master steps down every time a voter reports a later term, without a
+    /// rate limit (R17).
     DisruptionLimit,
-    /// R18: no document of the new term is needed; the old one counts as committed.
+    /// A new master replicates the inherited cluster.yaml again in its own term, and only then
+    /// treats it as committed. Without this rule, it skips that step (R18).
     Restamp,
-    /// R18: an acknowledgement of any document counts for the present one.
+    /// An acknowledgement counts towards a commit only if it names exactly the current version of
+    /// cluster.yaml. Without this rule, an acknowledgement of any version counts (R18).
     ExactCopy,
-    /// R21: a lease, and what runs under it, lasts until the slower clock reaches its end.
+    /// A lease ends as soon as the faster of the node's two clocks reaches the deadline. Without
+    /// this rule, the lease and its programs last until the slower clock reaches it (R21).
     LeaseByFasterClock,
-    /// R21: a promise lasts only until the faster clock reaches its end.
+    /// A promise lasts until the slower of the node's two clocks reaches the deadline. Without this
+    /// rule, it ends as soon as the faster clock reaches it (R21).
     PromiseBySlowerClock,
-    /// R22: a lease is as long as the promise, as if all clocks ran at the same rate.
+    /// A lease is shorter than the voters' promises, to allow for clocks that run at different
+    /// rates. Without this rule, both have the same length (R22).
     DriftMargin,
-    /// R24, R25: a voter promises what its own document says, not what the heartbeat names.
+    /// A heartbeat states how long the voter must promise not to elect another master. Without this
+    /// rule, the voter takes that duration from its own cluster.yaml instead (R24, R25).
     LeaseNamedByHeartbeat,
-    /// R25: a lease counts from the arrival of the acknowledgement, not from the sending.
+    /// A lease is measured from the time at which the master sent the heartbeat. Without this rule,
+    /// it is measured from the arrival of the acknowledgement, and so ends too late (R25).
     LeaseFromSend,
-    /// R25: acknowledgements from an earlier term of the same master count.
+    /// Only acknowledgements from the current term count towards a master's lease. Without this
+    /// rule, those from an earlier term of the same master count too (R25).
     LeaseOfOwnTerm,
-    /// R26: a promise ends with the term in which it was given.
+    /// Without this rule, a promise ends with the term in which it was given (R26).
     PromiseOutlivesTerm,
-    /// R27: a voter whose clock runs too fast counts for the lease.
+    /// Without this rule, a voter whose clock runs too fast counts for the lease (R27).
     ClockRateWatch,
-    /// P2: a node wins, or continues in, a term that the document names as used elsewhere.
+    /// The `term` key in cluster.yaml names the highest term that has already been used. Without
+    /// this rule, a node can be master in that term or a lower one (P2).
     TermAboveNamed,
-    /// R30: a node begins to act twice in one term.
+    /// Without this rule, a node begins to act as master twice in one term (R30).
     OneActivation,
-    /// R30: a node begins to act although its lease has almost ended.
+    /// Without this rule, a node begins to act as master although its lease has almost expired
+    /// (R30).
     ActivationReserve,
-    /// R30, R19: a node acts before a document of its own term is committed.
+    /// An election winner acts as master only after it has committed cluster.yaml in its own term.
+    /// Without this rule, it acts earlier (R30, R19).
     CommitBeforeActing,
-    /// R31: a master does not stop when its lease runs out.
+    /// Without this rule, a master does not stop when its lease runs out (R31).
     StopBeforeExpiry,
-    /// R19: an edit is accepted before a document of the master's own term is committed.
+    /// A new master accepts edits only after it has committed cluster.yaml in its own term. Without
+    /// this rule, it accepts them earlier (R19).
     EditAfterOwnCommit,
-    /// R43: an edit whose message arrives twice is judged twice.
+    /// Without this rule, an edit whose message arrives twice is processed twice (R43).
     EditOnce,
-    /// R25: a change of voters never shortens a lease that was granted before.
+    /// When the set of voters changes, the lease is computed anew from the promises of the new
+    /// voters. Without this rule, the lease keeps its end time, even if those promises expire
+    /// earlier (R25).
     LeaseOfPresentVoters,
-    /// R25: the voters of an uncommitted edit support a lease without the old ones.
+    /// While an edit that changes the voters is uncommitted, the lease needs a majority of both the
+    /// old and the new voters. Without this rule, the new voters alone suffice (R25).
     LeaseOfBothDocuments,
-    /// R31: stopping begins at the end of the lease, not early enough to be complete by then.
+    /// A master begins to stop early enough to finish before its lease expires. Without this rule,
+    /// it begins only when the lease expires (R31).
     StopBudget,
-    /// R34: a node votes while programs that it ran are still alive.
+    /// Without this rule, a node votes while programs that it ran are still alive (R34).
     VoteWhileStopping,
-    /// R37: a release is sent before everything that ran is dead.
+    /// Without this rule, a master releases its term before all of its programs are dead (R37).
     StopBeforeRelease,
-    /// R37: the candidate of a handover gets votes despite promises to other nodes.
+    /// In a handover, the old master frees the voters from their promises to support it. Promises
+    /// to any other node stay in force. Without this rule, a voter that has promised to support a
+    /// third node votes for the successor too (R37).
     HandoverBound,
-    /// R38: a release is not final, and heartbeats of the released term are accepted.
+    /// Without this rule, voters accept heartbeats of a term that its master has already released
+    /// (R38).
     FinalRelease,
-    /// R39: a `TimeoutNow` is valid in any term.
+    /// With `TimeoutNow`, an old master asks its successor to run for election at once. The message
+    /// is valid only in the current term. Without this rule, it is valid in any term (R39).
     TimeoutNowTerm,
-    /// R83: a planned end kills after the stop time, although the lease is renewed.
+    /// In a planned stop, the master keeps renewing its lease, so that each program gets the stop
+    /// time that it has requested. Without this rule, programs are killed after the default stop
+    /// time (R83).
     PlannedEndWaits,
-    /// R83: programs and hooks get their own time limits, whether the lease lasts or not.
+    /// Programs and hooks are killed before the lease expires, even if their stop time has not run
+    /// out. Without this rule, they always get their full stop time (R83).
     DrainWithinLease,
-    /// R83: an end for a fault waits as long as any other.
+    /// A master that stops because of a fault gives its programs only a short time to exit. Without
+    /// this rule, it waits as long as in any other planned stop (R83).
     FaultEndsSoon,
-    /// R175: unfit nodes stand, and are chosen as successors, by preference alone.
+    /// Unfit nodes are ranked by how unfit they are, both as candidates and as successors. Without
+    /// this rule, they are ranked by preference alone (R175).
     RankByFitness,
-    /// R176: a node on which any service fails gets no handover.
+    /// A master on which services fail may hand over to a node on which fewer services fail.
+    /// Without this rule, it hands over only to a node on which none fails (R176).
     FewerFailuresLead,
-    /// R176: an unfit master also hands over to a node on which the same services fail.
+    /// A master on which services fail does not hand over to a node on which the same services
+    /// fail. Without this rule, it hands over anyway (R176).
     StrictSubset,
-    /// R177: a node on which a service has crashed counts as fitter than a master on which it crashes.
+    /// A node remembers that a service crashed when it was last master. Without this rule, it
+    /// forgets the crash, and so appears fitter than the current master if the service crashes
+    /// there too (R177).
     FailedRunsCount,
-    /// R41: a failback goes to a node that is outdated, has given up, or lacks its `backup` steps.
+    /// Mastership returns to a preferred node only if that node has no known problem. Such problems
+    /// are an outdated service file, a last term that ended in failures, and `backup` steps that
+    /// are not running. Without this rule, they are ignored (R41).
     DoubtsCount,
-    /// R41: a failback is tried again although a hook could not undo the last term.
+    /// A master whose cleanup hook failed after its previous term does not hand over automatically
+    /// to the preferred node. Without this rule, it attempts that handover again (R41).
     FailedUndoCounts,
-    /// R41: the failback delay stops growing, or does not grow after a failback that failed late.
+    /// Each time the preferred node fails again after mastership has returned to it, the next
+    /// return (failback) is delayed for longer. Without this rule, the delay has an upper limit,
+    /// and grows only if the failure comes right after the failback (R41).
     FailedFailbackCounts,
-    /// R200: moves that do not help follow each other without a longer wait.
+    /// Without this rule, handovers that do not fix an outage are repeated without a growing delay
+    /// (R200).
     RepairsBackOff,
-    /// R178: every end of an unfit master is a fault.
+    /// An unfit master normally stops in a planned handover. Without this rule, every such stop is
+    /// treated as a fault (R178).
     UnfitEndIsPlanned,
-    /// R179: a fault cuts the stop of services short.
+    /// Services and hooks get their full stop time even when the master stops because of a fault.
+    /// Without this rule, the fault's shorter time limit applies to them too (R179).
     ServicesStopInFull,
-    /// R180: a failback begins while a job runs.
+    /// Without this rule, a failback begins while a job runs (R180).
     FailbackAwaitsJobs,
-    /// R181: services, programs and hooks stop while a job still runs.
+    /// Without this rule, services, programs and hooks stop while a job still runs (R181).
     JobsFirst,
-    /// R182: a broken master hands over although a service could not be stopped.
+    /// A master that should step down because of a fault remains master if it has failed to stop a
+    /// service. Without this rule, it hands over anyway (R182).
     FaultKeepsService,
-    /// R84: a term counts as undone once its processes are dead.
+    /// A node reports whether it has removed the resources that it set up as master, such as
+    /// addresses. Without this rule, it counts as cleaned up as soon as its processes are dead
+    /// (R84).
     UndoReported,
-    /// R165: an unrecorded master counts as undone although its last report says otherwise.
+    /// A former master whose last report shows an unfinished stop is added to the list of nodes
+    /// that may hold resources. Without this rule, a node that is missing from that list counts as
+    /// cleaned up (R165).
     UnfinishedStop,
-    /// R77: a stop for maintenance is complete although a silent master has not undone its term.
+    /// A stop for maintenance is complete only when every former master has cleaned up. Without
+    /// this rule, an unreachable former master is ignored (R77).
     SuspensionAwaitsUndo,
-    /// R85: a handover goes ahead although the term is not undone and nobody fences.
+    /// A master that has failed to clean up cancels its handover, unless the successor has a
+    /// `fence` hook. Without this rule, the handover proceeds (R85).
     CallOffNotUndone,
-    /// R86: the successor is not checked again after a long stop.
+    /// If a master took long to stop, it checks its chosen successor again before it hands over.
+    /// Without this rule, it relies on the check from before the stop (R86).
     SuccessorRecheck,
-    /// R95: a master that waits for `fence` steps down to a node without that hook.
+    /// A master that is waiting for its `fence` hook hands over only to a node that has such a hook
+    /// too. Without this rule, it hands over to any node (R95).
     SuccessorFences,
-    /// R95: a pending fence is forgotten when the winner that waits for it is lost.
+    /// The duty to fence a former master passes from one election winner to the next. Without this
+    /// rule, the fence is forgotten if the winner that was waiting for it fails (R95).
     FenceOutlivesWinner,
-    /// R95: any release by the recorded master spares it, also one that is not undone.
+    /// A former master that has given up its term is still fenced if it has not cleaned up. Without
+    /// this rule, giving up the term spares it the fence (R95).
     FenceUnlessUndone,
-    /// R95: a master that recorded nothing is not fenced.
+    /// An election winner also fences a former master that never added itself to the list of nodes
+    /// that hold resources. Without this rule, that master is not fenced (R95).
     FenceUnrecorded,
-    /// R166: a report that was sent before a master acted clears it from the record of holders.
+    /// A former master's report that it has cleaned up counts only if it was sent in a later term.
+    /// An earlier report proves nothing, because the master may have set up resources after sending
+    /// it. Without this rule, such a report counts too (R166).
     ReportOfLaterTerm,
-    /// R167: a confirmation removes the acting master from the record of holders.
+    /// An operator can confirm that a node holds no resources, which removes it from the list of
+    /// such nodes. The acting master is never removed in this way. Without this rule, the
+    /// confirmation removes the acting master too (R167).
     ConfirmedMasterStays,
-    /// R220: a winner acts beside a former holder that it hears.
+    /// Without this rule, an election winner acts although a reachable former master has not
+    /// cleaned up (R220).
     HeardHolderAwaited,
-    /// R221: a winner waits for ever for a holder whose stop has failed.
+    /// Without this rule, an election winner waits forever for a former master whose stop has
+    /// failed (R221).
     FailedHolderLeads,
-    /// R222: a master that acts hands over to a node that would have to wait for a holder.
+    /// While a reachable former master has not cleaned up, the current master does not hand over to
+    /// a node that would have to wait for that cleanup. Without this rule, it hands over anyway
+    /// (R222).
     NoMoveBesideHolder,
-    /// R222: a plain transfer goes ahead while a fence is due.
+    /// Without this rule, a transfer that is not forced proceeds while a fence is pending (R222).
     TransferAwaitsFence,
-    /// R223: the report of a new machine clears the holder whose name it has.
+    /// Only the machine that was master can report that it has cleaned up, and it is recognized by
+    /// its disk. Without this rule, a new machine with the same name can make that report (R223).
     HolderByStorage,
-    /// R224: the successor of a forced transfer waits for the holder.
+    /// After a forced transfer, the successor starts without waiting for the former master to clean
+    /// up. Without this rule, it waits (R224).
     ForcedWinnerActs,
-    /// R168: the last voter of a majority exits while the master still has to clean up.
+    /// A voter that the master needs for its majority delays its own exit until the master has
+    /// cleaned up. Without this rule, it exits at once (R168).
     LastVoterWaits,
-    /// R169: a master that shuts down releases its term before its stop is committed.
+    /// Without this rule, a master that shuts down releases its term before its stop is committed
+    /// (R169).
     EndIsRecorded,
-    /// N9: the release does not wait for the last attachment.
+    /// A master gives up its term only after its successor has received the latest attachment,
+    /// which is the replicated monitoring state. Without this rule, it does not wait for that (N9).
     AttachmentArrives,
-    /// R13: a maintenance binds only the nodes that know it to be committed.
+    /// A maintenance turns off automatic failover. A node obeys this as soon as it has accepted the
+    /// cluster.yaml that declares the maintenance. Without this rule, the node may run for election
+    /// until it knows that this version is committed (R13).
     AcceptedMaintenance,
-    /// N9: a caretaker acts.
+    /// Without this rule, a caretaker, which should hold the lease only for monitoring, acts as
+    /// master (N9).
     CaretakerIdle,
-    /// R45: one edit adds or removes two voters.
+    /// Without this rule, one edit adds or removes two voters (R45).
     OneVoterAtATime,
-    /// R46: a node becomes a voter although it and some other voter do not hear each other.
+    /// A node becomes a voter only if it and every other voter can reach each other. Without this
+    /// rule, that is not checked (R46).
     VotersReachEachOther,
-    /// R52: votes and acknowledgements count from any disk.
+    /// A node's votes and acknowledgements count only if its storage id (the id of its disk) is the
+    /// one in cluster.yaml. Without this rule, they count with any disk (R52).
     StorageCounts,
-    /// R77: a master acts although maintenance stops everything.
+    /// Without this rule, a master acts although a maintenance requires all services to be stopped
+    /// (R77).
     SuspendedStays,
-    /// R72: votes go to candidates with older data although `max_lag` forbids it.
+    /// Without this rule, votes go to candidates with older data although `max_lag` forbids it
+    /// (R72).
     DataCheck,
-    /// R96: candidates and voters use the last periodic sample.
+    /// After the master is lost, the nodes measure again how up to date their data is, and the
+    /// election compares these results. Without this rule, it compares the last periodic
+    /// measurements, which may be outdated (R96).
     SampleAfterLoss,
-    /// R96: a voter uses a sample from after its own promise, although others kept the lease alive.
+    /// A voter measures how up to date its data is after a candidate has asked for its vote.
+    /// Without this rule, it uses a measurement from when its own promise to the master expired.
+    /// That can be too early, because other voters may have kept the master's lease alive for
+    /// longer (R96).
     SampleAfterPreVote,
-    /// R96: the order of candidates ignores `max_lag`, so a majority can pass over the newest data.
+    /// Candidates whose data lags by more than `max_lag` are ranked behind the others. Without this
+    /// rule, a majority may elect such a candidate although another node has newer data (R96).
     RankByLag,
-    /// R97: a handover relies on samples from before the master's programs stopped.
+    /// In a handover, the nodes measure how up to date their data is after the master's programs
+    /// have stopped. Without this rule, measurements from before the stop are used (R97).
     SampleAfterStop,
-    /// R98: a node is elected although it is far behind the lost master.
+    /// A node is not elected if its data is too far behind that of the lost master. Without this
+    /// rule, it can be elected anyway (R98).
     LagOnFailover,
-    /// R98: the master's position is not stored when a node falls behind.
+    /// When a node's data falls too far behind, the master's data position is written to disk, so
+    /// that the lag is still known after a restart. Without this rule, that write is skipped (R98).
     LagSurvivesRestart,
-    /// R99: samples of different ages are compared as they are.
+    /// A data position tells how up to date a node's data is. Two positions may have been measured
+    /// at different times. Before they are compared, what the master has written in between is
+    /// added to the earlier one. Without this rule, nothing is added (R99).
     LagOfEqualAge,
-    /// R78: an edit brings back the attachment that its node knew.
+    /// The master rejects an edit of cluster.yaml that carries an outdated copy of the attached
+    /// replicated data. Without this rule, the edit reverts that data (R78).
     EditKeepsAttachment,
-    /// R78: a new attachment brings back the document that it was made for.
+    /// The master rejects an update of the attached replicated data if cluster.yaml has been edited
+    /// since the update was prepared. Without this rule, the update reverts that edit (R78).
     AttachmentKeepsEdit,
-    /// R90: founding documents are compared with their attachments.
+    /// Two nodes compare their initial cluster.yaml by its text alone. Without this rule, the
+    /// comparison also covers the replicated data that is attached to the file (R90).
     FoundingByText,
-    /// R101: a master that has withdrawn hands over.
+    /// A master that has withdrawn from the cluster lets its lease expire, which gives the voters
+    /// time to learn why. Without this rule, it hands over to a successor at once (R101).
     WithdrawnKeepsTerm,
-    /// R79: evidence about an earlier term releases the present one.
+    /// After a crash, a node may give up a term early once it has confirmed that the programs of
+    /// that same term are dead. Without this rule, a confirmation for an earlier term is accepted
+    /// too (R79).
     CrashReleaseOfLastTerm,
-    /// R79: a release that arrives a second time ends a promise of a later term.
+    /// A master releases its term to free the voters from their promises. The release applies to
+    /// that term only. Without this rule, a late duplicate of the message also frees a voter from a
+    /// promise given in a later term (R79).
     ReleaseOfOneTerm,
-    /// R81: a refused candidate waits for the reply of the master that was lost.
+    /// A candidate that any voter has refused stops expecting a vote from the old master, which has
+    /// gone silent. It thus notices sooner that it cannot win. Without this rule, the candidate
+    /// keeps waiting for the old master's vote (R81).
     LostElectionEnds,
-    /// R81: after a split vote a candidate waits for a voter that is bound.
+    /// After a split vote, a candidate retries quickly. Without this rule, it waits for a voter's
+    /// promise to expire, even if it could win without that voter (R81).
     CollisionRetries,
-    /// R82: M follows an adapting promise down, so that a longer one waits for the disk.
+    /// With adaptive timing, a node stores the longest possible promise length on disk, so that
+    /// promises can grow without a disk write. Without this rule, it stores only the current
+    /// length, and each longer promise must wait for the disk (R82).
     HighWaterOfAdapting,
 }
 
-/// The disabled rule, if any.
+/// The rule that a mutation test has disabled, if any. The type is empty outside of tests.
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct Mutation {
     #[cfg(test)]
@@ -286,20 +411,20 @@ pub(crate) struct Mutation {
 }
 
 impl Mutation {
-    /// Whether `rule` is enabled. Outside of tests it always is.
+    /// Returns whether `rule` is enabled. Outside of tests, every rule is enabled.
     #[cfg(not(test))]
     #[expect(clippy::unused_self, reason = "the test build looks at it")]
     pub(crate) fn keeps(&self, _rule: Rule) -> bool {
         true
     }
 
-    /// Whether `rule` is enabled.
+    /// Returns whether `rule` is enabled.
     #[cfg(test)]
     pub(crate) fn keeps(&self, rule: Rule) -> bool {
         self.broken != Some(rule)
     }
 
-    /// Disables `rule`.
+    /// Returns a mutation that disables `rule`.
     #[cfg(test)]
     pub(crate) fn breaking(rule: Rule) -> Self {
         Self { broken: Some(rule) }

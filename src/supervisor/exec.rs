@@ -1,16 +1,21 @@
-//! The last step before CMD: a process that ties its life to the supervisor's, checks the clocks
-//! once more (F37) and executes CMD.
+//! The launcher, `quorate run-launch`: the process that a supervisor starts in order to run a
+//! program (CMD).
+//!
+//! The launcher arranges to be killed when the supervisor dies, and sets up the process group. It
+//! then checks the clocks once more (F37), and executes CMD if the start deadline has not passed.
+//!
+//! The start deadline comes from the master's lease. On a busy machine, it can pass while the
+//! launcher is still starting, although the lease has been renewed meanwhile. A launcher that is
+//! too late therefore asks the supervisor for a new deadline:
 //!
 //! ```text
-//! supervisor                                    step
-//!   │── until, CMD's standard input ──────────►│  ties itself, leaves its group
-//!   │◄───────────────────────────────── begins │  then it checks the clocks
-//!   │◄─────────────────────────────── too late │  if its time is over
-//!   │── a later end, if mastership lasts ─────►│  and again
-//!   │◄────────────────────── end of the stream │  it is CMD now, or dead
+//! supervisor                                  launcher
+//!   │── deadline, CMD's standard input ───────►│
+//!   │◄───────────────────────────────── begins │  sent just before it checks the clocks
+//!   │◄─────────────────────────────── too late │  if the deadline has passed
+//!   │── a later deadline, if still master ────►│  the launcher tries again
+//!   │◄────────────────────── end of the stream │  it has executed CMD, or has died
 //! ```
-//!
-//! On a busy machine, a process can take longer to start than one extension of mastership lasts.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
@@ -34,72 +39,90 @@ use crate::channel::{Channel, ChannelMessage};
 use crate::child_limits::{self, ChildLimits};
 use crate::{inherited_fds, oom};
 
-/// The name of this step on the command line.
+/// The subcommand that runs the launcher.
 pub const NAME: &str = "run-launch";
 
 /// The exit code if CMD was found and could not be started (env(1)).
 pub const CANNOT_START: u8 = 126;
 /// The exit code if CMD was not found (env(1)).
 pub const NOT_FOUND: u8 = 127;
-/// The exit code if this step itself failed.
+/// The exit code if the launcher itself failed.
 pub const FAILED: u8 = 125;
-/// The exit code if the time was over before CMD began, and was not extended.
+/// The exit code if the deadline passed before CMD was started, and was not extended.
 const TOO_LATE: u8 = 75;
 
-/// A report of the step to its parent.
+/// A message from the launcher to its supervisor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum StepReport {
-    /// It executes CMD now, unless it is too late.
+enum LauncherReport {
+    /// The launcher is about to check the clocks and execute CMD.
     Begins,
-    /// Its time is over; it waits for an extension.
+    /// The deadline for starting CMD has passed. The launcher waits for the supervisor to send a
+    /// later one.
     TooLate,
 }
 
-/// The connection to a step. It ends when the step executes CMD.
+/// The supervisor's connection to a launcher. It closes when the launcher executes CMD.
 #[derive(Debug)]
-pub(super) struct StartLine {
-    line: Option<Channel<MomentReport, StepReport>>,
+pub(super) struct LauncherConnection {
+    /// The channel to the launcher, or `None` once it has closed.
+    channel: Option<Channel<MomentReport, LauncherReport>>,
+    /// Whether the launcher has announced that it is about to execute the program (`Begins`). The
+    /// launcher checks its deadline only after that announcement. If it then reports `TooLate`,
+    /// this becomes false again.
     has_begun: bool,
+    /// Whether the launcher is waiting for a later deadline. Its report `TooLate` sets this, and
+    /// `renew_deadline` clears it once a new deadline has been sent.
     is_too_late: bool,
 }
 
-impl StartLine {
-    /// Both ends; the other one carries `stdin`, CMD's standard input.
+impl LauncherConnection {
+    /// Creates the connection to a launcher, the helper process that executes a program. Queues the
+    /// first message, which carries the start deadline `until` and the program's standard input.
+    /// Returns both ends of the connection, the launcher's end last.
     fn open(until: Moment, stdin: OwnedFd) -> io::Result<(Self, OwnedFd)> {
-        let (line, theirs) = Channel::to_child()?;
-        line.send_with_fd(&MomentReport::from(until), stdin.as_fd())?;
-        Ok((Self { line: Some(line), has_begun: false, is_too_late: false }, theirs))
+        let (channel, theirs) = Channel::to_child()?;
+        channel.send_with_fd(&MomentReport::from(until), stdin.as_fd())?;
+        Ok((Self { channel: Some(channel), has_begun: false, is_too_late: false }, theirs))
     }
 
-    /// Extends the time of a step that was too late, if possible: CMD may begin until then.
-    pub(super) fn answer(&mut self, until: Option<Moment>) {
-        self.listen();
-        if let (true, Some(until), Some(line)) = (self.is_too_late, until, &self.line) {
-            self.is_too_late = !line.send(&MomentReport::from(until));
+    /// Reads the launcher's reports. If the launcher has missed its start deadline, sends `until`
+    /// as the new deadline. If `until` is `None`, nothing is sent, and the launcher keeps waiting.
+    pub(super) fn renew_deadline(&mut self, until: Option<Moment>) {
+        self.read_reports();
+        if self.is_too_late
+            && let Some(until) = until
+            && let Some(channel) = &self.channel
+        {
+            // If the new deadline cannot be sent, `is_too_late` stays set, so that the next call of
+            // this method tries again.
+            let is_sent = channel.send(&MomentReport::from(until));
+            self.is_too_late = !is_sent;
         }
     }
 
-    /// Whether CMD has begun, even if it has ended since.
+    /// Returns whether CMD has been started, even if it has exited since.
     pub(super) fn has_begun(&mut self) -> bool {
-        self.listen();
+        self.read_reports();
         self.has_begun
     }
 
-    /// The descriptor to wait for before CMD begins.
-    pub(super) fn waits_on(&self) -> Option<BorrowedFd<'_>> {
-        self.line.as_ref().map(AsFd::as_fd)
+    /// Returns the descriptor to poll for the launcher's reports, until the connection closes.
+    pub(super) fn fd_to_poll(&self) -> Option<BorrowedFd<'_>> {
+        self.channel.as_ref().map(AsFd::as_fd)
     }
 
-    fn listen(&mut self) {
-        while let Some(line) = &self.line {
-            match line.try_receive() {
-                ChannelMessage::Received(StepReport::Begins) => self.has_begun = true,
-                ChannelMessage::Received(StepReport::TooLate) => {
-                    (self.has_begun, self.is_too_late) = (false, true);
+    /// Processes all reports that have arrived, without blocking.
+    fn read_reports(&mut self) {
+        while let Some(channel) = &self.channel {
+            match channel.try_receive() {
+                ChannelMessage::Received(LauncherReport::Begins) => self.has_begun = true,
+                ChannelMessage::Received(LauncherReport::TooLate) => {
+                    self.has_begun = false;
+                    self.is_too_late = true;
                 }
                 ChannelMessage::Nothing => return,
-                ChannelMessage::End => self.line = None,
+                ChannelMessage::End => self.channel = None,
             }
         }
     }
@@ -108,9 +131,9 @@ impl StartLine {
 /// The environment in which CMD is started.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct ExecEnvironment<'a> {
-    /// Its environment variables.
+    /// The environment variables to set for CMD.
     pub(super) environment: &'a [(String, String)],
-    /// Its OOM score, if that has to be restored.
+    /// The OOM score to restore for CMD, if the supervisor has changed its own.
     pub(super) score: Option<&'a str>,
 }
 
@@ -120,133 +143,158 @@ impl ExecEnvironment<'_> {
     }
 }
 
-/// Starts this step, which executes `cmd`. Returns its process and the connection to it.
+/// Starts a launcher: a helper process that executes `cmd` only if the deadline `until` has not
+/// passed. Returns the launcher's process id and the connection to it.
+///
+/// `cmd` joins the process group `group`, or gets a new group if `group` is `None`.
 pub(super) fn start(
     cmd: &[OsString],
     until: Moment,
     group: Option<i32>,
     stdin: OwnedFd,
-    room: &ExecEnvironment<'_>,
-) -> io::Result<(Pid, StartLine)> {
+    environment: &ExecEnvironment<'_>,
+) -> io::Result<(Pid, LauncherConnection)> {
+    // The group id zero asks the launcher to create a new group.
     let place = group.unwrap_or(0).to_string();
-    let (line, theirs) = StartLine::open(until, stdin)?;
-    let mut step = step(until, &place, room.score, ChildLimits::default());
-    let child = step.args(cmd).envs(room.pairs()).stdin(Stdio::from(theirs)).spawn()?;
-    Ok((Pid::from_child(&child), line))
+    let (connection, theirs) = LauncherConnection::open(until, stdin)?;
+
+    let child = launcher_command(until, &place, environment.score, ChildLimits::default())
+        .args(cmd)
+        .envs(environment.pairs())
+        .stdin(Stdio::from(theirs))
+        .spawn()?;
+    Ok((Pid::from_child(&child), connection))
 }
 
-/// The process group in which CMD also receives keys typed at our terminal: ours, unless that
-/// belongs to another PID namespace and cannot be joined.
+/// Returns the process group of this process. The user's command has to join that group to read
+/// from the terminal. Returns `None` if the group belongs to another PID namespace, and therefore
+/// cannot be joined.
 pub fn foreground() -> Option<i32> {
+    // /proc shows the process group id as zero if the group belongs to another PID namespace.
     Process::own().ok().map(|own| own.group).filter(|group| *group != 0)
 }
 
-/// This step, with the arguments that `ExecPlan::read` parses; the command to execute is still
-/// missing.
+/// Builds the command that runs the launcher. Its arguments, which `ExecPlan::read` parses, are
+/// `PARENT BOOT_NS RAW_NS PLACE SCORE LIMITS`. The caller appends CMD and its arguments.
+///
+/// `place` selects the process group (see `Place::read`), and `score` is the OOM score to restore.
 #[expect(clippy::disallowed_methods, reason = "what runs under mastership starts here only")]
-pub(super) fn step(
+pub(super) fn launcher_command(
     until: Moment,
     place: &str,
     score: Option<&str>,
     limits: ChildLimits,
 ) -> Command {
-    let me = getpid().as_raw_nonzero().get();
+    let own_pid = getpid().as_raw_nonzero().get();
     let mut command = Command::new("/proc/self/exe");
     command
         .arg0("quorate")
         .arg(NAME)
-        .args([me.to_string(), until.boot_ns.to_string(), until.raw_ns.to_string()])
+        .args([own_pid.to_string(), until.boot_ns.to_string(), until.raw_ns.to_string()])
         .arg(place)
         .arg(score.unwrap_or_default())
         .arg(limits.word());
+
     command
 }
 
-/// Stands for a session of its own, in place of a process group.
+/// The launcher argument that requests a new session (`Place::Apart`).
 const APART: &str = "apart";
-/// Stands for a process group of its own, without anything inherited from its parent.
+/// The launcher argument that requests a new process group without a change of user
+/// (`Place::OwnGroup`).
 const ALONE: &str = "alone";
 
-/// The word for a process group of its own, under `account` if there is one.
+/// Returns the argument that tells the launcher to create a new process group, and to switch to
+/// `account` if one is given.
 pub(super) fn own_group_word(account: Option<Account>) -> String {
     account.map_or(ALONE.into(), |Account { uid, gid }| format!("{uid}:{gid}"))
 }
 
-/// How a hook is started.
+/// The environment and standard streams of a hook.
 #[derive(Debug)]
-pub(super) struct Apart<'a> {
-    /// Its environment, which is complete.
-    pub(super) room: ExecEnvironment<'a>,
-    /// Its standard input.
+pub(super) struct HookSetup<'a> {
+    /// The hook's complete environment. No variables are inherited.
+    pub(super) environment: ExecEnvironment<'a>,
+    /// The hook's standard input.
     pub(super) stdin: OwnedFd,
-    /// Its standard output and standard error.
+    /// The hook's standard output and standard error, in this order.
     pub(super) output: [OwnedFd; 2],
 }
 
-/// Starts this step, which executes `cmd` as a hook: in a session of its own, in `/`, without
-/// anything inherited from the daemon.
-pub(super) fn start_apart(
+/// Starts a launcher that executes `cmd` as a hook. A hook runs in a new session, with `/` as its
+/// working directory, and inherits nothing from the daemon.
+pub(super) fn start_hook(
     cmd: &[String],
     until: Moment,
-    apart: Apart<'_>,
-) -> io::Result<(Pid, StartLine)> {
-    let [stdout, stderr] = apart.output;
-    let (line, theirs) = StartLine::open(until, apart.stdin)?;
-    let child = step(until, APART, apart.room.score, ChildLimits::default())
+    setup: HookSetup<'_>,
+) -> io::Result<(Pid, LauncherConnection)> {
+    let [stdout, stderr] = setup.output;
+    let (connection, theirs) = LauncherConnection::open(until, setup.stdin)?;
+
+    let child = launcher_command(until, APART, setup.environment.score, ChildLimits::default())
         .args(cmd)
         .env_clear()
-        .envs(apart.room.pairs())
+        .envs(setup.environment.pairs())
         .stdin(Stdio::from(theirs))
         .stdout(Stdio::from(stdout))
         .stderr(Stdio::from(stderr))
         .spawn()?;
-    Ok((Pid::from_child(&child), line))
+    Ok((Pid::from_child(&child), connection))
 }
 
-/// Executes CMD; returns an exit code if that failed.
-pub fn run(words: &[OsString]) -> u8 {
-    let Some(plan) = ExecPlan::read(words) else {
-        return refuse("this internal command is started only by `quorate run`", FAILED);
+/// The entry point of the launcher. Executes CMD, and returns an exit code only if that fails.
+pub fn run(args: &[OsString]) -> u8 {
+    let Some(plan) = ExecPlan::read(args) else {
+        return fail("this internal command is started only by `quorate run`", FAILED);
     };
-    if let Err(code) = tie_to(plan.parent) {
+    if let Err(code) = die_with_parent(plan.parent) {
         return code;
     }
-    if let Err(error) = plan.place.take() {
-        return refuse(&format!("cannot start a new session or process group: {error}"), FAILED);
+
+    if let Err(error) = plan.place.enter() {
+        return fail(&format!("cannot start a new session or process group: {error}"), FAILED);
     }
     plan.restore_process_state();
+
     if let Place::OwnGroup(Some(account)) = plan.place {
         if let Err(error) = account.assume() {
-            return refuse(&format!("cannot change to user {}: {error}", account.uid), FAILED);
+            return fail(&format!("cannot change to user {}: {error}", account.uid), FAILED);
         }
-        // A change of the user clears the signal (prctl(2), PR_SET_PDEATHSIG).
-        if let Err(code) = tie_to(plan.parent) {
+        // Request the parent-death signal again, because changing the user has cleared it
+        // (prctl(2), PR_SET_PDEATHSIG).
+        if let Err(code) = die_with_parent(plan.parent) {
             return code;
         }
     }
+
     plan.become_cmd()
 }
 
-/// Has this process killed when `parent` ends; an exit code if that fails.
-fn tie_to(parent: i32) -> Result<(), u8> {
+/// Asks the kernel to kill this process when `parent` exits. On failure, returns the exit code.
+fn die_with_parent(parent: i32) -> Result<(), u8> {
     if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
-        return Err(refuse(&format!("cannot set the parent-death signal: {error}"), FAILED));
+        return Err(fail(&format!("cannot set the parent-death signal: {error}"), FAILED));
     }
-    // The supervisor may have died before this process was tied to it.
-    getppid().filter(|it| it.as_raw_nonzero().get() == parent).map(drop).ok_or(FAILED)
+
+    // The supervisor may have died before the parent-death signal was set.
+    let has_same_parent = getppid().is_some_and(|pid| pid.as_raw_nonzero().get() == parent);
+    if has_same_parent { Ok(()) } else { Err(FAILED) }
 }
 
 /// The process group and session of CMD.
 enum Place {
-    /// This process group; a new one if zero.
+    /// Join the process group with this id, or create a new group if the id is zero.
     Group(i32),
-    /// A process group of its own, without anything inherited from the daemon.
+    /// Create a process group, inherit nothing from the daemon, and switch to the user account if
+    /// one is given. One-shot programs run this way.
     OwnGroup(Option<Account>),
-    /// The same in a session of its own, like a program that a service manager starts.
+    /// Create a session and inherit nothing from the daemon, like a program that a service manager
+    /// starts. Hooks run this way.
     Apart,
 }
 
 impl Place {
+    /// Parses `apart`, `alone`, `UID:GID`, or the id of a process group.
     fn read(word: &OsString) -> Option<Self> {
         match word.to_str()? {
             APART => Some(Self::Apart),
@@ -261,9 +309,11 @@ impl Place {
         }
     }
 
-    fn take(&self) -> io::Result<()> {
+    /// Moves this process into its process group or session.
+    fn enter(&self) -> io::Result<()> {
         match self {
-            // CMD inherits the files that its user left open, as with env(1).
+            // Join the given process group. Unlike the other cases, this one keeps all file
+            // descriptors open, so that the user's command inherits them, as it would with env(1).
             Self::Group(group) => setpgid(None, Pid::from_raw(*group))?,
             Self::OwnGroup(_) => {
                 inherited_fds::close_all()?;
@@ -281,10 +331,16 @@ impl Place {
     }
 }
 
+/// The parsed arguments of the launcher.
 struct ExecPlan<'a> {
+    /// The process id of the supervisor.
     parent: i32,
+    /// The latest time at which a one-shot program may start. This field is unused when starting a
+    /// hook or the program of `quorate run`: for those, the supervisor sends the deadline in a
+    /// message.
     until: Moment,
     place: Place,
+    /// The OOM score to restore, or an empty string.
     score: &'a OsStr,
     limits: ChildLimits,
     cmd: &'a OsStr,
@@ -292,83 +348,106 @@ struct ExecPlan<'a> {
 }
 
 impl<'a> ExecPlan<'a> {
-    fn read(words: &'a [OsString]) -> Option<Self> {
-        let [parent, boot_ns, raw_ns, group, score, limits, cmd, arguments @ ..] = words else {
+    /// Parses the arguments from `launcher_command`. Returns `None` if they are malformed.
+    fn read(args: &'a [OsString]) -> Option<Self> {
+        let [parent, boot_ns, raw_ns, place, score, limits, cmd, arguments @ ..] = args else {
             return None;
         };
-        let number = |word: &OsString| word.to_str()?.parse::<u64>().ok();
-        let id = |word: &OsString| word.to_str()?.parse::<i32>().ok();
-        let until = Moment { boot_ns: number(boot_ns)?, raw_ns: number(raw_ns)? };
-        let parent = id(parent)?;
-        let place = Place::read(group)?;
+
+        let parse_ns = |word: &OsString| word.to_str()?.parse::<u64>().ok();
+        let parse_pid = |word: &OsString| word.to_str()?.parse::<i32>().ok();
+
+        let until = Moment { boot_ns: parse_ns(boot_ns)?, raw_ns: parse_ns(raw_ns)? };
+        let parent = parse_pid(parent)?;
+        let place = Place::read(place)?;
         let limits = ChildLimits::read(limits);
         Some(Self { parent, until, place, score, limits, cmd, arguments })
     }
 
-    /// Restores what the parent changed for itself. A daemon's programs also lose its priority and
-    /// OOM protection.
+    /// Undoes the changes that quorate has made to its own process, so that the program does not
+    /// inherit them.
+    ///
+    /// The resource limits and the OOM score are restored for every program. Hooks and one-shot
+    /// programs descend from the daemon, so they also lose the daemon's raised CPU priority and its
+    /// protection from the OOM killer.
     fn restore_process_state(&self) {
         self.limits.apply();
-        if let (Some(score), false) = (self.score.to_str(), self.score.is_empty())
+
+        if let Some(score) = self.score.to_str()
+            && !score.is_empty()
             && let Err(error) = oom::restore_score(score)
         {
             log::debug!("cannot restore the OOM score: {error}");
         }
+
         if !matches!(self.place, Place::Group(_)) {
             child_limits::spare_no_longer();
         }
     }
 
+    /// Executes CMD unless its deadline has passed. Returns an exit code if CMD is not executed.
     #[expect(clippy::disallowed_methods, reason = "what runs under mastership starts here only")]
     fn become_cmd(&self) -> u8 {
         let mut command = Command::new(self.cmd);
         command.args(self.arguments);
-        let line = &Channel::to_parent();
+
+        let channel = &Channel::to_parent();
         let is_in_time = if matches!(self.place, Place::OwnGroup(_)) {
+            // A one-shot program has no channel to its parent, so its deadline is final.
             !crate::now().may_have_reached(self.until)
         } else {
-            let Ok((until, stdin)) = line.receive_with_fd() else {
-                return refuse("this internal command is started only by `quorate run`", FAILED);
+            let Ok((until, stdin)) = channel.receive_with_fd() else {
+                return fail("this internal command is started only by `quorate run`", FAILED);
             };
             command.stdin(Stdio::from(stdin));
-            await_start_permission(line, until)
+            await_start_permission(channel, until)
         };
         if !is_in_time {
             return TOO_LATE;
         }
+
+        // `exec` returns only if it fails.
         let error = command.exec();
         let is_missing = error.kind() == io::ErrorKind::NotFound;
-        let words = format!("cannot start {}: {error}", self.cmd.to_string_lossy());
-        refuse(&words, if is_missing { NOT_FOUND } else { CANNOT_START })
+        let message = format!("cannot start {}: {error}", self.cmd.to_string_lossy());
+        fail(&message, if is_missing { NOT_FOUND } else { CANNOT_START })
     }
 }
 
-/// Waits until CMD may begin; false if it may not. The clocks are read last.
+/// Returns true as soon as the program may start, which it may only before the deadline `until`. If
+/// the deadline has passed, asks the supervisor for a later one and checks again. Returns false if
+/// the supervisor is gone.
+///
+/// The clock check is the last step before returning true, so that the caller executes the program
+/// right after it.
 fn await_start_permission(
-    line: &Channel<StepReport, MomentReport>,
+    channel: &Channel<LauncherReport, MomentReport>,
     mut until: MomentReport,
 ) -> bool {
     loop {
-        if !line.send(&StepReport::Begins) {
+        if !channel.send(&LauncherReport::Begins) {
             return false;
         }
         if !crate::now().may_have_reached(until.into()) {
             return true;
         }
-        let is_told = line.send(&StepReport::TooLate);
-        let Some(later) = is_told.then(|| line.receive()).flatten() else {
+
+        // The deadline has passed, so ask the supervisor for a later one.
+        if !channel.send(&LauncherReport::TooLate) {
             return false;
-        };
+        }
+        let Some(later) = channel.receive() else { return false };
         until = later;
     }
 }
 
-/// The prefix of this step's messages.
+/// The prefix of the launcher's error messages.
 pub(super) const WORDS: &str = "quorate: ";
 
-fn refuse(words: &str, code: u8) -> u8 {
-    // If standard error is closed, the message is not wanted.
-    let line = journal::for_stderr(Level::Error, &format!("{WORDS}{words}\n"));
+/// Prints `message` to standard error and returns `code`.
+fn fail(message: &str, code: u8) -> u8 {
+    // A write error is ignored: if standard error is closed, nothing would read the message.
+    let line = journal::for_stderr(Level::Error, &format!("{WORDS}{message}\n"));
     let _ = io::stderr().write_all(line.as_bytes());
     code
 }

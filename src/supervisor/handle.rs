@@ -1,5 +1,8 @@
-//! The client's handle of a run supervisor: starts it, exchanges messages with it, and cleans up
-//! after one that was killed or stopped. It is never waited for beyond the kill deadline.
+//! The client's handle to a run supervisor, the process that supervises a program (CMD) on behalf
+//! of a client such as `quorate run`.
+//!
+//! The handle starts the supervisor, exchanges messages with it, and cleans up if the supervisor
+//! was killed or stopped. The client never waits for a supervisor beyond the kill deadline.
 
 use std::ffi::OsString;
 use std::io::{self, PipeWriter};
@@ -20,53 +23,59 @@ use crate::process_tree::{Left, ProcessTree};
 use crate::run_messages::{RunCommand, RunReport};
 use crate::run_supervisor;
 
-/// The largest age of a grant that comes from another time namespace.
-const FRESH: Duration = Duration::from_secs(1);
-/// How long after the kill deadline a supervisor is given up.
-const LATE: Duration = Duration::from_millis(10);
+/// The maximum age of a lease grant from a daemon in another time namespace. The daemon's clocks
+/// may be offset from ours. If its timestamp on the grant is this recent by our clocks, we assume
+/// that they are not.
+const GRANT_AGE_MAX: Duration = Duration::from_secs(1);
+/// If a supervisor has not exited this long after the kill deadline, the process that started it
+/// kills it.
+const GIVE_UP_AFTER: Duration = Duration::from_millis(10);
 
-/// The program to run, and how.
+/// The program to run (CMD), and its options.
 #[derive(Clone, Debug)]
 pub struct RunSpec {
     /// CMD and its arguments.
     pub cmd: Vec<OsString>,
-    /// Its environment, in addition to ours.
+    /// The variables that CMD gets in addition to the environment of this process.
     pub environment: Vec<(String, String)>,
-    /// The time from the request to end until it is killed, if that is before its deadline.
+    /// How long CMD gets between `SIGTERM` and `SIGKILL`. The kill deadline applies if it is
+    /// earlier.
     pub grace: Option<Duration>,
-    /// The process group that it joins, to stay in the foreground of a terminal.
+    /// The process group that CMD joins in order to stay in the foreground of a terminal.
     pub group: Option<i32>,
-    /// Whether it runs only in a control group of its own.
+    /// Whether CMD requires a control group of its own. If so, CMD is not started when none can be
+    /// created.
     pub needs_cgroup: bool,
 }
 
-/// A pipe in place of the standard error that CMD would inherit.
+/// A pipe that replaces the standard error which CMD would otherwise inherit.
 #[derive(Debug)]
 pub struct RunOutput {
     pub pipe: PipeWriter,
-    /// Whether it replaces standard output too.
+    /// Whether CMD's standard output goes to the pipe too, in addition to its standard error.
     pub has_stdout: bool,
 }
 
-/// Whether programs that are started from here get a control group of their own.
+/// Checks that the programs which this process starts can get a control group of their own.
 pub fn check_cgroup() -> io::Result<()> {
     Own::check()
 }
 
+/// An event that a run supervisor reports about its program, CMD.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SupervisorEvent {
-    /// CMD ended.
+    /// The main process of CMD has exited.
     Ended {
         /// The exit code.
         code: u8,
-        /// Whether it left other processes behind, which have to end now.
+        /// Whether CMD left other processes behind. The supervisor goes on to terminate them.
         leaves: bool,
     },
     /// CMD is started without a control group, for this reason.
     Uncontained(String),
-    /// CMD has to end.
+    /// The supervisor has begun to terminate CMD.
     Ending,
-    /// The time was over before CMD was started.
+    /// CMD was not started, because its deadline had passed.
     TooLate,
     /// CMD could not be started.
     Failed(String),
@@ -74,97 +83,113 @@ pub enum SupervisorEvent {
     Closed,
 }
 
-/// A supervisor that waits for its program, with everything done that takes time. CMD inherits the
-/// limits and priorities that this process had when the supervisor was started. Dropping it ends
-/// it.
+/// A supervisor that has been started in advance, and waits for the order to start its program.
+///
+/// The program will inherit the resource limits and priorities that this process had when it
+/// started the supervisor. Dropping this value makes the supervisor exit.
 #[derive(Debug)]
 pub struct ReadySupervisor {
-    line: Channel<RunCommand, RunReport>,
+    channel: Channel<RunCommand, RunReport>,
     pid: Pid,
+    /// The control group that the supervisor creates for CMD, or `None` if its path is unknown. The
+    /// group need not exist.
     cgroup: Option<Cgroup>,
 }
 
 impl ReadySupervisor {
-    /// Starts a supervisor for `cmd`, which may be a step of a `service`.
+    /// Starts a supervisor for `cmd`. If `cmd` is part of a service, `service` is that service's
+    /// name.
     pub fn start(cmd: &[OsString], service: Option<&str>) -> io::Result<Self> {
         Self::start_into(cmd, service, None)
     }
 
-    /// The same with another destination for its output, and for that of CMD.
+    /// Like `start`, but redirects the output of the supervisor and of CMD to `output`, if given.
     pub fn start_into(
         cmd: &[OsString],
         service: Option<&str>,
         output: Option<&RunOutput>,
     ) -> io::Result<Self> {
-        let (line, theirs) = Channel::to_child()?;
+        let (channel, theirs) = Channel::to_child()?;
         let pid = start(cmd, service, theirs, output)?;
-        Ok(Self { line, pid, cgroup: group_of(pid) })
+        Ok(Self { channel, pid, cgroup: group_of(pid) })
     }
 
-    /// Its process id.
+    /// Returns the supervisor's process id.
     pub fn pid(&self) -> Pid {
         self.pid
     }
 
-    /// Whether it is in our control group. If not, this process was moved to another one, and CMD
-    /// was meant to move too.
+    /// Returns whether this process is still in the control group that it was in when it started
+    /// the supervisor.
+    ///
+    /// If not, the caller must start a new supervisor. The existing one has stayed behind in the
+    /// old control group, and would run the program there.
     pub fn shares_cgroup(&self) -> bool {
         self.cgroup == group_of(self.pid)
     }
 
-    /// Tells it to start CMD, if `span` leaves time.
-    pub fn begin(self, charge: &RunSpec, span: &SpanReport) -> io::Result<RunSupervisorHandle> {
+    /// Tells the supervisor to start CMD, unless the deadline in `span` has passed.
+    pub fn begin(self, spec: &RunSpec, span: &SpanReport) -> io::Result<RunSupervisorHandle> {
         let begin = RunCommand::Begin {
-            environment: charge.environment.clone(),
+            environment: spec.environment.clone(),
             until: span.until,
             kill: span.kill,
-            grace_ms: charge
-                .grace
-                .map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)),
-            group: charge.group,
-            needs_cgroup: charge.needs_cgroup,
+            grace_ms: spec.grace.map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)),
+            group: spec.group,
+            needs_cgroup: spec.needs_cgroup,
         };
-        let Self { line, pid, cgroup } = self;
-        line.send_with_fd(&begin, io::stdin().as_fd())?;
-        // It may have been stopped while it waited. If it has just ended, its connection shows
-        // that.
+
+        let Self { channel, pid, cgroup } = self;
+        channel.send_with_fd(&begin, io::stdin().as_fd())?;
+
+        // Send `SIGCONT`, in case the supervisor was paused by a signal while it was waiting. This
+        // fails only if the supervisor has just exited, which the caller will learn from the
+        // channel anyway.
         let _ = kill_process(pid, Signal::CONT);
-        Ok(RunSupervisorHandle { line, pid, cgroup, kill: span.kill.into() })
+        Ok(RunSupervisorHandle { channel, pid, cgroup, kill: span.kill.into() })
     }
 }
 
-/// A supervisor that runs a program.
+/// The handle to a supervisor that has been told to start its program.
 #[derive(Debug)]
 pub struct RunSupervisorHandle {
-    line: Channel<RunCommand, RunReport>,
+    channel: Channel<RunCommand, RunReport>,
     pid: Pid,
+    /// The control group that the supervisor creates for CMD, or `None` if its path is unknown.
     cgroup: Option<Cgroup>,
+    /// The kill deadline from which `given_up_at` counts. `extend` and `postpone` change it only if
+    /// their message was sent, because the supervisor otherwise keeps its old deadline. `stop`
+    /// brings it forward even if its message is dropped, so that `give_up` still ends CMD in time.
     kill: Moment,
 }
 
 impl RunSupervisorHandle {
-    /// Sends new deadlines. If the supervisor does not accept them now, it keeps earlier ones,
-    /// which are as safe.
+    /// Sends new deadlines to the supervisor. If that would block, the message is dropped. This is
+    /// safe, because the supervisor then keeps its previous deadlines, and at worst stops the
+    /// program early.
     pub fn extend(&mut self, span: &SpanReport) {
-        if self.line.send(&RunCommand::Extend { until: span.until, kill: span.kill }) {
+        if self.channel.send(&RunCommand::Extend { until: span.until, kill: span.kill }) {
             self.kill = span.kill.into();
         }
     }
 
-    /// Tells it to end CMD by `kill`.
+    /// Tells the supervisor to terminate CMD, and to kill any process that is still alive at the
+    /// time `kill`.
     pub fn stop(&mut self, kill: Moment) {
-        let known = self.kill;
+        // Keep the earlier of the two kill deadlines, separately for each clock.
+        let previous = self.kill;
         self.kill = Moment {
-            boot_ns: known.boot_ns.min(kill.boot_ns),
-            raw_ns: known.raw_ns.min(kill.raw_ns),
+            boot_ns: previous.boot_ns.min(kill.boot_ns),
+            raw_ns: previous.raw_ns.min(kill.raw_ns),
         };
+
         self.send(&RunCommand::Stop { kill: kill.into() });
     }
 
-    /// Moves the kill deadline after `stop`. If the supervisor does not accept that now, it keeps
-    /// the earlier one.
+    /// Postpones the kill deadline after `stop`. If the message cannot be sent without blocking,
+    /// the supervisor keeps the previous deadline.
     pub fn postpone(&mut self, kill: Moment) {
-        if self.line.send(&RunCommand::Postpone { kill: kill.into() }) {
+        if self.channel.send(&RunCommand::Postpone { kill: kill.into() }) {
             self.kill = kill;
         }
     }
@@ -179,17 +204,18 @@ impl RunSupervisorHandle {
         self.send(&RunCommand::Signal { number });
     }
 
-    /// Sends a command. A supervisor that does not listen acts by its clocks, and is given up if it
-    /// does not.
-    fn send(&self, order: &RunCommand) {
-        if !self.line.send(order) {
-            log::debug!("the supervisor is not reading: dropped {order:?}");
+    /// Sends a command to the supervisor, or drops it if the supervisor is not reading. The program
+    /// is stopped in time regardless: either the supervisor enforces the deadlines that it already
+    /// has, or the client kills the supervisor with `give_up`.
+    fn send(&self, command: &RunCommand) {
+        if !self.channel.send(command) {
+            log::debug!("the supervisor is not reading: dropped {command:?}");
         }
     }
 
-    /// Its next event, if there is one.
+    /// Returns the supervisor's next event without blocking.
     pub fn next_report(&self) -> Option<SupervisorEvent> {
-        match self.line.try_receive() {
+        match self.channel.try_receive() {
             ChannelMessage::Received(RunReport::Ended { code, leaves }) => {
                 Some(SupervisorEvent::Ended { code, leaves })
             }
@@ -206,97 +232,119 @@ impl RunSupervisorHandle {
         }
     }
 
-    /// When it is given up.
+    /// Returns the time at which this process should stop waiting for the supervisor and kill it.
     pub fn given_up_at(&self) -> Moment {
-        self.kill.after(LATE)
+        self.kill.after(GIVE_UP_AFTER)
     }
 
-    /// What may be left when it has ended.
+    /// Returns a handle for killing the processes that may remain after the supervisor has exited.
     pub fn leftovers(&self) -> Leftovers {
         Leftovers { cgroup: self.cgroup.clone() }
     }
 
-    /// Kills a supervisor that should have ended: CMD dies with it, and the rest is reparented to
-    /// this process.
+    /// Kills a supervisor that has not exited in time. The kernel then kills the supervised program
+    /// (CMD) too, and reparents CMD's descendants to this process.
     pub fn give_up(&self) {
-        // It may have just ended, which is the goal.
+        // An error means that the supervisor has just exited, which is the goal.
         let _ = kill_process(self.pid, Signal::KILL);
     }
 }
 
 impl AsFd for RunSupervisorHandle {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.line.as_fd()
+        self.channel.as_fd()
     }
 }
 
-/// What a supervisor may have left when it has ended.
+/// A handle for cleaning up the processes and the control group that a dead supervisor left behind.
 #[derive(Default, Debug)]
 pub struct Leftovers {
     cgroup: Option<Cgroup>,
 }
 
 impl Leftovers {
-    /// One round of killing what is left.
+    /// Makes one attempt to kill the remaining processes, and returns whether any are still left.
     pub fn sweep(&self, tree: &ProcessTree) -> Left {
         if self.reap(tree) == Left::Nothing {
             return Left::Nothing;
         }
-        if let Some(Err(error)) = self.cgroup.as_ref().map(Cgroup::kill) {
+
+        if let Some(cgroup) = &self.cgroup
+            && let Err(error) = cgroup.kill()
+        {
             log::debug!("cannot kill the control group: {error}");
         }
         tree.kill();
         self.reap(tree)
     }
 
+    /// Reaps dead processes, and returns whether any process is left in the tree or in the control
+    /// group. Removes the control group once both are empty.
     fn reap(&self, tree: &ProcessTree) -> Left {
-        let left = tree.reap(|_, _| {});
-        if left == Left::Nothing && !self.cgroup.as_ref().is_none_or(Cgroup::is_empty) {
+        if tree.reap(|_pid, _status| {}) == Left::Something {
             return Left::Something;
         }
-        if left == Left::Nothing {
-            self.cgroup.iter().for_each(Cgroup::remove);
+
+        if let Some(cgroup) = &self.cgroup {
+            if !cgroup.is_empty() {
+                return Left::Something;
+            }
+            cgroup.remove();
         }
-        left
+        Left::Nothing
     }
 }
 
+/// Spawns the supervisor, with `channel` as its standard input.
 #[expect(clippy::disallowed_methods, reason = "the run supervisor is started here only")]
 fn start(
     cmd: &[OsString],
     service: Option<&str>,
-    line: OwnedFd,
+    channel: OwnedFd,
     output: Option<&RunOutput>,
 ) -> io::Result<Pid> {
+    // Returns a copy of the pipe if there is one, and otherwise the stream of this process.
     let stream = |output: Option<&RunOutput>| match output {
         Some(output) => output.pipe.try_clone().map(Stdio::from),
         None => Ok(Stdio::inherit()),
     };
+
     let child = Command::new("/proc/self/exe")
         .arg0("quorate")
         .arg(run_supervisor::NAME)
         .args(cmd)
         .envs(service.map(|name| (environment::SERVICE, name)))
-        .stdin(Stdio::from(line))
-        .stdout(stream(output.filter(|it| it.has_stdout))?)
+        .stdin(Stdio::from(channel))
+        .stdout(stream(output.filter(|output| output.has_stdout))?)
         .stderr(stream(output)?)
-        // Keys typed at a terminal are for CMD.
+        // A separate process group keeps Ctrl-C, which is meant for CMD, from reaching the
+        // supervisor.
         .process_group(0)
         .spawn()?;
     Ok(Pid::from_child(&child))
 }
 
-/// The control group that a supervisor may create.
+/// Returns the control group that the child process `supervisor` creates for CMD, below the group
+/// of this process. The group need not exist yet.
 fn group_of(supervisor: Pid) -> Option<Cgroup> {
     Cgroup::of_child(supervisor.as_raw_nonzero().get())
 }
 
-/// Whether the clocks of a grant can be compared with ours. They can in the same time namespace; in
-/// another one they may be the same, and then the grant is recent.
+/// Returns whether the daemon, which has sent `grant`, uses the same clocks as this process. The
+/// time `grant.at` must not lie in the future, and one of these must hold:
+///
+/// - The daemon is in the same time namespace as this process.
+/// - `grant.at` is at most `GRANT_AGE_MAX` in the past, which suggests that the clocks of both
+///   namespaces agree.
 pub fn is_by_our_clocks(grant: &GrantReport) -> bool {
     let now = crate::now();
     let at = Moment::from(grant.at);
     let ours = procfs::time_namespace();
-    let is_same = grant.time_namespace.is_empty() || grant.time_namespace == ours;
-    now.has_surely_reached(at) && (is_same || !now.may_have_reached(at.after(FRESH)))
+
+    // An empty name means that the daemon's time namespace is unknown. In that case, assume that it
+    // is the same as ours.
+    let is_same_namespace = grant.time_namespace.is_empty() || grant.time_namespace == ours;
+    let is_in_the_past = now.has_surely_reached(at);
+    let is_recent = !now.may_have_reached(at.after(GRANT_AGE_MAX));
+    is_in_the_past && (is_same_namespace || is_recent)
 }

@@ -1,9 +1,8 @@
-//! File descriptors that this process inherited, besides the three standard ones. They are closed
-//! before the process opens any of its own.
+//! Closes the file descriptors that this process has inherited, except the three standard ones.
+//! This must happen before the process opens any descriptor of its own.
 //!
-//! Whoever starts a daemon may hold a lock through a file that the daemon inherits, as setlock
-//! does. The daemon keeps that file open. What the daemon starts closes its own copy, which does
-//! not release the lock.
+//! The daemon's children do this, but the daemon itself does not. It may have inherited a locked
+//! file from a wrapper such as `setlock`, and that lock must stay held.
 
 use std::fs;
 use std::io;
@@ -11,18 +10,25 @@ use std::io;
 use nix::errno::Errno;
 use nix::unistd;
 
-/// The first one after standard input, output and error.
+/// The first descriptor after standard input, output and error.
 const FIRST: i32 = 3;
 
-/// Closes all of them. This is the first thing that a process does.
+/// Closes all inherited descriptors. Call this before the process opens any file.
 pub(super) fn close_all() -> io::Result<()> {
-    // If all descriptors are in use, reading the list needs a free one.
+    // Free one descriptor first, since reading /proc/self/fd needs one and all may be in use.
     close(FIRST)?;
+
     let mut open = Vec::new();
     for entry in fs::read_dir("/proc/self/fd")? {
-        open.extend(entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()));
+        if let Some(name) = entry?.file_name().to_str()
+            && let Ok(number) = name.parse::<i32>()
+        {
+            open.push(number);
+        }
     }
-    // The descriptor of the list itself was open, too, and is closed already.
+
+    // Skip `FIRST`. It is in the list because `read_dir` used that descriptor for the directory,
+    // and `read_dir` has closed it again.
     open.into_iter().filter(|number| *number > FIRST).try_for_each(close)
 }
 

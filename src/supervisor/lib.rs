@@ -1,6 +1,9 @@
-//! Supervisors: start what runs under mastership, and make sure that all of it is dead before the
-//! lease can end. A supervisor does not ask the daemon who is master; it only knows until when its
-//! program may run. It uses `protocol`, `system` and `config`. Begin reading at [`run_supervisor`].
+//! The supervisors, which start the programs that only the master may run, and make sure that all
+//! their processes are dead before the master's lease can expire.
+//!
+//! A supervisor never asks the daemon which node is master. It only knows the deadline until which
+//! its program (CMD) may run. This crate uses `protocol`, `system` and `config`. Begin reading at
+//! [`run_supervisor`].
 //!
 //! ```text
 //! quorate run (client) ── begin, extend, stop, kill ──────►  supervisor ── exec ──►  CMD
@@ -10,22 +13,24 @@
 //!                                                              until no child is left
 //! ```
 //!
-//! - A client that waits for mastership has a supervisor ready, which is already in a control group
-//!   of its own. When mastership is granted, the supervisor checks the clocks, starts CMD in that
-//!   group, and leaves the group.
-//! - If the client dies, its connection to the supervisor ends, and the supervisor kills CMD. A
-//!   stopped supervisor is continued by the client's death.
-//! - If the supervisor dies, the kernel kills CMD. What CMD left behind is reparented to the
-//!   client, which kills it.
-//! - If the supervisor hangs, the client notices at the kill deadline, and kills it.
-//! - If no message arrives, the supervisor ends CMD at the last deadline that it was given, by
-//!   whichever of the two clocks is ahead (R21), also right after a suspend. If it is stopped, a
-//!   timer resumes it for that.
+//! - While a client waits for its node to become master, it keeps a supervisor ready in a new
+//!   control group. When the node becomes master, the supervisor checks the clocks, starts CMD in
+//!   that group, and then leaves the group.
+//! - If the client dies, its connection to the supervisor closes, and the supervisor kills CMD. The
+//!   client's death also resumes a stopped supervisor.
+//! - If the supervisor dies, the kernel kills CMD. CMD's descendants are reparented to the client,
+//!   which kills them.
+//! - If the supervisor hangs, the client kills it at the kill deadline.
+//! - If no message arrives, the supervisor terminates CMD at the last deadline that it was given.
+//!   The deadline counts as reached when either the boot clock or the raw monotonic clock reaches
+//!   it (R21), so this also works right after a suspend. A timer resumes a stopped supervisor at
+//!   the deadline.
 //!
-//! For hooks, the daemon takes the place of the client, and [`hooks`] that of the supervisor: it
-//! runs hooks one after another instead of one CMD.
+//! Hooks work in the same way, with the daemon as the client and [`hooks`] as the supervisor. That
+//! supervisor runs one hook after another instead of a single CMD.
 //!
-//! What another service starts on CMD's behalf is out of reach: a container, a unit, a cron job.
+//! A supervisor cannot kill processes that another service starts on CMD's behalf, such as a
+//! container, a systemd unit or a cron job.
 
 mod base;
 pub mod signals;

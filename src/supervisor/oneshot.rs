@@ -1,5 +1,6 @@
-//! Runs a short program: passes its input, collects its output, and kills its whole process group
-//! at the timeout. It does not wait for processes that cannot be killed.
+//! Runs a short-lived program with a given input, and collects its output. When the timeout
+//! expires, the program's whole process group is killed. This module never waits for a process that
+//! survives `SIGKILL`.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -20,128 +21,137 @@ use rustix::process::{
 use crate::child_limits::ChildLimits;
 use crate::{exec, signals};
 
-/// How much of each output is kept.
+/// The maximum number of bytes that are kept of standard output, and of standard error.
 pub const KEPT_BYTES_MAX: usize = 4096;
-/// How much is read before the clocks are checked again.
+/// The maximum number of bytes to read in one call, so that the timeout is checked even if the
+/// program writes continuously.
 const ROUND_BYTES_MAX: usize = 256 << 10;
-/// How often to check a program that has closed its outputs.
+/// The interval at which to check whether the program has exited, while it prints nothing.
 const POLL_EVERY: Duration = Duration::from_millis(10);
 
-/// The program to run, and how.
+/// A short-lived program to run, and its options.
 #[derive(Clone, Copy, Debug)]
 pub struct OneShot<'a> {
     /// The program and its arguments.
     pub words: &'a [OsString],
-    /// Its complete environment.
+    /// The program's complete environment. No variables are inherited.
     pub environment: &'a [(String, String)],
-    /// Its standard input.
+    /// The bytes that the program gets on its standard input.
     pub stdin: &'a [u8],
     pub timeout: Duration,
-    /// What happens to its output.
+    /// Whether the program's output is collected or displayed.
     pub output: Output,
-    /// The limits that it gets back, after this process changed its own.
+    /// The original resource limits of this process, which are restored for the program.
     pub limits: ChildLimits,
-    /// The account that it runs under, if not that of this process.
+    /// The account to run the program as. `None` means the account of this process.
     pub account: Option<Account>,
 }
 
 /// What happens to a program's output.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Output {
-    /// It is collected: the beginning of standard output, and the end of standard error.
+    /// The beginning of standard output and the end of standard error are collected.
     Kept,
-    /// It goes to our own outputs.
+    /// The program inherits the standard output and standard error of this process.
     Shown,
 }
 
 /// How a run ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ExitStatus {
-    /// By itself, with this exit code.
+    /// The program exited with this code.
     Code(i32),
-    /// By this signal, which we did not send.
+    /// The program was terminated by this signal, which quorate did not send.
     Signal(i32),
-    /// It was killed at its timeout.
+    /// The program was killed when its timeout expired.
     TimedOut,
-    /// It was not started, for this reason.
+    /// The program could not be started, for this reason.
     NotStarted(String),
 }
 
-/// A completed run.
+/// The result of running a program.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ran {
-    /// How it ended.
+    /// How the program ended.
     pub end: ExitStatus,
+    /// How long the program ran.
     pub took: Duration,
-    /// The beginning of its standard output, if that was collected.
+    /// The beginning of the program's standard output, if it was collected.
     pub stdout: Vec<u8>,
-    /// The end of its standard error, if that was collected.
+    /// The end of the program's standard error, if it was collected.
     pub stderr: Vec<u8>,
 }
 
-/// A process group that was killed and has not ended yet, because a process in it hangs in the
-/// kernel.
+/// A process group that has been killed but still has members, for example because a process hangs
+/// in the kernel.
 #[derive(Debug)]
 pub struct UnreapedGroup(Pid);
 
 impl UnreapedGroup {
-    /// Whether all of it has ended by now. Orphans may have become our children; they are reaped
-    /// here.
+    /// Reaps the dead members of the group, including orphans that were reparented to this process.
+    /// Returns whether no child of this process is left in the group.
     pub fn is_gone(&self) -> bool {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;
         loop {
             match waitid(WaitId::Pgid(Some(self.0)), options) {
+                // One member was reaped, or the call was interrupted. Look for more.
                 Ok(Some(_)) | Err(Errno::INTR) => {}
+                // A child in the group is still alive.
                 Ok(None) => return false,
-                // The group contains no child of ours.
+                // ECHILD: no child of this process is left in the group.
                 Err(_) => return true,
             }
         }
     }
 }
 
-/// Runs the program, then kills what it left behind in its process group.
+/// Runs the program, and then kills any processes that remain in its process group. If some have
+/// not died yet, the group is returned so that the caller can reap them later.
 pub fn run(task: &OneShot<'_>) -> (Ran, Option<UnreapedGroup>) {
     let began = crate::now();
-    let finish = |end, (stdout, stderr)| {
-        let took = crate::now().held_since(began);
-        Ran { end, took, stdout, stderr }
-    };
-    let nothing = (Vec::new(), Vec::new());
     let mut child = match start(task) {
         Ok(child) => child,
         Err(error) => {
-            return (
-                finish(ExitStatus::NotStarted(format!("cannot start it: {error}")), nothing),
-                None,
-            );
+            let end = ExitStatus::NotStarted(format!("cannot start it: {error}"));
+            let took = crate::now().held_since(began);
+            return (Ran { end, took, stdout: Vec::new(), stderr: Vec::new() }, None);
         }
     };
+
     let mut outputs = Outputs::of(&mut child);
     let end = watch(&child, &mut outputs, task.timeout);
-    // The process group still belongs to the program, since that has not been reaped. Failure means
-    // that there is nothing left to kill.
+
+    // Kill what is left of the program's process group. The group's id cannot have been reused,
+    // because the program has not been reaped yet. An error means that nothing is left.
     let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
     outputs.read();
-    let ran = finish(explained(end, &outputs.stderr), (outputs.stdout, outputs.stderr));
-    let remains = UnreapedGroup(Pid::from_child(&child));
-    let is_gone = remains.is_gone();
-    (ran, (!is_gone).then_some(remains))
+
+    let end = detect_launch_failure(end, &outputs.stderr);
+    let took = crate::now().held_since(began);
+    let ran = Ran { end, took, stdout: outputs.stdout, stderr: outputs.stderr };
+
+    // Reap the program (`is_gone` does that). If its process group still has members, return the
+    // group to the caller.
+    let group = UnreapedGroup(Pid::from_child(&child));
+    let is_gone = group.is_gone();
+    (ran, (!is_gone).then_some(group))
 }
 
-/// Starts it in a process group of its own, tied to this process: it does not outlive it.
+/// Starts the program in a new process group. The kernel kills the program if this process dies.
 fn start(task: &OneShot<'_>) -> io::Result<Child> {
     signals::keep_exit_statuses()?;
-    // A file, not a pipe: a program that does not read it blocks nothing.
+
+    // Use a file rather than a pipe, so that the write cannot block if the program does not read.
     let mut stdin = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
     stdin.write_all(task.stdin)?;
     stdin.rewind()?;
+
     let output = || match task.output {
         Output::Kept => Stdio::piped(),
         Output::Shown => Stdio::inherit(),
     };
     let until = crate::now().after(task.timeout);
-    exec::step(until, &exec::own_group_word(task.account), None, task.limits)
+    exec::launcher_command(until, &exec::own_group_word(task.account), None, task.limits)
         .args(task.words)
         .process_group(0)
         .current_dir("/")
@@ -153,9 +163,9 @@ fn start(task: &OneShot<'_>) -> io::Result<Child> {
         .spawn()
 }
 
-/// Waits until the program has ended, without reaping it, or its timeout has expired.
+/// Collects output until the program exits or its timeout expires. The program is not reaped.
 fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> ExitStatus {
-    let end = crate::now().after(timeout);
+    let deadline = crate::now().after(timeout);
     loop {
         outputs.read();
         match has_ended(child) {
@@ -163,15 +173,17 @@ fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> ExitStatus 
             Ok(None) => {}
             Err(error) => return ExitStatus::NotStarted(format!("cannot wait for it: {error}")),
         }
+
         let now = crate::now();
-        if now.may_have_reached(end) {
+        if now.may_have_reached(deadline) {
             return ExitStatus::TimedOut;
         }
-        let left = Duration::from_nanos(end.boot_ns.saturating_sub(now.boot_ns));
+        let left = Duration::from_nanos(deadline.boot_ns.saturating_sub(now.boot_ns));
         outputs.wait(left.min(POLL_EVERY));
     }
 }
 
+/// Returns the child's exit status if it has exited, without reaping it.
 fn has_ended(child: &Child) -> Result<Option<ExitStatus>, Errno> {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     let status = waitid(WaitId::Pid(Pid::from_child(child)), options)?;
@@ -180,102 +192,114 @@ fn has_ended(child: &Child) -> Result<Option<ExitStatus>, Errno> {
 
 fn end_of(status: &WaitIdStatus) -> ExitStatus {
     let code = status.exit_status().map(ExitStatus::Code);
+    // A process that has exited has either a code or a signal, so the fallback is never used.
     code.or(status.terminating_signal().map(ExitStatus::Signal)).unwrap_or(ExitStatus::Signal(0))
 }
 
-/// The result, if the step before the program failed: that has exit codes of its own, and a
-/// message.
-fn explained(end: ExitStatus, stderr: &[u8]) -> ExitStatus {
-    let ours = [exec::NOT_FOUND, exec::CANNOT_START, exec::FAILED].map(i32::from);
-    match end {
-        ExitStatus::Code(code) if ours.contains(&code) => {
-            match last_line(stderr)
-                .and_then(|line| line.strip_prefix("quorate: ").map(str::to_owned))
-            {
-                Some(words) => ExitStatus::NotStarted(words),
-                None => ExitStatus::Code(code),
-            }
-        }
-        end @ (ExitStatus::Code(_)
-        | ExitStatus::Signal(_)
-        | ExitStatus::TimedOut
-        | ExitStatus::NotStarted(_)) => end,
+/// Returns `NotStarted` if the launcher (the helper that executes the program) could not start the
+/// program. Otherwise returns `end`.
+///
+/// The exit code alone is not conclusive, because the program may use the same codes as the
+/// launcher. The last line of `stderr` must also be an error message of the launcher.
+fn detect_launch_failure(end: ExitStatus, stderr: &[u8]) -> ExitStatus {
+    let launcher_codes = [exec::NOT_FOUND, exec::CANNOT_START, exec::FAILED].map(i32::from);
+    if let ExitStatus::Code(code) = end
+        && launcher_codes.contains(&code)
+        && let Some(line) = last_line(stderr)
+        && let Some(message) = line.strip_prefix(exec::WORDS)
+    {
+        return ExitStatus::NotStarted(message.to_owned());
     }
+    end
 }
 
-/// The last line that is not blank, as far as it is printable.
+/// Returns the last non-blank line of `bytes` for use in a message. The line is truncated, and
+/// control characters are replaced by spaces.
 pub fn last_line(bytes: &[u8]) -> Option<String> {
     const SHOWN_MAX: usize = 200;
     let text = String::from_utf8_lossy(bytes);
     let line = text.lines().map(str::trim).rfind(|line| !line.is_empty())?;
-    let is_odd = |c: char| c.is_control();
-    Some(line.chars().take(SHOWN_MAX).map(|c| if is_odd(c) { ' ' } else { c }).collect())
+
+    Some(line.chars().take(SHOWN_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect())
 }
 
-/// Both outputs of a program.
+/// The pipes from a program's standard output and standard error, and the bytes collected from
+/// them.
 struct Outputs {
-    out: Option<ChildStdout>,
-    err: Option<ChildStderr>,
+    stdout_pipe: Option<ChildStdout>,
+    stderr_pipe: Option<ChildStderr>,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
 }
 
 impl Outputs {
     fn of(child: &mut Child) -> Self {
-        let out = child.stdout.take();
-        let err = child.stderr.take();
-        Self { out: unblocked(out), err: unblocked(err), stdout: Vec::new(), stderr: Vec::new() }
+        let stdout_pipe = child.stdout.take();
+        let stderr_pipe = child.stderr.take();
+        Self {
+            stdout_pipe: nonblocking(stdout_pipe),
+            stderr_pipe: nonblocking(stderr_pipe),
+            stdout: Vec::new(),
+            stderr: Vec::new(),
+        }
     }
 
-    /// Reads what is there.
+    /// Reads the available output from both pipes without blocking.
     fn read(&mut self) {
-        let Self { out, err, stdout, stderr } = self;
-        read_available(out, |bytes| {
+        let Self { stdout_pipe, stderr_pipe, stdout, stderr } = self;
+
+        // Keep the beginning of standard output.
+        read_available(stdout_pipe, |bytes| {
             let room = KEPT_BYTES_MAX - stdout.len();
             stdout.extend_from_slice(&bytes[..room.min(bytes.len())]);
         });
-        read_available(err, |bytes| {
+
+        // Keep the end of standard error, where an error message is most likely to be.
+        read_available(stderr_pipe, |bytes| {
             stderr.extend_from_slice(bytes);
             stderr.drain(..stderr.len().saturating_sub(KEPT_BYTES_MAX));
         });
     }
 
-    /// Waits until there is more to read, at most `timeout`.
+    /// Waits until there is more output to read, but no longer than `timeout`.
     fn wait(&self, timeout: Duration) {
-        let out = self.out.as_ref().map(AsFd::as_fd);
-        let open = [out, self.err.as_ref().map(AsFd::as_fd)].into_iter().flatten();
-        let mut open: Vec<_> = open.map(readable).collect();
-        let timeout = Timespec::try_from(timeout).expect("it is no longer than LOOK_EVERY");
-        // Whatever ended the wait, the next read shows it.
+        let stdout_pipe = self.stdout_pipe.as_ref().map(AsFd::as_fd);
+        let stderr_pipe = self.stderr_pipe.as_ref().map(AsFd::as_fd);
+        let mut open: Vec<_> =
+            [stdout_pipe, stderr_pipe].into_iter().flatten().map(readable).collect();
+
+        let timeout = Timespec::try_from(timeout).expect("the timeout is at most POLL_EVERY");
+        // The result does not matter, because the caller reads both pipes again in any case.
         let _ = poll(&mut open, Some(&timeout));
     }
 }
 
-fn readable(line: BorrowedFd<'_>) -> PollFd<'_> {
-    PollFd::from_borrowed_fd(line, PollFlags::IN)
+fn readable(fd: BorrowedFd<'_>) -> PollFd<'_> {
+    PollFd::from_borrowed_fd(fd, PollFlags::IN)
 }
 
-/// The stream in non-blocking mode; none if that is impossible, since it could block this process.
-fn unblocked<T: AsFd>(line: Option<T>) -> Option<T> {
-    line.filter(|line| ioctl_fionbio(line, true).is_ok())
+/// Switches `stream` to non-blocking mode. If that fails, closes the stream and returns `None`,
+/// because reading from it could block this process.
+fn nonblocking<T: AsFd>(stream: Option<T>) -> Option<T> {
+    stream.filter(|stream| ioctl_fionbio(stream, true).is_ok())
 }
 
-/// Reads until nothing is left for now, and closes a stream that has ended.
-fn read_available<T: Read>(line: &mut Option<T>, mut keep: impl FnMut(&[u8])) {
+/// Passes the available bytes of `stream` to `keep`, and closes the stream when it has ended.
+fn read_available<T: Read>(stream: &mut Option<T>, mut keep: impl FnMut(&[u8])) {
     let mut buffer = [0; 4096];
-    let mut taken = 0;
-    while taken < ROUND_BYTES_MAX
-        && let Some(open) = line.as_mut()
+    let mut total = 0;
+    while total < ROUND_BYTES_MAX
+        && let Some(open) = stream.as_mut()
     {
         match open.read(&mut buffer) {
-            Ok(0) => *line = None,
+            Ok(0) => *stream = None,
             Ok(count) => {
-                taken += count;
+                total += count;
                 keep(&buffer[..count]);
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => return,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(_) => *line = None,
+            Err(_) => *stream = None,
         }
     }
 }

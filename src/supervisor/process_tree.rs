@@ -1,9 +1,11 @@
-//! All descendants of this process: finds, signals and reaps them, even if they forked repeatedly,
-//! changed their session or lost their parent. This process is a subreaper, so orphans of the tree
-//! become its children, and the tree is empty when the kernel reports that there is no child.
+//! Finds, signals and reaps all descendants of this process, even if they have forked repeatedly,
+//! changed their session or lost their parent.
 //!
-//! /proc only serves to find processes to signal, never as proof that none is left. Nothing here
-//! forks.
+//! This process is a subreaper, so orphaned descendants become its children. The tree is therefore
+//! empty exactly when the kernel reports that this process has no child.
+//!
+//! /proc is used to find the processes to signal, but a scan of it is never taken as proof that
+//! none is left. Nothing in this module forks.
 
 use std::io;
 
@@ -15,44 +17,55 @@ use rustix::process::{
     set_child_subreaper, wait, waitpid,
 };
 
-/// Whether anything is left.
+/// Whether any process of the tree is left.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Left {
-    /// The kernel reports no child, hence there is no descendant.
+    /// No process is left. The kernel reports that this process has no children, so it has no other
+    /// descendants either.
     Nothing,
-    /// Something is alive, or cannot die yet.
+    /// At least one process is still running, or has been killed but has not died yet.
     Something,
 }
 
 /// All descendants of this process.
 #[derive(Debug)]
 pub struct ProcessTree {
+    /// The id of this process.
     root: i32,
-    /// Earlier children, which do not belong to the tree: with `exec quorate run` in a script,
-    /// there are some.
+    /// The children that existed before the tree was created, and do not belong to it. Such
+    /// children exist if, for example, a script starts background jobs and then calls `exec quorate
+    /// run`.
     spared: Vec<i32>,
-    /// Processes in this session belong to us and not to the tree: a daemon has children of its
-    /// own.
+    /// If set, children with this session id (see setsid(2)) do not belong to the tree. The daemon
+    /// passes its own session id, because the children that it starts itself stay in that session
+    /// and must be excluded.
     session: Option<i32>,
 }
 
 impl ProcessTree {
-    /// Makes this process a subreaper. Existing children do not belong to the tree.
+    /// Makes this process a subreaper, and returns the tree of its descendants. Children that
+    /// already exist at this point do not belong to the tree.
     pub fn take() -> io::Result<Self> {
         set_child_subreaper(Some(getpid()))?;
         let root = Process::own()?.pid;
         Ok(Self { root, spared: procfs::children_of(root)?, session: None })
     }
 
-    /// Makes this process a subreaper. The tree consists of orphans outside our session, to which a
-    /// process that left it cannot return.
+    /// Makes this process a subreaper, and returns a tree that contains only the orphans that it
+    /// adopts, and their descendants.
+    ///
+    /// Orphans are recognized by their session id (see setsid(2)): a child in this process's own
+    /// session is assumed to have been started by this process. An orphan from another session
+    /// cannot disguise itself, because no process can join an existing session.
     pub fn of_strangers() -> io::Result<Self> {
         set_child_subreaper(Some(getpid()))?;
         let own = Process::own()?;
         Ok(Self { root: own.pid, spared: Vec::new(), session: Some(own.session) })
     }
 
-    /// One round of killing everything, for a tree from `of_strangers`.
+    /// Makes one attempt to kill and reap all orphans, and returns whether any are left. Use this
+    /// only with a tree from `of_strangers`, which contains nothing but orphans and their
+    /// descendants.
     pub fn clear(&self) -> Left {
         if self.reap_orphans() == Left::Something {
             self.kill();
@@ -60,97 +73,124 @@ impl ProcessTree {
         self.reap_orphans()
     }
 
-    /// Reaps dead orphans, and returns whether others are left.
+    /// Reaps dead orphans, and returns whether any living orphan is left.
     fn reap_orphans(&self) -> Left {
+        // If the children cannot be listed, assume that some are left.
         let Ok(children) = procfs::children_of(self.root) else { return Left::Something };
+
         let mut left = Left::Nothing;
         let is_orphan = |child: &i32| procfs::session_of(*child) != self.session;
         for child in children.into_iter().filter(is_orphan) {
-            let reaped = waitpid(Pid::from_raw(child), WaitOptions::NOHANG);
-            if matches!(reaped, Ok(None)) {
+            let outcome = waitpid(Pid::from_raw(child), WaitOptions::NOHANG);
+            let is_alive = matches!(outcome, Ok(None));
+            if is_alive {
                 left = Left::Something;
             }
         }
+
         left
     }
 
-    /// The living processes, for people.
+    /// Returns the names of the first few living processes, for a message.
     pub fn names(&self) -> String {
         describe(&self.find())
     }
 
+    /// Returns whether the process `entry` is excluded from the tree.
     fn spares(&self, entry: &Process) -> bool {
-        self.spared.contains(&entry.pid)
-            || entry.parent == self.root && self.session == Some(entry.session)
+        let is_child_in_our_session =
+            entry.parent == self.root && self.session == Some(entry.session);
+        self.spared.contains(&entry.pid) || is_child_in_our_session
     }
 
-    /// Kills all descendants of other processes, which are stopped meanwhile.
+    /// Kills all descendants of the processes `roots`. The caller must have stopped the roots, so
+    /// that they cannot fork meanwhile.
     pub(crate) fn kill_below(roots: &[i32]) {
         kill_all(|| living_below(roots, |_| false));
     }
 
-    /// Sends `signals` to all processes, one after the other, according to one reading of /proc.
+    /// Sends each of `signals` in turn to all processes that a single scan of /proc finds.
     pub fn signal(&self, signals: &[Signal]) {
         let found = self.find();
         for signal in signals {
-            // A process that has ended or may not be signalled shows in `reap`.
-            found.iter().for_each(|one| send(one.pid, *signal).unwrap_or(()));
+            for process in &found {
+                // Errors are ignored, because `reap` shows later whether a process is still alive.
+                let _ = send(process.pid, *signal);
+            }
         }
     }
 
-    /// One round of killing everything. Repeated until `reap` finds nothing left.
+    /// Makes one attempt to kill all processes. The caller repeats this until `reap` finds none
+    /// left.
     pub fn kill(&self) {
         kill_all(|| self.find());
     }
 
-    /// Reaps dead processes, reports each change, and returns whether anything is left.
+    /// Reaps dead children, and returns whether any process is left. Calls `report` for each child
+    /// that has exited or been stopped.
     pub fn reap(&self, mut report: impl FnMut(Pid, WaitStatus)) -> Left {
         loop {
             match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
                 Ok(Some((pid, status))) => report(pid, status),
+                // There are still children, and none of them has exited. They count as left over,
+                // except for those in `spared`, which do not belong to the tree.
                 Ok(None) if self.spared.is_empty() => return Left::Something,
-                Ok(None) => return self.others(),
+                Ok(None) => return self.unspared_children(),
                 Err(Errno::INTR) => {}
+                // ECHILD: this process has no child at all.
                 Err(_) => return Left::Nothing,
             }
         }
     }
 
-    /// Whether there are children other than the earlier ones.
-    fn others(&self) -> Left {
+    /// Returns `Something` if this process has a child that is not in `spared`, or if its children
+    /// cannot be listed. Returns `Nothing` otherwise.
+    fn unspared_children(&self) -> Left {
         let are_spared = procfs::children_of(self.root)
             .is_ok_and(|children| children.iter().all(|child| self.spared.contains(child)));
         if are_spared { Left::Nothing } else { Left::Something }
     }
 
+    /// Returns the living processes of the tree that a single scan of /proc finds.
     fn find(&self) -> Vec<Process> {
-        living_below(&[self.root], |one| self.spares(one))
+        living_below(&[self.root], |process| self.spares(process))
     }
 }
 
-/// All living descendants of `roots`, according to one reading of /proc. Of those that /proc hides,
-/// only the children are found; when they are dead, theirs take their place.
+/// Returns all living descendants of `roots` that a single scan of /proc finds.
+///
+/// If /proc hides processes, only the direct children of a root are found. That is enough for
+/// killing them all: when the children die, the grandchildren are reparented to the root, and the
+/// next call finds them.
 fn living_below(roots: &[i32], is_spared: impl Fn(&Process) -> bool) -> Vec<Process> {
-    let Ok(mut seen) = Snapshot::take() else { return Vec::new() };
+    let Ok(mut snapshot) = Snapshot::take() else { return Vec::new() };
     for root in roots {
-        seen.add_hidden_children(*root);
+        snapshot.add_hidden_children(*root);
     }
-    let mut found = seen.below(roots, is_spared);
+
+    let mut found = snapshot.below(roots, is_spared);
     found.retain(|process| !process.is_dead());
     found
 }
 
+/// Freezes the processes that `find` returns with `SIGSTOP`, and then kills them. `find` is called
+/// repeatedly, to catch newly forked processes.
 fn kill_all(find: impl Fn() -> Vec<Process>) {
-    // A process that may not be killed shows in `reap`, and is reported then.
+    // Errors are ignored here. If a process survives, the caller finds it in its next `reap`, and
+    // reports it then.
     kill::stop_then_kill(|| find().into_iter().map(Descendant).collect()).ok();
 }
 
-/// The first few of `processes`, for a message. Starts no thread.
+/// Returns the names of the first few `processes`, for use in a message. The names are read from
+/// /proc in the calling thread; no helper thread is started.
 pub(super) fn describe(processes: &[Process]) -> String {
-    kill::names(processes.iter().map(|one| kill::name(one.pid, &procfs::command_of(one.pid))))
+    kill::names(
+        processes.iter().map(|process| kill::name(process.pid, &procfs::command_of(process.pid))),
+    )
 }
 
-/// Signalled by process id, since no descriptor may be left at the deadline (F61).
+/// A process to kill. It is signalled by its process id rather than through a pidfd, because there
+/// may be no free file descriptor at the kill deadline (F61).
 struct Descendant(Process);
 
 impl Killable for Descendant {
@@ -159,23 +199,30 @@ impl Killable for Descendant {
     }
 
     fn signal(&self, signal: Signal) -> io::Result<()> {
-        let outcome = send(self.0.pid, signal);
-        let leads_group = self.0.pid == self.0.group;
+        let Self(process) = self;
+        let outcome = send(process.pid, signal);
+
+        let leads_group = process.pid == process.group;
         if signal == Signal::KILL
             && leads_group
-            && let Some(group) = Pid::from_raw(self.0.pid)
+            && let Some(group) = Pid::from_raw(process.pid)
         {
-            // The kernel kills a process group in one step, new processes included. It may be
-            // empty by now.
+            // The kernel kills a process group atomically, including newly forked members. An error
+            // is ignored, because the group may already be empty.
             kill_process_group(group, signal).ok();
         }
+
         outcome
     }
 }
 
+/// Sends `signal` to `pid`. It is not an error if the process has already exited.
 fn send(pid: i32, signal: Signal) -> io::Result<()> {
-    match Pid::from_raw(pid).map(|pid| kill_process(pid, signal)) {
-        None | Some(Ok(()) | Err(Errno::SRCH)) => Ok(()),
-        Some(Err(error)) => Err(error.into()),
+    // Zero is not the id of any process, so there is nothing to signal.
+    let Some(pid) = Pid::from_raw(pid) else { return Ok(()) };
+
+    match kill_process(pid, signal) {
+        Ok(()) | Err(Errno::SRCH) => Ok(()),
+        Err(error) => Err(error.into()),
     }
 }

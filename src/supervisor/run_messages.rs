@@ -1,4 +1,4 @@
-//! Messages between `quorate run` and its supervisor.
+//! The messages between `quorate run` and the supervisor of its program, which is called CMD.
 
 use quorate_config::wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
@@ -7,42 +7,46 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RunCommand {
-    /// Start CMD, if there is time. This command comes first, perhaps after days, and brings the
+    /// Starts the supervised program (CMD), unless its deadline has passed. This is always the
+    /// first command, although it may arrive days after the supervisor has started. It carries the
     /// descriptor for CMD's standard input.
     Begin {
-        /// CMD's environment, in addition to the supervisor's.
+        /// The variables that CMD gets in addition to the supervisor's environment.
         environment: Vec<(String, String)>,
-        /// When CMD has to end.
+        /// The time at which CMD gets `SIGTERM`, unless the deadline is extended.
         until: MomentReport,
-        /// When CMD is killed.
+        /// The time at which CMD gets `SIGKILL`.
         kill: MomentReport,
-        /// The time from the request to end until CMD is killed, if that is earlier.
+        /// How long CMD gets between `SIGTERM` and `SIGKILL`. CMD is killed sooner if the deadline
+        /// `kill` comes first.
         grace_ms: Option<u64>,
-        /// The process group that CMD joins; a new one if none.
+        /// The process group that CMD joins. With `None`, CMD gets a new group.
         group: Option<i32>,
-        /// Whether CMD is started only in a control group of its own.
+        /// Whether CMD requires a control group of its own. If so, CMD is not started when none can
+        /// be created.
         needs_cgroup: bool,
     },
-    /// The deadlines changed.
+    /// Replaces both deadlines.
     Extend {
-        /// When CMD has to end.
+        /// The time at which CMD gets `SIGTERM`, unless the deadline is extended again.
         until: MomentReport,
-        /// When CMD is killed.
+        /// The time at which CMD gets `SIGKILL`.
         kill: MomentReport,
     },
-    /// End CMD, and kill what is left at `kill`.
+    /// Asks CMD to terminate, and kills any remaining process at `kill`.
     Stop {
-        /// When CMD is killed.
+        /// The time at which CMD gets `SIGKILL`.
         kill: MomentReport,
     },
-    /// After `Stop`: the lease was renewed, and CMD is killed at another time.
+    /// Postpones the time at which the remaining processes are killed, which an earlier `Stop` has
+    /// set. The client sends this if the lease has been renewed while the program is stopping.
     Postpone {
-        /// When CMD is killed, unless its grace ends earlier.
+        /// The new time at which CMD gets `SIGKILL`, unless its grace period ends earlier.
         kill: MomentReport,
     },
-    /// Kill CMD now.
+    /// Kills CMD immediately.
     Kill,
-    /// Forward this signal to CMD.
+    /// Forwards a signal to CMD.
     Signal {
         /// The signal's number.
         number: i32,
@@ -53,25 +57,25 @@ pub(crate) enum RunCommand {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RunReport {
-    /// The main program ended with this exit code, or 128 plus the signal's number.
+    /// The main process of CMD has ended.
     Ended {
-        /// The exit code.
+        /// The exit code, or 128 plus the signal number if a signal terminated the process.
         code: u8,
-        /// Whether it left other processes behind, which have to end now.
+        /// Whether CMD left other processes behind. The supervisor goes on to terminate them.
         leaves: bool,
     },
     /// CMD is started without a control group.
     Uncontained {
-        /// Why there is none.
+        /// The reason why no control group could be created.
         words: String,
     },
-    /// CMD was asked to end, or killed, although its main program had not ended by itself.
+    /// The supervisor has begun to terminate CMD while CMD's main process was still running.
     Ending,
-    /// CMD was not started: its time was over.
+    /// CMD was not started, because its deadline had passed.
     TooLate,
-    /// CMD was not started: the system refused.
+    /// CMD was not started, because of a system error.
     Failed {
-        /// The error.
+        /// The error message.
         words: String,
     },
 }

@@ -1,6 +1,8 @@
-//! The run supervisor, `quorate run-keeper`: the only parent of CMD, which it ends in time by its
-//! own clocks. It writes to no terminal, and exits only when the kernel reports that nothing of CMD
-//! is left.
+//! The run supervisor, `quorate run-keeper`, which is the parent process of a program (CMD) that
+//! only the master may run.
+//!
+//! The supervisor enforces CMD's deadlines by its own clocks. It never writes to a terminal, and it
+//! exits only when the kernel confirms that no process of CMD is left.
 
 use std::ffi::OsString;
 use std::io;
@@ -14,56 +16,70 @@ use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
-use crate::exec::{self, ExecEnvironment, StartLine};
+use crate::exec::{self, ExecEnvironment, LauncherConnection};
 use crate::kill_backoff::KillBackoff;
 use crate::process_tree::Left;
 use crate::run_messages::{RunCommand, RunReport};
 use crate::signals::SignalFlags;
 use crate::stop_schedule::{StopAction, StopSchedule};
 
-/// The name of this process on the command line.
+/// The subcommand that runs the run supervisor.
 pub const NAME: &str = "run-keeper";
 
-/// Supervises `cmd`, with commands from standard input. Nothing reads its exit code.
+/// The entry point of the run supervisor. It supervises `cmd`, and reads its commands from standard
+/// input. The parent ignores the exit code.
 pub fn run(cmd: &[OsString]) -> u8 {
-    let line = &Channel::to_parent();
-    match RunSupervisor::begin(cmd, line) {
+    let channel = &Channel::to_parent();
+    match RunSupervisor::begin(cmd, channel) {
         Ok(Some(mut supervisor)) => supervisor.supervise(),
         Ok(None) => 0,
         Err(error) => {
-            line.send(&RunReport::Failed { words: error.to_string() });
+            channel.send(&RunReport::Failed { words: error.to_string() });
             1
         }
     }
 }
 
 struct RunSupervisor<'a> {
-    line: &'a Channel<RunReport, RunCommand>,
+    channel: &'a Channel<RunReport, RunCommand>,
     base: SupervisorBase,
+    /// Decides when CMD is asked to terminate, and when it is killed.
     schedule: StopSchedule,
     backoff: KillBackoff,
+    /// The main process of CMD.
     main: Pid,
-    start: StartLine,
+    /// The connection to the launcher that executes CMD.
+    start: LauncherConnection,
+    /// Whether the client has closed the channel.
     client_is_gone: bool,
+    /// Whether the main process of CMD has been reaped.
     main_has_ended: bool,
+    /// Whether `RunReport::Ending` has been sent.
     has_reported_ending: bool,
 }
 
 impl<'a> RunSupervisor<'a> {
-    /// Prepares everything, waits for the command to begin, and starts CMD if there is time then.
-    /// What takes long is done before that command, which may come at once or in a year.
+    /// Waits for the `Begin` message from the client, and then starts the supervised program (CMD).
+    /// Returns `None` if it is too late to start CMD.
+    ///
+    /// All slow preparations are done before the wait, so that CMD starts quickly once the message
+    /// arrives.
     fn begin(
         cmd: &[OsString],
-        line: &'a Channel<RunReport, RunCommand>,
+        channel: &'a Channel<RunReport, RunCommand>,
     ) -> io::Result<Option<Self>> {
         let mut base = SupervisorBase::new(SignalFlags::unless_ignored)?;
-        let why_not = |why: &io::Error| log::debug!("no control group: {why}");
-        let entered = base.enter_cgroup().inspect_err(why_not);
-        let (order, stdin) = line.receive_with_fd()?;
-        let RunCommand::Begin { environment, until, kill, grace_ms, group, needs_cgroup } = order
+        let log_no_cgroup = |why: &io::Error| log::debug!("no control group: {why}");
+        let entered = base.enter_cgroup().inspect_err(log_no_cgroup);
+
+        let (command, stdin) = channel.receive_with_fd()?;
+        let RunCommand::Begin { environment, until, kill, grace_ms, group, needs_cgroup } = command
         else {
             return Err(io::Error::other("the first command must be `begin`"));
         };
+
+        // `entered` says whether the control group could be created above. Whether a failure is
+        // fatal depends on `needs_cgroup`, which has only just arrived with the `Begin` command.
         match entered {
             Err(why) if needs_cgroup => {
                 return Err(io::Error::other(format!(
@@ -71,25 +87,38 @@ impl<'a> RunSupervisor<'a> {
                 )));
             }
             Err(why) => {
-                line.send(&RunReport::Uncontained { words: why.to_string() });
+                channel.send(&RunReport::Uncontained { words: why.to_string() });
             }
             Ok(()) => base.label_cgroup(&environment),
         }
+
         let grace = grace_ms.map(Duration::from_millis);
         let mut schedule = StopSchedule::new(until.into(), kill.into(), grace);
-        let Some(until) = first_end(&mut schedule, line) else {
-            line.send(&RunReport::TooLate);
+        let Some(until) = start_deadline(&mut schedule, channel) else {
+            channel.send(&RunReport::TooLate);
             return Ok(None);
         };
-        base.protect().iter().for_each(|note| log::debug!("run supervisor: {note}"));
+
+        for note in base.protect() {
+            log::debug!("run supervisor: {note}");
+        }
         base.resume_at(crate::now(), until);
-        let room = ExecEnvironment { environment: &environment, score: base.score.as_deref() };
-        let (main, start) = exec::start(cmd, until, group, stdin, &room)?;
-        // If this process cannot leave the group, the group is not used. The process tree is killed
-        // completely in either case.
-        base.cgroup.iter_mut().for_each(|own| own.leave().unwrap_or_else(|why| why_not(&why)));
+
+        let exec_environment =
+            ExecEnvironment { environment: &environment, score: base.score.as_deref() };
+        let (main, start) = exec::start(cmd, until, group, stdin, &exec_environment)?;
+
+        // Move the supervisor out of the control group, so that it can kill the group without
+        // killing itself. If the move fails, the supervisor will instead kill the supervised
+        // processes one by one.
+        if let Some(own) = &mut base.cgroup
+            && let Err(why) = own.leave()
+        {
+            log_no_cgroup(&why);
+        }
+
         Ok(Some(Self {
-            line,
+            channel,
             base,
             schedule,
             backoff: KillBackoff::default(),
@@ -101,83 +130,125 @@ impl<'a> RunSupervisor<'a> {
         }))
     }
 
-    /// Messages that were sent before the clocks were read are processed first in every round. A
-    /// process that was suspended, stopped or starved thus learns whether mastership lasts, and
-    /// acts on the clocks before anything else.
+    /// The main loop. It returns when no process of the supervised program is left.
+    ///
+    /// Each round reads the clocks, then processes all waiting messages, and then enforces the
+    /// deadlines. The messages come before the deadlines because they may extend them. That matters
+    /// if the supervisor has not run for a while, because it was suspended, stopped or starved of
+    /// CPU.
     fn supervise(&mut self) -> u8 {
         loop {
             let now = crate::now();
             self.read_commands();
-            let act = self.schedule.next_action(now);
+
+            let action = self.schedule.next_action(now);
             self.report_ending();
-            match act {
+            match action {
                 StopAction::Idle => {}
+                // A stopped process must be resumed, or it could not handle `SIGTERM`.
                 StopAction::Ask => self.base.tree.signal(&[Signal::TERM, Signal::CONT]),
                 StopAction::Kill => self.base.kill(),
             }
+
             if self.reap() == Left::Nothing && self.group().is_none_or(Cgroup::is_empty) {
                 return 0;
             }
-            self.start.answer(self.schedule.starts_until(now));
+
+            // The launcher is the helper process that executes CMD. If it has missed its start
+            // deadline, give it a new one, provided that CMD may still start.
+            self.start.renew_deadline(self.schedule.starts_until(now));
             self.base.resume_at(now, self.schedule.wake());
-            // Each death ends the pause.
-            let pause = (act == StopAction::Kill).then(|| self.backoff.pause(now));
+            // While killing, retry after a short pause. A child's exit cuts the pause short.
+            let pause = (action == StopAction::Kill).then(|| self.backoff.pause(now));
             self.wait(now, pause);
         }
     }
 
-    /// Tells the client about an end that the clocks ordered, which it must not mistake for CMD's
-    /// own.
+    /// Tells the client, once, that the supervisor has begun to terminate the supervised program
+    /// (CMD). Without this report, the client could think that CMD exited by itself when in fact a
+    /// deadline ended it.
     fn report_ending(&mut self) {
-        if !self.schedule.is_running() && !self.main_has_ended && !self.has_reported_ending {
+        let is_terminating = !self.schedule.is_running();
+        if is_terminating && !self.main_has_ended && !self.has_reported_ending {
             self.has_reported_ending = true;
-            self.line.send(&RunReport::Ending);
+            self.channel.send(&RunReport::Ending);
         }
     }
 
+    /// Reaps dead processes, reports the exit of CMD's main process, and returns whether any
+    /// process is left.
     fn reap(&mut self) -> Left {
-        let mut ended = None;
+        // While reaping, note the exit code of the main process, and whether Ctrl-Z has stopped any
+        // child.
+        let mut main_exit_code = None;
         let mut is_suspended = false;
         let left = self.base.tree.reap(|pid, status| {
-            if pid == self.main {
-                ended = ended.or(code(status));
+            if pid == self.main && main_exit_code.is_none() {
+                main_exit_code = exit_code(status);
             }
-            is_suspended |= status.stopping_signal() == Some(Signal::TSTP.as_raw());
+            if status.stopping_signal() == Some(Signal::TSTP.as_raw()) {
+                is_suspended = true;
+            }
         });
-        if let Some(code) = ended {
-            self.main_has_ended = true;
-            let leaves = left == Left::Something && self.schedule.is_running();
-            // The step before CMD can fail, too, and reports why.
-            let has_begun = self.start.has_begun() || code == exec::FAILED;
-            let ended = RunReport::Ended { code, leaves };
-            self.line.send(if has_begun { &ended } else { &RunReport::TooLate });
-            self.schedule.end(crate::now());
+
+        if let Some(code) = main_exit_code {
+            self.handle_main_exit(code, left);
         }
+
         if is_suspended {
-            // Only this process could wake a suspended program at the end of its time, so programs
-            // do not stay suspended.
+            // The user has suspended the program with Ctrl-Z. Resume it at once, because a
+            // suspended program cannot handle `SIGTERM` and exit cleanly. Resuming it only at the
+            // deadline is not enough, since this supervisor might have died by then.
             self.base.tree.signal(&[Signal::CONT]);
         }
+
         left
     }
 
+    /// Reports to the client that the main process has exited with `code`, and begins to terminate
+    /// the processes that are `left`.
+    fn handle_main_exit(&mut self, code: u8, left: Left) {
+        self.main_has_ended = true;
+
+        // `leaves` reports that CMD left processes behind. It is set only if CMD exited by itself,
+        // that is, before the supervisor began to terminate it.
+        let leaves = left == Left::Something && self.schedule.is_running();
+
+        // CMD is started by a launcher process. If the launcher has exited without executing CMD,
+        // it has either failed (`exec::FAILED`) or missed the start deadline (`TooLate`). A failed
+        // launcher has already printed the reason, so the client needs only the exit code, as if
+        // CMD had exited.
+        let report = if self.start.has_begun() || code == exec::FAILED {
+            RunReport::Ended { code, leaves }
+        } else {
+            RunReport::TooLate
+        };
+        self.channel.send(&report);
+
+        self.schedule.end(crate::now());
+    }
+
+    /// Returns CMD's control group, or `None` if there is none or this process is still inside it.
     fn group(&self) -> Option<&Cgroup> {
         self.base.cgroup.as_ref().and_then(Own::group)
     }
 
-    /// Waits for the next deadline, a message, a death, or the end of `pause`.
+    /// Blocks until the next deadline is reached, `pause` has elapsed, a message arrives, or a
+    /// child exits.
     fn wait(&self, now: Moment, pause: Option<Duration>) {
-        // A connection that has ended is not waited for again.
-        let client = (!self.client_is_gone).then(|| self.line.as_fd());
-        let sources = [client, self.start.waits_on()].into_iter().flatten();
+        // A closed connection is always ready, so polling it would cause a busy loop.
+        let client = (!self.client_is_gone).then(|| self.channel.as_fd());
+        let sources = [client, self.start.fd_to_poll()].into_iter().flatten();
         let sources = sources.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
         self.base.wait(now, Some(self.schedule.wake()), pause, sources);
     }
 
+    /// Executes all commands that have arrived. If the client is gone, CMD is killed without a
+    /// grace period.
     fn read_commands(&mut self) {
         while !self.client_is_gone {
-            let order = match self.line.try_receive() {
-                ChannelMessage::Received(order) => order,
+            let command = match self.channel.try_receive() {
+                ChannelMessage::Received(command) => command,
                 ChannelMessage::Nothing => return,
                 ChannelMessage::End => {
                     self.client_is_gone = true;
@@ -185,21 +256,22 @@ impl<'a> RunSupervisor<'a> {
                     return;
                 }
             };
-            self.execute(&order);
+            self.execute(&command);
         }
     }
 
-    fn execute(&mut self, order: &RunCommand) {
+    fn execute(&mut self, command: &RunCommand) {
         let now = crate::now();
-        match *order {
+        match *command {
             RunCommand::Extend { until, kill } => self.schedule.extend(until.into(), kill.into()),
             RunCommand::Stop { kill } => self.schedule.stop(now, kill.into()),
             RunCommand::Postpone { kill } => self.schedule.postpone(kill.into()),
+            // A second `Begin` violates the protocol, so CMD is terminated.
             RunCommand::Begin { .. } => self.schedule.end(now),
             RunCommand::Kill => self.schedule.kill(),
             RunCommand::Signal { number } => {
                 if let Some(signal) = Signal::from_named_raw(number) {
-                    // It may have ended meanwhile; then it is reaped next.
+                    // An error means that CMD has just exited. The main loop reaps it next.
                     let _ = kill_process(self.main, signal);
                 }
             }
@@ -207,15 +279,22 @@ impl<'a> RunSupervisor<'a> {
     }
 }
 
-/// Until when CMD may begin. This process may have been slow to start; messages since the first
-/// command then count. Any message other than an extension means that nothing is started.
-fn first_end(schedule: &mut StopSchedule, line: &Channel<RunReport, RunCommand>) -> Option<Moment> {
+/// Returns the deadline for starting the supervised program, or `None` if it must not be started.
+///
+/// If the supervisor was slow to start, the deadline in `schedule` may have passed, but an
+/// extension may already be waiting in `channel`. In that case, applies the waiting extensions
+/// until the deadline is in the future. Any other message yields `None`.
+fn start_deadline(
+    schedule: &mut StopSchedule,
+    channel: &Channel<RunReport, RunCommand>,
+) -> Option<Moment> {
     loop {
         let now = crate::now();
         if let Some(until) = schedule.starts_until(now) {
             return Some(until);
         }
-        match line.try_receive() {
+
+        match channel.try_receive() {
             ChannelMessage::Received(RunCommand::Extend { until, kill }) => {
                 schedule.extend(until.into(), kill.into());
             }
@@ -226,8 +305,9 @@ fn first_end(schedule: &mut StopSchedule, line: &Channel<RunReport, RunCommand>)
     }
 }
 
-/// How a program ended, as shells count it; none while it is alive.
-fn code(status: WaitStatus) -> Option<u8> {
+/// Returns the exit code as a shell reports it: 128 plus the signal number if a signal terminated
+/// the process. Returns `None` if the process has only been stopped.
+fn exit_code(status: WaitStatus) -> Option<u8> {
     let signalled = status.terminating_signal().map(|signal| 128 + signal);
     status.exit_status().or(signalled).and_then(|code| u8::try_from(code).ok())
 }

@@ -1,4 +1,5 @@
-//! The clocks: the two that count for decisions (R20), and the wall clock for people.
+//! Reads the clocks. All decisions rely on two monotonic clocks, `CLOCK_BOOTTIME` and
+//! `CLOCK_MONOTONIC_RAW` (R20). The wall clock provides timestamps for display.
 
 use std::time::{Duration, SystemTime};
 
@@ -6,18 +7,19 @@ use quorate_protocol::types::Moment;
 use rustix::time::{ClockId, Timespec, clock_gettime};
 use tz::UtcDateTime;
 
-/// All clocks at one moment.
+/// The readings of all clocks, taken at the same time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Reading {
-    /// The two clocks that count for decisions.
+    /// The two monotonic clocks, on which decisions rely.
     pub moment: Moment,
-    /// `CLOCK_REALTIME` since 1970, in nanoseconds: only for people, and for detecting clock
-    /// faults.
+    /// `CLOCK_REALTIME` in nanoseconds since 1970. It is used only for display and for detecting
+    /// clock faults.
     pub wall_ns: u64,
 }
 
-/// The two clocks that count for decisions, now. They stay separate, since it depends on the
-/// question which one applies (R21).
+/// Reads the two monotonic clocks. Either clock may be wrong, so quorate uses both and takes the
+/// safe choice (R21): a lease expires as soon as one clock reaches the deadline, whereas a wait is
+/// over only when both have.
 pub fn now() -> Moment {
     Moment {
         boot_ns: nanoseconds(clock_gettime(ClockId::Boottime)),
@@ -25,53 +27,54 @@ pub fn now() -> Moment {
     }
 }
 
-/// Identifies this boot of the machine: moments of two boots cannot be compared.
+/// Returns the id of the current boot. Monotonic times from different boots cannot be compared.
 pub fn boot_id() -> Option<String> {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().to_owned()).filter(|id| !id.is_empty())
 }
 
-/// All clocks, now.
+/// Reads the monotonic clocks and the wall clock.
 pub fn read() -> Reading {
-    // Through the C library, so that libfaketime can give each node of a test its own time of day.
+    // Call the C library, so that libfaketime can give each node in a test its own time of day.
     let wall = nix::time::ClockId::CLOCK_REALTIME.now().expect("every kernel has this clock");
     let seconds = u64::try_from(wall.tv_sec()).unwrap_or(0);
     let wall_ns = seconds.saturating_mul(1_000_000_000);
+
     Reading {
         moment: now(),
         wall_ns: wall_ns.saturating_add(u64::try_from(wall.tv_nsec()).unwrap_or(0)),
     }
 }
 
-/// `CLOCK_MONOTONIC` in whole microseconds, which systemd uses for timestamps.
+/// Returns `CLOCK_MONOTONIC` in microseconds, the form in which systemd expects timestamps.
 pub fn monotonic_us() -> u64 {
     nanoseconds(clock_gettime(ClockId::Monotonic)) / 1_000
 }
 
-/// The wall clock, in milliseconds since 1970.
+/// Returns the wall-clock time in milliseconds since 1970.
 pub fn wall_ms() -> u64 {
     read().wall_ns / 1_000_000
 }
 
-/// The wall clock for people: RFC 3339, UTC, milliseconds.
+/// Returns the wall-clock time as RFC 3339 text, in UTC and with milliseconds.
 pub fn wall_text() -> String {
     wall_text_of(read().wall_ns)
 }
 
-/// The wall clock `later` from now in whole seconds, in the format of cluster.yaml. Such texts sort
-/// by time.
+/// Returns the current wall-clock time plus `later` in the format of cluster.yaml: RFC 3339, UTC,
+/// whole seconds. These strings sort chronologically.
 pub fn wall_seconds(later: Duration) -> String {
     let since_1970 = Duration::from_nanos(read().wall_ns).saturating_add(later);
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since_1970).to_string()
 }
 
-/// `wall_ns` nanoseconds since 1970 as RFC 3339, UTC, milliseconds.
+/// Formats `wall_ns` nanoseconds since 1970 as RFC 3339, in UTC and with milliseconds.
 pub fn wall_text_of(wall_ns: u64) -> String {
     let since_1970 = Duration::from_nanos(wall_ns);
     humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + since_1970).to_string()
 }
 
-/// `wall_ms` milliseconds since 1970 as RFC 3339, UTC, whole seconds.
+/// Formats `wall_ms` milliseconds since 1970 as RFC 3339, in UTC and with whole seconds.
 pub fn wall_text_of_seconds(wall_ms: u64) -> String {
     let since_1970 = Duration::from_millis(wall_ms);
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since_1970).to_string()
@@ -81,44 +84,60 @@ pub fn wall_text_of_seconds(wall_ms: u64) -> String {
 pub const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// The wall clock as HTTP writes it: `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, 5.6.7).
+/// Returns the current time as an HTTP date: `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, 5.6.7).
 pub fn http_date() -> String {
     http_date_of(read().wall_ns / 1_000_000_000)
 }
 
-/// The same for that many seconds since 1970.
+/// Formats `seconds` since 1970 as an HTTP date.
 pub(crate) fn http_date_of(seconds: u64) -> String {
-    // The first day of 1970 was a Thursday.
+    // The weekdays, indexed by the number of days since 1970-01-01 modulo 7. That day was a
+    // Thursday.
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
+
     let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
     let text = humantime::format_rfc3339_seconds(time).to_string();
-    let [year, month, day, clock] = [0..4, 5..7, 8..10, 11..19].map(|part| &text[part]);
+
+    // `text` looks like `1994-11-06T08:49:37Z`.
+    let year = &text[0..4];
+    let month = &text[5..7];
+    let day = &text[8..10];
+    let clock = &text[11..19];
+
     let month = month.parse().ok().and_then(|month: usize| MONTHS.get(month - 1));
+    let month = month.copied().unwrap_or_default();
     let weekday = usize::try_from(seconds / 86_400 % 7).ok().and_then(|day| DAYS.get(day));
-    let [weekday, month] = [weekday, month].map(|word| word.copied().unwrap_or_default());
+    let weekday = weekday.copied().unwrap_or_default();
+
     format!("{weekday}, {day} {month} {year} {clock} GMT")
 }
 
-/// The seconds since 1970 of such a date.
+/// Parses an HTTP date, and returns the seconds since 1970.
 pub fn parse_http_date(text: &str) -> Option<u64> {
     let [_, day, month, year, clock, "GMT"] = text.split(' ').collect::<Vec<_>>()[..] else {
         return None;
     };
+
     let month = MONTHS.iter().position(|name| *name == month)? + 1;
     let time = humantime::parse_rfc3339(&format!("{year}-{month:02}-{day}T{clock}Z")).ok()?;
     Some(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs())
 }
 
-/// Parses a time that begins with its year, by a function of humantime.
+/// Parses a timestamp that begins with a four-digit year, using the humantime function `parse`.
 ///
-/// On 32-bit processors, humantime refuses dates after January 2038 (`max` in its date.rs), although
-/// all nodes have to read the same documents. So it parses the same day of an early year.
+/// On 32-bit processors, humantime rejects dates after January 2038 (`max` in its date.rs), but all
+/// nodes must be able to read the same configuration. This function therefore replaces the year by
+/// 1970 (1972 for a leap year) before parsing, and adds the missing years afterwards.
 pub fn parse_in_any_year(
     text: &str,
     parse: fn(&str) -> Result<SystemTime, humantime::TimestampError>,
 ) -> Option<SystemTime> {
     let (year, rest) = text.split_at_checked("YYYY".len())?;
     let year: i32 = year.parse().ok()?;
+
+    // Parse the date as if it were in `early_year`: 1972 if `year` is a leap year, and 1970
+    // otherwise. Both years then have the same calendar, so the result only needs to be shifted by
+    // the time between them.
     let midnight = |year, month, day| UtcDateTime::new(year, month, day, 0, 0, 0, 0).ok();
     let is_leap_year = midnight(year, 2, 29).is_some();
     let early_year = if is_leap_year { 1972 } else { 1970 };
@@ -128,7 +147,7 @@ pub fn parse_in_any_year(
     early_time.checked_add(Duration::from_secs(u64::try_from(seconds).ok()?))
 }
 
-/// Measures time from its start, suspend included.
+/// Measures elapsed time, including the time during which the machine is suspended.
 #[derive(Clone, Copy, Debug)]
 pub struct Stopwatch {
     started_ns: u64,
@@ -140,19 +159,19 @@ impl Stopwatch {
         Self { started_ns: now().boot_ns }
     }
 
-    /// The time since the start.
+    /// Returns the time since the start.
     pub fn elapsed(&self) -> Duration {
         Duration::from_nanos(now().boot_ns.saturating_sub(self.started_ns))
     }
 
-    /// What is left of `limit`; zero when it has passed.
+    /// Returns how much of `limit` remains, or zero if it has elapsed.
     pub fn left_of(&self, limit: Duration) -> Duration {
         limit.saturating_sub(self.elapsed())
     }
 }
 
-/// Repeats `attempt` every `interval` while its outcome `is_temporary`, but not beyond `limit`.
-/// Returns the last outcome.
+/// Calls `attempt` every `interval` until `is_temporary` returns false for the result, or `limit`
+/// has elapsed. Returns the last result.
 pub fn retry<T>(
     limit: Duration,
     interval: Duration,
@@ -170,12 +189,14 @@ pub fn retry<T>(
     }
 }
 
-/// Waits for `span`, between two checks of something that cannot be waited for.
+/// Sleeps for `span`. Use this only to poll for a condition that offers no event to wait for.
 pub fn pause(span: Duration) {
+    // Nothing is ever sent on this channel, so the call always waits for the whole timeout.
     crossbeam_channel::never::<()>().recv_timeout(span).ok();
 }
 
-/// Whole nanoseconds, up to the year 2554; a clock set to before 1970 reads as zero.
+/// Converts `time` to nanoseconds. The result saturates in the year 2554, and negative seconds
+/// count as zero.
 fn nanoseconds(time: Timespec) -> u64 {
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     let rest = u64::try_from(time.tv_nsec).unwrap_or(0);

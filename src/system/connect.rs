@@ -1,5 +1,6 @@
-//! Non-blocking sockets, and the race between the addresses of one name (RFC 8305): each attempt
-//! starts shortly after the previous one, without waiting for it to fail.
+//! Opens non-blocking TCP connections, and races the addresses of a host against each other ("Happy
+//! Eyeballs", RFC 8305). Each attempt starts shortly after the previous one, without waiting for it
+//! to fail.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,14 +13,18 @@ use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, socket_with,
 
 use crate::poll::{Deadline, Interest, Waker, wait_for_any, wait_for_first};
 
-/// The Connection Attempt Delay (RFC 8305, section 5).
+/// The time between the starts of two consecutive connection attempts ("Connection Attempt Delay"
+/// in RFC 8305, section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// TCP connection attempts to several addresses.
 #[derive(Debug)]
 pub struct Race {
+    /// The addresses that have not been tried yet.
     untried: VecDeque<SocketAddr>,
+    /// The pending attempts, oldest first.
     attempts: Vec<Attempt>,
+    /// The time at which the next address is tried, even if earlier attempts are still pending.
     next_at: Deadline,
 }
 
@@ -27,59 +32,76 @@ pub struct Race {
 struct Attempt {
     target: SocketAddr,
     socket: TcpStream,
+    /// The time at which this attempt times out.
     until: Deadline,
 }
 
-/// The next thing that happened in a race. The other attempts continue.
+/// The reason why a wait for the pending attempts has ended.
+enum Wakeup {
+    /// The waker was triggered.
+    Waker,
+    /// The attempt with this index has succeeded or failed.
+    Finished(usize),
+    /// The deadline of the wait has passed.
+    Timeout,
+}
+
+/// An event that `Race::step` returns. Pending attempts continue after it.
 #[derive(Debug)]
 pub enum RaceEvent {
     Connected(TcpStream, SocketAddr),
     Failed(SocketAddr, io::Error),
-    /// The waker was set, and has been cleared.
+    /// The waker interrupted the wait, and has been reset.
     Woken,
-    /// No address is left.
+    /// All addresses have been tried, and no attempt is pending.
     Exhausted,
 }
 
 impl Race {
-    /// The addresses are tried in this order.
+    /// Creates a race that tries `addresses` in the given order.
     pub fn new(addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
         let untried = addresses.into_iter().collect();
         Self { untried, attempts: Vec::new(), next_at: Deadline::now() }
     }
 
     /// Waits for the next event. `prepare` sets the options of each new socket before it connects,
-    /// and returns the time at which that attempt fails.
+    /// and returns the deadline of that attempt.
     pub fn step(
         &mut self,
         prepare: impl Fn(&TcpStream, SocketAddr) -> io::Result<Deadline>,
         waker: Option<&Waker>,
     ) -> RaceEvent {
         loop {
-            if let Some(index) = self.attempts.iter().position(|it| it.until.has_passed()) {
+            // Report an attempt that has timed out.
+            if let Some(index) = self.attempts.iter().position(|attempt| attempt.until.has_passed())
+            {
                 let target = self.attempts.remove(index).target;
                 return self.failed(target, io::ErrorKind::TimedOut.into());
             }
+
+            // Start another attempt if none is pending, or if the attempt delay has elapsed.
             if (self.attempts.is_empty() || self.next_at.has_passed())
                 && let Some(target) = self.untried.pop_front()
                 && let Err(error) = self.start(target, &prepare)
             {
                 return self.failed(target, error);
             }
+
+            // Wait no longer than until an attempt times out or the next one is due.
             let next_at = if self.untried.is_empty() { None } else { Some(self.next_at) };
-            let Some(until) = self.attempts.iter().map(|it| it.until).chain(next_at).min() else {
+            let Some(until) =
+                self.attempts.iter().map(|attempt| attempt.until).chain(next_at).min()
+            else {
                 return RaceEvent::Exhausted;
             };
-            let sockets: Vec<&TcpStream> = self.attempts.iter().map(|it| &it.socket).collect();
-            let ready = match waker {
-                Some(waker) => wait_for_any(&sockets, Interest::Writing, waker, Some(until))
-                    .map(|ready| (ready.sockets.first().copied(), ready.waker)),
-                None => wait_for_first(sockets, Interest::Writing, until).map(|it| (it, false)),
-            };
-            match ready {
-                Ok((_, true)) => return RaceEvent::Woken,
-                Ok((Some(index), false)) => return self.finish(index),
-                Ok((None, false)) => {}
+
+            match self.wait(until, waker) {
+                Ok(Wakeup::Waker) => return RaceEvent::Woken,
+                Ok(Wakeup::Finished(index)) => return self.finish(index),
+                // An attempt has timed out, or the next one is due. The next iteration of the loop
+                // handles that.
+                Ok(Wakeup::Timeout) => {}
+                // The wait itself failed. Fail the oldest attempt, so that the race makes progress.
                 Err(error) => {
                     let target = self.attempts.remove(0).target;
                     return self.failed(target, error);
@@ -88,6 +110,26 @@ impl Race {
         }
     }
 
+    /// Waits until an attempt finishes, `waker` is triggered, or `until` passes. The waker takes
+    /// precedence over a finished attempt.
+    fn wait(&self, until: Deadline, waker: Option<&Waker>) -> io::Result<Wakeup> {
+        let sockets: Vec<&TcpStream> =
+            self.attempts.iter().map(|attempt| &attempt.socket).collect();
+
+        let finished = match waker {
+            Some(waker) => {
+                let ready = wait_for_any(&sockets, Interest::Writing, waker, Some(until))?;
+                if ready.waker {
+                    return Ok(Wakeup::Waker);
+                }
+                ready.sockets.first().copied()
+            }
+            None => wait_for_first(sockets, Interest::Writing, until)?,
+        };
+        Ok(finished.map_or(Wakeup::Timeout, Wakeup::Finished))
+    }
+
+    /// Starts an attempt to connect to `target`, and schedules the next attempt.
     fn start(
         &mut self,
         target: SocketAddr,
@@ -96,27 +138,31 @@ impl Race {
         let socket = TcpStream::from(socket(target, SocketType::STREAM, None)?);
         let until = prepare(&socket, target)?;
         start_connecting(&socket, target)?;
+
         self.attempts.push(Attempt { target, socket, until });
         self.next_at = Deadline::after(ATTEMPT_DELAY);
         Ok(())
     }
 
+    /// Removes the attempt whose socket has become writable, and returns its result.
     fn finish(&mut self, index: usize) -> RaceEvent {
         let Attempt { target, socket, .. } = self.attempts.remove(index);
+        // The outer result is that of getsockopt(2), and the inner one that of the connection
+        // attempt.
         match sockopt::socket_error(&socket).and_then(|outcome| outcome) {
             Ok(()) => RaceEvent::Connected(socket, target),
             Err(error) => self.failed(target, error.into()),
         }
     }
 
-    /// After a failure, the next address is tried at once.
+    /// Returns the event for a failed attempt, and schedules the next address immediately.
     fn failed(&mut self, target: SocketAddr, error: io::Error) -> RaceEvent {
         self.next_at = Deadline::now();
         RaceEvent::Failed(target, error)
     }
 }
 
-/// A non-blocking socket of the family of `address`.
+/// Creates a non-blocking socket for the address family of `address`.
 pub fn socket(
     address: SocketAddr,
     kind: SocketType,
@@ -126,7 +172,7 @@ pub fn socket(
     Ok(socket_with(family, kind, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, protocol)?)
 }
 
-/// The socket becomes writable when the attempt has succeeded or failed.
+/// Starts a non-blocking connect. The socket becomes writable when the attempt succeeds or fails.
 pub fn start_connecting(socket: impl AsFd, address: SocketAddr) -> io::Result<()> {
     match rustix::net::connect(socket, &address) {
         Ok(()) | Err(Errno::INPROGRESS | Errno::INTR) => Ok(()),

@@ -1,9 +1,11 @@
-//! The environment and command line of all processes, each read within a time limit. /proc reads
-//! both from the memory of the process, under a lock (`mmap_lock`) that a process hanging in the
-//! kernel may hold forever. A process that could not be read is reported, never omitted.
+//! Reads the environment and the command line of all processes, with a timeout for each process.
 //!
-//! An environment that must not be read says nothing. Reading it takes the same user, and no fewer
-//! capabilities than the process has (ptrace(2), `PTRACE_MODE_READ`).
+//! The kernel takes both from the memory of the process, and needs its `mmap_lock` for that. A
+//! process that hangs in the kernel may hold this lock forever, so the reads from /proc run in a
+//! separate thread. A process whose read times out is reported to the caller, never omitted.
+//!
+//! Reading an environment requires the same user as the process, and at least its capabilities
+//! (ptrace(2), `PTRACE_MODE_READ`). If access is denied, nothing is known about the variables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,89 +16,110 @@ use crossbeam_channel::{Receiver, TryRecvError, bounded};
 use crate::procfs::{self, Process, Snapshot};
 use crate::thread::spawn;
 
-/// How long reading one process may take; normally it takes microseconds.
+/// The timeout for reading one process. A read normally takes microseconds.
 const READ_WITHIN: Duration = Duration::from_millis(500);
-/// How many results may wait for the caller.
+/// The capacity of the channel through which the reading thread returns its results.
 const RESULTS_WAITING_MAX: usize = 64;
 
-/// What was read of one process.
+/// The result of reading the environment and the command line of one process.
 #[derive(Clone, Copy, Debug)]
 pub struct Mark {
-    /// Whether its environment contains all the variables.
+    /// Whether the process's environment contains all the variables that the scan looks for.
     pub has_variables: bool,
-    /// Whether it is one of our programs, according to its command line.
+    /// Whether the command line shows that the process is quorate itself.
     pub is_quorate: bool,
 }
 
-/// Reads one process, given the variables; may hang.
+/// A function that reads the process with the given id and looks for the given variables. It may
+/// block forever.
 pub type Reader = fn(i32, &[String]) -> Mark;
 
 /// The result of scanning all processes.
 #[derive(Clone, Default, Debug)]
 pub struct Marks {
+    /// The results of the processes that were read in time, by process id.
     read: BTreeMap<i32, Mark>,
-    /// Processes that could not be read in time, and may belong to any program.
+    /// The processes that could not be read in time. It is unknown whether they have the variables.
     pub unread: Vec<Process>,
 }
 
 impl Marks {
-    /// Whether the environment of `pid` contains all the variables.
+    /// Returns whether the environment of `pid` contains all the variables that the scan looks for.
     pub fn has_variables(&self, pid: i32) -> bool {
         self.read.get(&pid).is_some_and(|mark| mark.has_variables)
     }
 
-    /// Whether `pid` is one of our programs, according to its command line; none if that is
-    /// unknown.
+    /// Returns whether the command line of `pid` shows that it is quorate itself, or `None` if the
+    /// process was not read.
     pub fn is_quorate(&self, pid: i32) -> Option<bool> {
         self.read.get(&pid).map(|mark| mark.is_quorate)
     }
 }
 
-/// Finds processes by `NAME=VALUE` pairs, repeatedly.
+/// Finds the processes that have certain environment variables. Reading a process's environment can
+/// hang, so the reads that have not finished are remembered for the next scan.
 #[derive(Debug)]
 pub struct EnvironmentScan {
     variables: Arc<[String]>,
     reader: Reader,
-    /// Processes that could not be read in time, each with the channel for a late result.
+    /// The processes whose read has timed out, by process id and start time. Each has the channel
+    /// on which the result may still arrive.
     hanging: BTreeMap<(i32, u64), Receiver<Mark>>,
 }
 
 impl EnvironmentScan {
-    /// Finds processes that have all of `variables`, each `NAME=VALUE`.
+    /// Creates a scan for processes that have all of `variables`, each in the form `NAME=VALUE`.
     pub fn new(variables: Vec<String>) -> Self {
         Self::by(read, variables)
     }
 
-    /// The same with another function for reading.
+    /// Like `new`, but uses `reader` to read each process.
     pub fn by(reader: Reader, variables: Vec<String>) -> Self {
         Self { variables: variables.into(), reader, hanging: BTreeMap::default() }
     }
 
-    /// Reads all living processes.
+    /// Reads all living processes in `snapshot`.
     pub fn read_all(&mut self, snapshot: &Snapshot) -> Marks {
         let mut marks = Marks::default();
+
+        // Do not read a process again while an earlier read of it still hangs.
         let mut hanging = std::mem::take(&mut self.hanging);
-        let mut rest = Vec::new();
-        for one in snapshot.processes.iter().filter(|one| !one.is_dead()) {
-            let Some(result) = hanging.remove(&one.id()) else {
-                rest.push(*one);
+        let mut to_read = Vec::new();
+        for process in snapshot.processes.iter().filter(|process| !process.is_dead()) {
+            let Some(result) = hanging.remove(&process.id()) else {
+                to_read.push(*process);
                 continue;
             };
             match result.try_recv() {
-                Ok(mark) => drop(marks.read.insert(one.pid, mark)),
-                Err(TryRecvError::Disconnected) => rest.push(*one),
+                // A read that timed out in an earlier scan has finished since then.
+                Ok(mark) => {
+                    marks.read.insert(process.pid, mark);
+                }
+                // The thread has ended without a result, so read the process again.
+                Err(TryRecvError::Disconnected) => to_read.push(*process),
+                // The earlier read still hangs.
                 Err(TryRecvError::Empty) => {
-                    marks.unread.push(*one);
-                    self.hanging.insert(one.id(), result);
+                    marks.unread.push(*process);
+                    self.hanging.insert(process.id(), result);
                 }
             }
         }
-        let mut rest = &rest[..];
+
+        self.read_with_timeouts(&to_read, &mut marks);
+        marks
+    }
+
+    /// Reads `processes`, and adds the results to `marks`. Normally one thread reads all of them.
+    /// If that thread hangs on one process, a new thread takes over the remaining ones.
+    fn read_with_timeouts(&mut self, processes: &[Process], marks: &mut Marks) {
+        let mut rest = processes;
         while !rest.is_empty() {
-            let Ok(results) = self.begin(rest) else {
+            let Ok(results) = self.spawn_reader(rest) else {
                 marks.unread.extend(rest);
                 break;
             };
+
+            // The results arrive in the order of the processes.
             while let [first, others @ ..] = rest {
                 rest = others;
                 if let Ok(mark) = results.recv_timeout(READ_WITHIN) {
@@ -108,34 +131,37 @@ impl EnvironmentScan {
                 }
             }
         }
-        marks
     }
 
     /// Starts a thread that reads `processes` one after the other.
-    fn begin(&self, processes: &[Process]) -> std::io::Result<Receiver<Mark>> {
-        let (results, found) = bounded(RESULTS_WAITING_MAX);
-        let pids: Vec<i32> = processes.iter().map(|one| one.pid).collect();
+    fn spawn_reader(&self, processes: &[Process]) -> std::io::Result<Receiver<Mark>> {
+        let (sender, receiver) = bounded(RESULTS_WAITING_MAX);
+        let pids: Vec<i32> = processes.iter().map(|process| process.pid).collect();
         let variables = Arc::clone(&self.variables);
         let reader = self.reader;
+
         spawn("environments", move || {
-            // Stops when the results are no longer wanted.
-            pids.into_iter().all(|pid| results.send(reader(pid, &variables)).is_ok())
+            // Use `all` to stop at the first failed send, which means that the caller has dropped
+            // the receiver.
+            pids.into_iter().all(|pid| sender.send(reader(pid, &variables)).is_ok())
         })?;
-        Ok(found)
+        Ok(receiver)
     }
 }
 
+/// Reads the environment and the command line of `pid`. This is the default `Reader`.
 fn read(pid: i32, variables: &[String]) -> Mark {
     let has_variables = procfs::environment_of(pid).is_some_and(|environment| {
-        variables.iter().all(|wanted| environment.iter().any(|has| has == wanted.as_bytes()))
+        variables.iter().all(|wanted| environment.iter().any(|entry| entry == wanted.as_bytes()))
     });
     Mark { has_variables, is_quorate: procfs::is_quorate(pid) }
 }
 
-/// The command line of `pid`, for people; the name of the process if that cannot be read in time.
+/// Returns the command line of `pid` for use in messages. Falls back to the process name if the
+/// command line cannot be read in time.
 pub fn command_of(pid: i32) -> String {
-    let (result, found) = bounded(1);
-    let reader = spawn("command", move || result.send(procfs::command_of(pid)).ok());
-    let command = reader.ok().and_then(|_| found.recv_timeout(READ_WITHIN).ok());
+    let (sender, receiver) = bounded(1);
+    let reader = spawn("command", move || sender.send(procfs::command_of(pid)).ok());
+    let command = reader.ok().and_then(|_| receiver.recv_timeout(READ_WITHIN).ok());
     command.filter(|command| !command.is_empty()).unwrap_or_else(|| procfs::name_of(pid))
 }

@@ -1,4 +1,5 @@
-//! epoll(7): waits for many sockets and wakers at once, each identified by a number.
+//! A wrapper around epoll(7), which waits for many descriptors at once. The caller identifies each
+//! descriptor by a number of its choice.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -9,22 +10,22 @@ use rustix::io::Errno;
 
 use crate::poll::{Deadline, timespec};
 
-/// The most events that one call returns; the next call returns the rest.
-const ROUND: usize = 128;
+/// The maximum number of events that one `wait` returns. The next call returns the rest.
+const EVENTS_MAX: usize = 128;
 
-/// What to wait for. The end of a socket is always reported.
+/// The kinds of readiness to wait for. Errors and hang-ups are always reported.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Wants {
-    /// Data to read.
+    /// Whether to wait until data can be read.
     pub reading: bool,
-    /// Room to write.
+    /// Whether to wait until data can be written.
     pub writing: bool,
 }
 
 impl Wants {
-    /// Data to read, and nothing else.
+    /// Waits only until data can be read.
     pub const READING: Self = Self { reading: true, writing: false };
-    /// Room to write only.
+    /// Waits only until data can be written.
     pub const WRITING: Self = Self { reading: false, writing: true };
 
     fn flags(self) -> EventFlags {
@@ -34,38 +35,40 @@ impl Wants {
     }
 }
 
-/// Everything that one thread waits for.
+/// An epoll instance, which holds all the descriptors that one thread waits for.
 #[derive(Debug)]
 pub struct Epoll(OwnedFd);
 
 impl Epoll {
-    /// Waits for nothing yet.
+    /// Creates an instance without any descriptors.
     pub fn new() -> io::Result<Self> {
         Ok(Self(epoll::create(CreateFlags::CLOEXEC)?))
     }
 
-    /// Adds `source`, until `forget` is called for it.
+    /// Registers `source`. Until `forget` is called, `wait` returns `number` whenever it is ready.
     pub fn add(&self, source: impl AsFd, number: u64, wants: Wants) -> io::Result<()> {
         Ok(epoll::add(&self.0, source, EventData::new_u64(number), wants.flags())?)
     }
 
-    /// Changes what is waited for on `source`.
+    /// Changes the registration of `source`: the `number` that `wait` returns for it, and the kinds
+    /// of readiness to wait for.
     pub fn change(&self, source: impl AsFd, number: u64, wants: Wants) -> io::Result<()> {
         Ok(epoll::modify(&self.0, source, EventData::new_u64(number), wants.flags())?)
     }
 
-    /// Removes `source`. Closing it is not enough if another descriptor for it exists.
+    /// Unregisters `source`. Closing the descriptor is not enough if a duplicate of it exists.
     pub fn forget(&self, source: impl AsFd) {
-        // Fails only if it was removed before, which is the goal.
+        // The only possible error is that `source` is already unregistered, which is harmless.
         let _ = epoll::delete(&self.0, source);
     }
 
-    /// The numbers of sources that are ready; none if `deadline` passed first.
+    /// Waits until a source is ready, and returns the numbers of all ready sources. The list is
+    /// empty if `deadline` passes first.
     pub fn wait(&self, deadline: Option<Deadline>) -> io::Result<Vec<u64>> {
-        let mut room = [const { MaybeUninit::<Event>::uninit() }; ROUND];
+        let mut events = [const { MaybeUninit::<Event>::uninit() }; EVENTS_MAX];
         loop {
             let left = deadline.map(|deadline| timespec(deadline.left()));
-            match epoll::wait(&self.0, &mut room, left.as_ref()) {
+            match epoll::wait(&self.0, &mut events, left.as_ref()) {
                 Ok((ready, _)) => return Ok(ready.iter().map(|event| event.data.u64()).collect()),
                 Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),

@@ -1,31 +1,38 @@
-//! Exit codes, on which scripts rely, and the error with which a command or the daemon ends.
+//! The exit codes of quorate, on which scripts rely, and the fatal error of a command or the
+//! daemon.
 
 use std::{fmt, io};
 
-/// How a command ended. 65 to 78 are those of sysexits.h.
+/// The outcome of a command, which determines its exit code. The codes 65 to 78 follow sysexits.h.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exit {
-    /// Yes, or done.
+    /// The command succeeded, or the answer to its question is yes.
     Done,
-    /// No, or refused.
+    /// The request was refused, or the answer to the command's question is no.
     No,
+    /// The command line is invalid.
     Usage,
+    /// The input data is malformed.
     BadData,
-    /// An input does not exist: a file, the identity, the state.
+    /// A required input does not exist, such as a file or the node's identity or state.
     NoInput,
     /// The daemon, or every member of the cluster, is unreachable.
     Unreachable,
+    /// A file or directory cannot be created.
     CannotCreate,
+    /// An I/O operation has failed.
     InputOutput,
-    /// No quorum, no master, or the outcome is unknown.
+    /// A temporary failure: there is no quorum or no master, or the outcome is unknown.
     TryAgain,
+    /// The user lacks a required permission.
     Permission,
     /// The configuration is invalid.
     Config,
-    /// Refused without `--force`, because it would do harm.
+    /// The operation could do harm, and is refused without `--force`.
     NeedsForce,
+    /// A timeout has expired. The code is the one that timeout(1) uses.
     TimedOut,
-    /// Ended early by the signal with this number.
+    /// The command was interrupted by the signal with this number.
     Signal(u8),
 }
 
@@ -56,10 +63,12 @@ impl From<Exit> for u8 {
     }
 }
 
+/// An error that terminates a command or the daemon.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
     pub exit: Exit,
-    /// What happened, to what, and what to do now; empty if nothing is to be printed.
+    /// The error message, which says what failed and what the user can do. If it is empty, nothing
+    /// is printed.
     pub message: String,
 }
 
@@ -68,10 +77,12 @@ impl Failure {
         Self { exit, message: message.into() }
     }
 
-    /// An I/O error during `what`: 77 if permission was denied, else `exit`.
+    /// Creates a failure for an I/O error, with `what` as the start of the message. The exit code
+    /// is 77 if permission was denied, and `exit` otherwise.
     pub fn of_system(exit: Exit, what: &str, error: &io::Error) -> Self {
         let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
         let exit = if is_denied { Exit::Permission } else { exit };
+
         let advice = match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
             Some(rustix::io::Errno::NOSPC | rustix::io::Errno::DQUOT) => {
                 "; free up space on that volume"
@@ -81,6 +92,7 @@ impl Failure {
             }
             _ => "",
         };
+
         Self::new(exit, format!("{what}: {error}{advice}"))
     }
 }

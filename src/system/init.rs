@@ -10,18 +10,22 @@ pub enum Init {
 }
 
 impl Init {
-    /// The init that is running. A machine may have the programs of several, but only the running
-    /// one creates its directory (sd_booted(3); `RC_SVCDIR` of librc).
+    /// Returns the init system that is running. Several may be installed, but only the running one
+    /// creates its runtime directory (sd_booted(3); `RC_SVCDIR` of librc).
     pub fn running() -> Option<Self> {
-        let marks = [
+        let directories = [
             ("/run/systemd/system", Self::Systemd),
             ("/run/openrc", Self::OpenRc),
             ("/run/runit", Self::Runit),
             ("/etc/runit/runsvdir", Self::Runit),
         ];
-        marks.into_iter().find(|(mark, _)| Path::new(mark).is_dir()).map(|(_, init)| init)
+        directories
+            .into_iter()
+            .find(|(directory, _)| Path::new(directory).is_dir())
+            .map(|(_, init)| init)
     }
 
+    /// Returns the name of the init system in lower case.
     pub fn word(self) -> &'static str {
         match self {
             Self::Systemd => "systemd",
@@ -30,6 +34,7 @@ impl Init {
         }
     }
 
+    /// Parses a name that `word` returns.
     pub fn named(word: &str) -> Option<Self> {
         [Self::Systemd, Self::OpenRc, Self::Runit].into_iter().find(|init| init.word() == word)
     }

@@ -1,23 +1,23 @@
-//! The journal of systemd as standard error: each line may begin with its priority, which the
-//! journal removes (sd-daemon(3)).
+//! Adds log priorities to standard error if it is connected to the systemd journal. The journal
+//! reads the priority from a prefix of each line, and strips the prefix (sd-daemon(3)).
 
 use std::io;
 
 use log::Level;
 
-/// `text` for standard error: with the priority of `level` before each line if that is the journal,
-/// otherwise unchanged.
+/// Prepares `text` for standard error. If that is the journal, each line is prefixed with the
+/// priority of `level`. Otherwise the text is unchanged.
 pub fn for_stderr(level: Level, text: &str) -> String {
     if is_stderr() { marked(level, text) } else { text.to_owned() }
 }
 
-/// `text` with the priority of `level` before each line.
+/// Returns `text` with each line prefixed by the priority of `level`.
 pub fn marked(level: Level, text: &str) -> String {
     let mark = format!("<{}>", priority(level));
     text.split_inclusive('\n').flat_map(|line| [mark.as_str(), line]).collect()
 }
 
-/// The syslog priority, which sd-daemon(3) reads from `<N>`.
+/// Returns the syslog priority of `level`, which is the N in the prefix `<N>` (sd-daemon(3)).
 fn priority(level: Level) -> u8 {
     match level {
         Level::Error => 3,
@@ -27,10 +27,11 @@ fn priority(level: Level) -> u8 {
     }
 }
 
-/// Whether standard error is the journal. systemd passes the device and inode of its stream
-/// (systemd.exec(5), `$JOURNAL_STREAM`); a redirected standard error differs.
+/// Returns whether standard error is the journal. systemd puts the device and inode of the journal
+/// stream in `$JOURNAL_STREAM` (systemd.exec(5)). They do not match if standard error has been
+/// redirected.
 pub fn is_stderr() -> bool {
-    let Ok(named) = std::env::var("JOURNAL_STREAM") else { return false };
-    let Ok(found) = rustix::fs::fstat(io::stderr()) else { return false };
-    named == format!("{}:{}", found.st_dev, found.st_ino)
+    let Ok(journal_stream) = std::env::var("JOURNAL_STREAM") else { return false };
+    let Ok(stat) = rustix::fs::fstat(io::stderr()) else { return false };
+    journal_stream == format!("{}:{}", stat.st_dev, stat.st_ino)
 }

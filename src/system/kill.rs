@@ -1,5 +1,7 @@
-//! Kills a set of processes that may be forking. They are stopped until no new one appears, since a
-//! stopped process cannot fork, and only then killed.
+//! Kills a set of processes that may be forking.
+//!
+//! A stopped process cannot fork. The processes are therefore listed and stopped repeatedly until
+//! no new one appears, and only then killed.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -7,53 +9,68 @@ use std::io;
 
 use rustix::process::Signal;
 
-/// How often the processes are listed again before they are killed. A forking program loses long
-/// before that.
+/// The maximum number of rounds of listing and stopping processes before they are killed. Even a
+/// program that keeps forking is fully stopped after far fewer rounds.
 const ROUNDS_MAX: usize = 32;
-/// At most this many processes are named in a message.
+/// The maximum number of processes that a message names.
 const NAMED_MAX: usize = 3;
 
 /// A process that can be signalled.
 pub trait Killable {
-    /// Its process id, and its start time if that is known.
+    /// Returns the process id and the start time, which is zero if it is unknown.
     fn id(&self) -> (i32, u64);
 
-    /// Sends `signal`; a process that has ended counts as success.
+    /// Sends `signal`. It is not an error if the process has already exited.
     fn signal(&self, signal: Signal) -> io::Result<()>;
 }
 
-/// Stops the processes that `list` returns until it returns no new one, then kills those of the
-/// last list. The caller repeats this until the kernel reports that none is left.
+/// Kills a set of processes that may be forking. First suspends the processes that `list` returns
+/// with SIGSTOP, and calls `list` again until it returns no new process. Then kills all processes
+/// in the last list.
+///
+/// The caller must call this function again until the kernel reports that no process is left.
 ///
 /// # Errors
-/// The last signal that the kernel refused. All other signals were still sent.
+/// Returns the last error if the kernel refused any signal. All other signals are still sent.
 pub fn stop_then_kill<T: Killable>(mut list: impl FnMut() -> Vec<T>) -> io::Result<()> {
     let mut stopped = BTreeSet::new();
     let mut outcome = Ok(());
     let mut found = list();
+
     for _ in 0..ROUNDS_MAX {
-        let before = stopped.len();
-        for one in found.iter().filter(|one| stopped.insert(one.id())) {
-            outcome = one.signal(Signal::STOP).and(outcome);
+        let mut has_found_new = false;
+        for process in &found {
+            let is_new = stopped.insert(process.id());
+            if is_new {
+                has_found_new = true;
+                if let Err(error) = process.signal(Signal::STOP) {
+                    outcome = Err(error);
+                }
+            }
         }
-        if stopped.len() == before {
+
+        if !has_found_new {
             break;
         }
         found = list();
     }
-    for one in &found {
-        outcome = one.signal(Signal::KILL).and(outcome);
+
+    for process in &found {
+        if let Err(error) = process.signal(Signal::KILL) {
+            outcome = Err(error);
+        }
     }
     outcome
 }
 
-/// A process as messages name it.
+/// Formats a process for use in a message.
 pub fn name(pid: i32, command: &str) -> String {
     format!("process {pid} ({command})")
 }
 
-/// The first few of `all`, for a message. The others are not evaluated, which may take long.
+/// Joins the first few items of `all` for use in a message. The iterator is not exhausted, because
+/// producing each item may be slow.
 pub fn names(mut all: impl Iterator<Item = impl Display>) -> String {
-    let first: Vec<String> = all.by_ref().take(NAMED_MAX).map(|one| one.to_string()).collect();
+    let first: Vec<String> = all.by_ref().take(NAMED_MAX).map(|name| name.to_string()).collect();
     first.join(", ") + if all.next().is_some() { " and more" } else { "" }
 }

@@ -1,7 +1,8 @@
-//! The operating system as the rest of quorate uses it: one file for each interface of the kernel.
+//! Wrappers around the operating system, with one module for each kernel interface.
 //!
-//! It uses only the types of `protocol`. Each file stands by itself; begin with [`clock`], which
-//! explains the clocks of a lease, and [`poll`], where all waiting happens.
+//! This crate depends only on the types of `protocol`. Each module can be read on its own. Begin
+//! with [`clock`], which explains the clocks on which a lease relies, and [`poll`], where all
+//! waiting happens.
 
 pub mod atomic_file;
 pub mod account;

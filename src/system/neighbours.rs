@@ -1,7 +1,11 @@
-//! Announces an address to the neighbours on its link: gratuitous ARP (RFC 5227, section 3) and
-//! unsolicited neighbour advertisements (RFC 4861, section 7.2.6), through a packet(7) socket. Also
-//! asks them whether one has an address: ARP probes (RFC 5227, section 2.1.1) and duplicate address
-//! detection (RFC 4862, section 5.4), or ordinary requests (RFC 826; RFC 4861, section 7.2.2).
+//! Sends ARP and IPv6 neighbour discovery packets through a packet(7) socket, for three purposes:
+//!
+//! - To announce an address: gratuitous ARP (RFC 5227, section 3) and unsolicited neighbour
+//!   advertisements (RFC 4861, section 7.2.6).
+//! - To check whether an address is in use: ARP probes (RFC 5227, section 2.1.1) and duplicate
+//!   address detection (RFC 4862, section 5.4).
+//! - To find the neighbours that have an address: ordinary requests (RFC 826; RFC 4861, section
+//!   7.2.2).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,231 +21,319 @@ use crate::interfaces::{self, Interface, is_link_local};
 use crate::poll::{Deadline, Interest, wait_for_first};
 
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
+/// The IPv6 protocol number of ICMP.
 const ICMPV6: u8 = 58;
+/// The flag in an advertisement that marks the sender as a router.
 const ROUTER_FLAG: u8 = 0x80;
+/// The flag in an advertisement that makes the neighbours replace their cached Ethernet address.
 const OVERRIDE_FLAG: u8 = 0x20;
+/// The ICMP type of a neighbour solicitation.
 const SOLICITATION: u8 = 135;
+/// The ICMP type of a neighbour advertisement.
 const ADVERTISEMENT: u8 = 136;
-/// How often the neighbours are asked, and for how long each time. The pauses of RFC 5227 are longer,
-/// for machines that all boot at once.
+/// How many times a query is sent.
 const PROBES: usize = 3;
+/// How long to wait for replies after each query. RFC 5227 specifies longer delays, which are meant
+/// for many machines that boot at once.
 const PROBE_WAIT: Duration = Duration::from_millis(300);
-/// How many questions are open at a time. Their answers fit into the default buffer of a socket.
+/// The maximum number of outstanding queries. The replies to that many fit into the default receive
+/// buffer of a socket.
 const QUERIES_MAX: usize = 100;
 
-/// The question which neighbours have `ip`.
+/// A query for the neighbours on `interface` that have the address `ip`.
 #[derive(Clone, Copy, Debug)]
 pub struct NeighbourQuery<'a> {
     pub interface: &'a Interface,
     pub ip: IpAddr,
-    /// An address of this machine in that network. Without one the question is a probe, which a
-    /// machine that is just taking `ip` into use counts as a conflict (RFC 4862, section 5.4.3).
+    /// The sender address of the query, which is an address of this machine in the network of `ip`.
+    ///
+    /// With `None`, the query is sent as a probe for duplicate addresses. That has a side effect: a
+    /// neighbour that is configuring `ip` at that moment sees an address conflict (RFC 4862,
+    /// section 5.4.3).
     pub source: Option<IpAddr>,
 }
 
-/// An Ethernet address as ip(8) prints it.
+/// Formats an Ethernet address as ip(8) prints it.
 pub fn hardware_text(hardware: [u8; 6]) -> String {
     hardware.map(|byte| format!("{byte:02x}")).join(":")
 }
 
-/// A packet socket that receives nothing. Closing one takes the kernel some milliseconds.
+/// Sends ARP and neighbour discovery announcements and queries through a send-only packet socket.
+/// Dropping this value takes several milliseconds, because the kernel is slow to close such a
+/// socket.
 #[derive(Debug)]
 pub struct Announcer {
     socket: OwnedFd,
+    /// The cached link-layer socket addresses of the interfaces.
     links: Vec<LinkAddr>,
 }
 
 impl Announcer {
-    /// Needs `CAP_NET_RAW`.
+    /// Opens the packet socket, which requires `CAP_NET_RAW`.
     pub fn open() -> io::Result<Self> {
         Ok(Self { socket: packet_socket(None)?, links: Vec::new() })
     }
 
-    /// Does nothing on an interface without neighbours.
+    /// Announces to the neighbours that `interface` has `ip`. Does nothing on a loopback interface
+    /// or one without ARP.
     pub fn announce(&mut self, interface: &Interface, ip: IpAddr) -> io::Result<()> {
         let Some(hardware) = interface.ethernet_address() else { return Ok(()) };
         let frame = match ip {
+            // A gratuitous ARP request has the announced address as both its sender and its target.
             IpAddr::V4(ip) => arp_frame(hardware, ip, ip),
             IpAddr::V6(ip) if interfaces::forwards_ipv6(&interface.name) => {
                 advertisement_frame(hardware, ip, OVERRIDE_FLAG | ROUTER_FLAG)
             }
             IpAddr::V6(ip) => advertisement_frame(hardware, ip, OVERRIDE_FLAG),
         };
+
         self.send(interface, &frame)
     }
 
-    /// For each address, the Ethernet address of a neighbour that has it. No neighbour learns
-    /// anything from the question. It takes most of a second, unless all addresses are in use.
+    /// Probes each address in `wanted`, and returns the Ethernet address of a neighbour that uses
+    /// it, if any. The probes do not change the neighbours' caches. This takes almost a second,
+    /// unless all the addresses are in use.
     pub fn holders(&mut self, wanted: &[(&Interface, IpAddr)]) -> io::Result<Vec<Option<[u8; 6]>>> {
         let sockets = [packet_socket(Some(eth::ARP))?, packet_socket(Some(eth::IPV6))?];
         let mut found = vec![None; wanted.len()];
+
         for _ in 0..PROBES {
             for &(interface, ip) in wanted {
                 let Some(hardware) = interface.ethernet_address() else { continue };
                 self.send(interface, &question_frame(hardware, None, ip))?;
             }
+
+            // Collect replies until the time is up, or until a neighbour has claimed every address.
             let deadline = Deadline::after(PROBE_WAIT);
             while found.contains(&None) {
                 let Some(Claim { ip, hardware, link }) = next_claim(&sockets, deadline)? else {
                     break;
                 };
-                let is_meant = |it: &(&Interface, IpAddr)| {
-                    it.1 == ip && (!is_link_local(ip) || link == Some(it.0.index))
+
+                // The reply shows a conflict if it claims one of the `wanted` addresses. A
+                // link-local address may be used on several links, so it conflicts only if the
+                // reply has arrived on the same interface.
+                let is_claimed = |&(interface, wanted_ip): &(&Interface, IpAddr)| {
+                    wanted_ip == ip && (!is_link_local(ip) || link == Some(interface.index))
                 };
-                if let Some(index) = wanted.iter().position(is_meant) {
+                if let Some(index) = wanted.iter().position(is_claimed) {
                     found[index] = Some(hardware);
                 }
             }
         }
+
         Ok(found)
     }
 
-    /// For each query, the Ethernet addresses of all neighbours that answer it. A query is repeated
-    /// until one does.
+    /// Returns, for each query, the Ethernet addresses of all neighbours that reply to it. An
+    /// unanswered query is sent up to `PROBES` times.
     pub fn resolve(
         &mut self,
         queries: &[NeighbourQuery<'_>],
     ) -> io::Result<Vec<BTreeSet<[u8; 6]>>> {
         // The socket for IPv6 gets a copy of all IPv6 traffic, so it is opened only if needed.
-        let protocols = [(eth::ARP, true), (eth::IPV6, false)].into_iter();
-        let protocols =
-            protocols.filter(|it| queries.iter().any(|query| query.ip.is_ipv4() == it.1));
-        let sockets =
-            protocols.map(|it| packet_socket(Some(it.0))).collect::<io::Result<Vec<_>>>()?;
+        let mut sockets = Vec::new();
+        if queries.iter().any(|query| query.ip.is_ipv4()) {
+            sockets.push(packet_socket(Some(eth::ARP))?);
+        }
+        if queries.iter().any(|query| query.ip.is_ipv6()) {
+            sockets.push(packet_socket(Some(eth::IPV6))?);
+        }
+
         let mut found = vec![BTreeSet::new(); queries.len()];
         for (queries, found) in queries.chunks(QUERIES_MAX).zip(found.chunks_mut(QUERIES_MAX)) {
-            for _ in 0..PROBES {
-                for (query, _) in queries.iter().zip(&*found).filter(|it| it.1.is_empty()) {
-                    let Some(hardware) = query.interface.ethernet_address() else { continue };
-                    self.send(query.interface, &question_frame(hardware, query.source, query.ip))?;
-                }
-                let deadline = Deadline::after(PROBE_WAIT);
-                while let Some(Claim { ip, hardware, link }) = next_claim(&sockets, deadline)? {
-                    for (query, machines) in queries.iter().zip(&mut *found) {
-                        if query.ip == ip && link == Some(query.interface.index) {
-                            machines.insert(hardware);
-                        }
-                    }
-                }
-                if !found.iter().any(BTreeSet::is_empty) {
-                    break;
-                }
-            }
+            self.resolve_batch(&sockets, queries, found)?;
         }
+
         Ok(found)
     }
 
+    /// Sends `queries`, and adds each reply that arrives on `sockets` to the entry of `found` that
+    /// has the same index as its query.
+    fn resolve_batch(
+        &mut self,
+        sockets: &[OwnedFd],
+        queries: &[NeighbourQuery<'_>],
+        found: &mut [BTreeSet<[u8; 6]>],
+    ) -> io::Result<()> {
+        for _ in 0..PROBES {
+            // Send the queries that have no reply yet.
+            for (query, replies) in queries.iter().zip(found.iter()) {
+                if replies.is_empty()
+                    && let Some(hardware) = query.interface.ethernet_address()
+                {
+                    self.send(query.interface, &question_frame(hardware, query.source, query.ip))?;
+                }
+            }
+
+            // Wait for the full time, because several neighbours may have the same address.
+            let deadline = Deadline::after(PROBE_WAIT);
+            while let Some(Claim { ip, hardware, link }) = next_claim(sockets, deadline)? {
+                for (query, replies) in queries.iter().zip(found.iter_mut()) {
+                    if query.ip == ip && link == Some(query.interface.index) {
+                        replies.insert(hardware);
+                    }
+                }
+            }
+
+            let are_all_answered = found.iter().all(|replies| !replies.is_empty());
+            if are_all_answered {
+                break;
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Sends the Ethernet frame `frame` on `interface`.
     fn send(&mut self, interface: &Interface, frame: &[u8]) -> io::Result<()> {
         let link = self.link(interface)?;
         sendto(self.socket.as_raw_fd(), frame, &link, MsgFlags::empty())?;
         Ok(())
     }
 
-    /// The socket address of `interface`, of which the kernel uses only the index. getifaddrs(3) is
-    /// the only source of one without `unsafe`.
+    /// Returns the link-layer socket address for sending on `interface`.
+    ///
+    /// Only the interface index in the address matters. But a `LinkAddr` cannot be built from an
+    /// index without `unsafe`, so the address is taken from getifaddrs(3).
     fn link(&mut self, interface: &Interface) -> io::Result<LinkAddr> {
-        let is_it = |link: &&LinkAddr| u32::try_from(link.ifindex()) == Ok(interface.index);
-        if !self.links.iter().any(|link| is_it(&link)) {
-            let all = getifaddrs()?.filter_map(|it| it.address?.as_link_addr().copied());
+        let has_index = |link: &&LinkAddr| u32::try_from(link.ifindex()) == Ok(interface.index);
+        // Refresh the cache if it does not contain the interface.
+        if !self.links.iter().any(|link| has_index(&link)) {
+            let all = getifaddrs()?.filter_map(|entry| entry.address?.as_link_addr().copied());
             self.links = all.collect();
         }
-        self.links.iter().find(is_it).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
+
+        self.links.iter().find(has_index).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }
 
-/// It receives the incoming frames of `protocol`.
+/// Opens a packet socket that receives the incoming frames of `protocol`. With `None`, the socket
+/// can only send.
 fn packet_socket(protocol: Option<Protocol>) -> io::Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     Ok(socket_with(AddressFamily::PACKET, SocketType::RAW, flags, protocol)?)
 }
 
-/// A neighbour's statement that it has `ip`.
+/// A received packet in which the neighbour `hardware` claims to have the address `ip`.
 struct Claim {
     ip: IpAddr,
     hardware: [u8; 6],
-    /// The index of the interface on which it has arrived.
+    /// The index of the interface on which the packet arrived.
     link: Option<u32>,
 }
 
-/// None once `deadline` has passed.
+/// Waits for the next claim on any of `sockets`. Returns `None` once `deadline` has passed.
 fn next_claim(sockets: &[OwnedFd], deadline: Deadline) -> io::Result<Option<Claim>> {
     let mut frame = [0; 128];
     while let Some(ready) = wait_for_first(sockets, Interest::Reading, deadline)? {
         let (count, link) = recvfrom::<LinkAddr>(sockets[ready].as_raw_fd(), &mut frame)?;
         if let Some((ip, hardware)) = claim(&frame[..count]) {
-            let link = link.and_then(|it| u32::try_from(it.ifindex()).ok());
+            let link = link.and_then(|address| u32::try_from(address.ifindex()).ok());
             return Ok(Some(Claim { ip, hardware, link }));
         }
     }
     Ok(None)
 }
 
-/// The address that the sender of an ARP packet or an advertisement has, and its Ethernet address.
+/// Parses an ARP packet or a neighbour advertisement. Returns the IP address that the sender
+/// claims, and the sender's Ethernet address.
 fn claim(frame: &[u8]) -> Option<(IpAddr, [u8; 6])> {
-    let from = |at: usize| frame.get(at..).unwrap_or_default();
-    match from(12) {
+    let at = |offset: usize| frame.get(offset..).unwrap_or_default();
+
+    // The EtherType is at offset 12 of the frame.
+    match at(12) {
+        // EtherType ARP, any hardware type, protocol IPv4, and the address lengths 6 and 4.
         [0x08, 0x06, _, _, 0x08, 0, 6, 4, ..] => {
-            Some((IpAddr::from(*from(28).first_chunk::<4>()?), *from(22).first_chunk()?))
+            let sender_hardware = at(22).first_chunk::<6>()?;
+            let sender_ip = at(28).first_chunk::<4>()?;
+            Some((IpAddr::from(*sender_ip), *sender_hardware))
         }
+        // EtherType IPv6, an ICMP payload, and hop limit 255. The ICMP type is at offset 54.
         [0x86, 0xdd, _, _, _, _, _, _, ICMPV6, 255, ..]
             if frame.get(54) == Some(&ADVERTISEMENT) =>
         {
-            Some((IpAddr::from(*from(62).first_chunk::<16>()?), *from(6).first_chunk()?))
+            let ethernet_source = at(6).first_chunk::<6>()?;
+            let target_ip = at(62).first_chunk::<16>()?;
+            Some((IpAddr::from(*target_ip), *ethernet_source))
         }
         _ => None,
     }
 }
 
-/// A question for `ip`, whose sender has the address `source`, or none.
+/// Builds an ARP request or a neighbour solicitation for `ip`. If `source` is `None`, the sender's
+/// IP address is all zeros, which makes the frame a probe for an address conflict.
 fn question_frame(hardware: [u8; 6], source: Option<IpAddr>, ip: IpAddr) -> Vec<u8> {
     match (ip, source) {
         (IpAddr::V4(ip), Some(IpAddr::V4(source))) => arp_frame(hardware, source, ip),
         (IpAddr::V4(ip), _) => arp_frame(hardware, Ipv4Addr::UNSPECIFIED, ip),
         (IpAddr::V6(ip), _) => {
-            // The solicited-node address (RFC 4291, section 2.7.1).
+            // The destination is the solicited-node multicast address (RFC 4291, section 2.7.1).
             let [.., high, low] = ip.segments();
             let group = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | high, low);
+
+            // The ICMP header has eight bytes, and is followed by the target address.
             let icmp = [&[SOLICITATION, 0, 0, 0, 0, 0, 0, 0][..], &ip.octets()].concat();
+
             let Some(IpAddr::V6(source)) = source else {
                 return multicast_frame(hardware, Ipv6Addr::UNSPECIFIED, group, icmp);
             };
-            // The option "source link-layer address".
+
+            // Append the option "source link-layer address" (type 1, length 1).
             multicast_frame(hardware, source, group, [&icmp[..], &[1, 1], &hardware].concat())
         }
     }
 }
 
+/// Builds a broadcast ARP request for `target`, sent from the addresses `hardware` and `sender`.
 fn arp_frame(hardware: [u8; 6], sender: Ipv4Addr, target: Ipv4Addr) -> Vec<u8> {
-    // The EtherType, then: Ethernet, IPv4, their lengths, a request.
+    // The fields are: EtherType ARP, hardware type Ethernet, protocol IPv4, the two address
+    // lengths, and the operation "request".
     let header = [0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1];
     let sender = sender.octets();
     let target = target.octets();
-    [&[0xff; 6][..], &hardware, &header, &hardware, &sender, &[0; 6], &target].concat()
+    let broadcast = [0xff; 6];
+    let unknown_hardware = [0; 6];
+    [&broadcast[..], &hardware, &header, &hardware, &sender, &unknown_hardware, &target].concat()
 }
 
+/// Builds a neighbour advertisement that tells all nodes on the link that `hardware` has `ip`.
 fn advertisement_frame(hardware: [u8; 6], ip: Ipv6Addr, flags: u8) -> Vec<u8> {
-    // The target, then the option "target link-layer address".
+    // The ICMP header is followed by the target address and by the option "target link-layer
+    // address" (type 2, length 1).
     let head = [ADVERTISEMENT, 0, 0, 0, flags, 0, 0, 0];
     multicast_frame(hardware, ip, ALL_NODES, [&head[..], &ip.octets(), &[2, 1], &hardware].concat())
 }
 
+/// Wraps the message `icmp` in IPv6 and Ethernet headers for the multicast group `to`, and fills in
+/// its checksum.
 fn multicast_frame(hardware: [u8; 6], from: Ipv6Addr, to: Ipv6Addr, mut icmp: Vec<u8>) -> Vec<u8> {
     let source = from.octets();
     let destination = to.octets();
     let length = u8::try_from(icmp.len()).expect("it has at most 32 bytes");
+
+    // The checksum covers a pseudo-header as well as the message.
     let summed = [&source[..], &destination, &[0, length, 0, ICMPV6], &icmp].concat();
     icmp[2..4].copy_from_slice(&checksum(&summed).to_be_bytes());
-    // The EtherType, then an IPv6 header with the hop limit 255.
+
+    // The first two bytes are the EtherType of IPv6. The rest starts the IPv6 header: version 6, no
+    // traffic class or flow label, the payload length, the payload type, and the hop limit 255.
     let header = [0x86, 0xdd, 0x60, 0, 0, 0, 0, length, ICMPV6, 255];
-    // The Ethernet address of a group ends like the group (RFC 2464, section 7).
+    // The Ethernet destination is 33:33 and the last four bytes of the multicast address (RFC 2464,
+    // section 7).
     [&[0x33, 0x33][..], &destination[12..], &hardware, &header, &source, &destination, &icmp]
         .concat()
 }
 
-/// RFC 1071, for an even number of bytes.
+/// Computes the Internet checksum (RFC 1071) of an even number of bytes.
 fn checksum(bytes: &[u8]) -> u16 {
-    !bytes.as_chunks::<2>().0.iter().fold(0_u16, |sum, pair| {
-        let (sum, carry) = sum.overflowing_add(u16::from_be_bytes(*pair));
-        sum + u16::from(carry)
-    })
+    let (words, _odd_byte) = bytes.as_chunks::<2>();
+
+    // In a ones' complement sum, each carry is added back in at the low end.
+    let mut sum = 0_u16;
+    for word in words {
+        let (wrapped, carry) = sum.overflowing_add(u16::from_be_bytes(*word));
+        sum = wrapped + u16::from(carry);
+    }
+    !sum
 }

@@ -1,5 +1,5 @@
-//! A process identified by a file descriptor (pidfd), which never refers to another process. This
-//! process itself cannot be opened.
+//! Refers to a process through a file descriptor (pidfd). Unlike a process id, a pidfd is never
+//! reused for another process. This module refuses to open the calling process itself.
 
 use std::fmt;
 use std::fs;
@@ -18,37 +18,47 @@ use crate::kill::{self, Killable};
 use crate::peer_credentials::Credentials;
 use crate::procfs::Process;
 
+/// A process, held through a pidfd.
 #[derive(Debug)]
 pub struct PidFd {
-    /// Its process id, for people, and for lists that are used while it is alive.
+    /// The process id. It may be reused after the process exits, so it serves only for messages and
+    /// for lookups while the process is alive.
     pub pid: i32,
-    /// Its start time; zero if /proc does not show it.
+    /// The start time of the process, or zero if /proc does not show it.
     pub started: u64,
+    /// The id of the user who owns the process.
     pub user: u32,
     fd: OwnedFd,
-    /// Its command line, read on first use, since that may take long.
+    /// The command line of the process. It is read on first use, because reading it may be slow.
     command: OnceLock<String>,
 }
 
 impl PidFd {
-    /// The process of that list entry, if it is still the same.
+    /// Opens a pidfd for `process`, an entry from an earlier scan of /proc. Fails if that process
+    /// has exited, even if its id has been reused.
     pub fn of(process: &Process) -> io::Result<Self> {
         let pinned = Self::open(process.pid)?;
-        // The descriptor was opened first. If the id still belongs to the same process, so does the
-        // descriptor.
-        let is_it = Process::read(process.pid)?.is_some_and(|now| now.is(process));
-        if is_it { Ok(pinned) } else { Err(Errno::SRCH.into()) }
+
+        // Check the identity after opening the pidfd. If the id still belongs to the same process
+        // at this point, the pidfd refers to that process too.
+        let is_same_process =
+            Process::read(process.pid)?.is_some_and(|current| current.is(process));
+        if is_same_process { Ok(pinned) } else { Err(Errno::SRCH.into()) }
     }
 
-    /// The process at the other end of `stream`. It is assumed to be the one that connected, since
-    /// it belongs to the same user and the stream has not ended. At worst, a user has substituted
-    /// another process of its own.
+    /// Opens a pidfd for the process at the other end of `stream`.
+    ///
+    /// The peer may have exited, and its process id may have been reused. To limit that risk, this
+    /// function fails unless the process with that id belongs to the peer's user, and the stream is
+    /// still open. At worst, the pidfd refers to another process of the same user.
     pub fn peer_of(stream: &UnixStream) -> io::Result<Self> {
         let peer = Credentials::of_peer(stream)?;
         let pinned = Self::open(peer.pid.ok_or(Errno::SRCH)?)?;
         if pinned.user != peer.user || pinned.is_dead() || has_ended(stream) {
             return Err(io::Error::other("cannot identify the client process"));
         }
+
+        // Cache the command line while the process is still alive.
         pinned.command();
         Ok(pinned)
     }
@@ -60,7 +70,7 @@ impl PidFd {
         Ok(Self { pid, started, user, fd, command: OnceLock::new() })
     }
 
-    /// Its process id and start time.
+    /// Returns the process id and the start time, which together identify the process.
     pub fn id(&self) -> (i32, u64) {
         (self.pid, self.started)
     }
@@ -69,17 +79,17 @@ impl PidFd {
         self.command.get_or_init(|| command_of(self.pid))
     }
 
-    /// Sends `signal`; a process that has ended counts as success.
+    /// Sends `signal`. It is not an error if the process has already exited.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         send_signal(&self.fd, signal)
     }
 
-    /// Whether the kernel reports that it has ended.
+    /// Returns whether the kernel reports that the process has exited.
     pub fn is_dead(&self) -> bool {
-        let mut one = [PollFd::new(&self.fd, PollFlags::IN)];
+        let mut fds = [PollFd::new(&self.fd, PollFlags::IN)];
         let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
         // If poll fails, the process counts as alive.
-        poll(&mut one, Some(&at_once)).is_ok_and(|ready| ready > 0)
+        poll(&mut fds, Some(&at_once)).is_ok_and(|ready| ready > 0)
     }
 }
 
@@ -99,14 +109,15 @@ impl Killable for Arc<PidFd> {
     }
 }
 
-/// A descriptor of the process that has the id `pid` now, even if /proc hides it.
+/// Opens a pidfd for the process that currently has the id `pid`, even if /proc hides it.
 pub(super) fn open(pid: i32) -> io::Result<OwnedFd> {
-    // Processes of another PID namespace are listed as zero.
+    // Reject this process's own id. Also reject the id 0, which the kernel reports for a process in
+    // another PID namespace.
     let number = Pid::from_raw(pid).filter(|number| *number != getpid()).ok_or(Errno::PERM)?;
     Ok(pidfd_open(number, PidfdFlags::empty())?)
 }
 
-/// Sends `signal`; a process that has ended counts as success.
+/// Sends `signal` through a pidfd. It is not an error if the process has already exited.
 pub(super) fn send_signal(process: &OwnedFd, signal: Signal) -> io::Result<()> {
     match pidfd_send_signal(process, signal) {
         Err(Errno::SRCH) | Ok(()) => Ok(()),
@@ -114,9 +125,11 @@ pub(super) fn send_signal(process: &OwnedFd, signal: Signal) -> io::Result<()> {
     }
 }
 
+/// Returns whether the peer has closed `stream`.
 fn has_ended(stream: &UnixStream) -> bool {
-    let mut one = [PollFd::new(stream, PollFlags::empty())];
+    // No event is requested, but poll(2) always reports a hang-up.
+    let mut fds = [PollFd::new(stream, PollFlags::empty())];
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
     // If poll fails, the stream counts as ended.
-    poll(&mut one, Some(&at_once)).map_or(true, |ready| ready > 0)
+    poll(&mut fds, Some(&at_once)).map_or(true, |ready| ready > 0)
 }

@@ -1,6 +1,7 @@
-//! poll(2): waits for sockets and wakers until an absolute deadline. All waiting of the network
-//! happens here. A deadline is not an idle timeout: a peer that sends one byte per second gains
-//! nothing (H02).
+//! Wrappers of poll(2) that wait for sockets and wakers until an absolute deadline.
+//!
+//! All network code waits through this module. Unlike an idle timeout, a deadline is not extended
+//! when data arrives, so a peer cannot keep a connection open by sending one byte per second (H02).
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -11,42 +12,44 @@ use rustix::time::Timespec;
 
 use crate::clock;
 
-/// A time by which something has to be ready. Suspended time counts, so a peer does not have to
-/// wait longer because this machine slept.
+/// An absolute point in time at which waiting ends.
+///
+/// It is measured on the boot clock, which keeps running during suspend. Suspending this machine
+/// therefore does not extend a timeout.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Deadline {
     boot_ns: u64,
 }
 
 impl Deadline {
-    /// The current time.
+    /// Returns the current time.
     pub fn now() -> Self {
         Self { boot_ns: clock::now().boot_ns }
     }
 
-    /// `span` from now.
+    /// Returns the deadline that is `span` from now.
     pub fn after(span: Duration) -> Self {
         Self::now().plus(span)
     }
 
-    /// `span` later than this.
+    /// Returns this deadline, postponed by `span`.
     pub fn plus(self, span: Duration) -> Self {
         let span = u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
         Self { boot_ns: self.boot_ns.saturating_add(span) }
     }
 
-    /// `span` earlier than this.
+    /// Returns the deadline that is `span` earlier than this one.
     pub fn minus(self, span: Duration) -> Self {
         let span = u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
         Self { boot_ns: self.boot_ns.saturating_sub(span) }
     }
 
-    /// The time from `earlier` to this; zero if it is not earlier.
+    /// Returns the time from `earlier` to `self`, or zero if `earlier` is the later of the two.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.boot_ns.saturating_sub(earlier.boot_ns))
     }
 
-    /// The remaining time; zero when it has passed.
+    /// Returns the time until the deadline, or zero if the deadline has passed.
     pub fn left(self) -> Duration {
         self.since(Self::now())
     }
@@ -56,25 +59,27 @@ impl Deadline {
     }
 }
 
-/// Wakes the one thread that waits for it. Several calls of `wake` wake it once.
+/// An eventfd with which other threads wake up a single waiting thread. Several pending calls of
+/// `wake` cause only one wake-up.
 #[derive(Debug)]
 pub struct Waker(OwnedFd);
 
 impl Waker {
-    /// A new waker.
+    /// Creates a waker with no pending wake-up.
     pub fn new() -> io::Result<Self> {
         Ok(Self(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?))
     }
 
-    /// Wakes the thread.
+    /// Wakes the thread that waits on this waker.
     pub fn wake(&self) {
-        // Fails only if the counter is full, which means that it is set already.
+        // The write fails only if the eventfd counter is full, and then a wake-up is already
+        // pending.
         let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
     }
 
-    /// Clears the waker.
+    /// Discards all pending wake-ups.
     pub fn clear_wakeups(&self) {
-        // Fails only if it is not set.
+        // The read fails only if no wake-up is pending.
         let _ = rustix::io::read(&self.0, &mut [0; 8]);
     }
 }
@@ -88,11 +93,11 @@ impl AsFd for Waker {
 /// What to wait for on a socket.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Interest {
-    /// Data, a new connection, or the end.
+    /// Wait until data or a new connection arrives, or the connection is closed.
     Reading,
-    /// Room to write, or the end of connecting.
+    /// Wait until the socket is writable, or a connection attempt has finished.
     Writing,
-    /// Only the end.
+    /// Wait only for a hang-up or an error, which poll(2) always reports.
     Ending,
 }
 
@@ -106,102 +111,113 @@ impl Interest {
     }
 }
 
-/// The result of waiting.
+/// The result of waiting for one socket and a waker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Readiness {
-    /// The socket is ready, or has ended.
+    /// Whether the socket is ready or closed.
     pub socket: bool,
-    /// The waker was set; it has been cleared.
+    /// Whether the waker was triggered. Its pending wake-ups have been cleared.
     pub waker: bool,
 }
 
-/// Waits for `socket`; false if `deadline` passed first.
-pub fn wait(socket: impl AsFd, what: Interest, deadline: Deadline) -> io::Result<bool> {
-    let mut fds = [PollFd::from_borrowed_fd(socket.as_fd(), what.flags())];
+/// Waits until `socket` is ready. Returns false if `deadline` passed first.
+pub fn wait(socket: impl AsFd, interest: Interest, deadline: Deadline) -> io::Result<bool> {
+    let mut fds = [PollFd::from_borrowed_fd(socket.as_fd(), interest.flags())];
     Ok(poll_until(&mut fds, Some(deadline))? > 0)
 }
 
-/// Waits until one of `sockets` can be read or has ended, and returns which. None is ready if
-/// `deadline` passed first.
+/// Waits until either of the two `sockets` is readable or closed, and returns a readiness flag for
+/// each. Both flags are false if `deadline` passed first.
 pub fn wait_for_either(sockets: [BorrowedFd<'_>; 2], deadline: Deadline) -> io::Result<[bool; 2]> {
     let mut fds = sockets.map(|socket| PollFd::from_borrowed_fd(socket, PollFlags::IN));
     poll_until(&mut fds, Some(deadline))?;
     Ok(fds.map(|fd| !fd.revents().is_empty()))
 }
 
-/// Waits for `socket` or `waker`, forever without a deadline. Neither is ready if the deadline
-/// passed.
+/// Waits until `socket` is ready or `waker` is triggered. Without a `deadline`, it waits
+/// indefinitely. If the deadline passes first, both fields of the result are false.
 pub fn wait_with_waker(
     socket: impl AsFd,
-    what: Interest,
+    interest: Interest,
     waker: &Waker,
     deadline: Option<Deadline>,
 ) -> io::Result<Readiness> {
     let mut fds = [
-        PollFd::from_borrowed_fd(socket.as_fd(), what.flags()),
+        PollFd::from_borrowed_fd(socket.as_fd(), interest.flags()),
         PollFd::from_borrowed_fd(waker.as_fd(), PollFlags::IN),
     ];
     poll_until(&mut fds, deadline)?;
-    let [socket, rung] = fds.each_ref().map(|fd| !fd.revents().is_empty());
-    if rung {
+
+    let [socket, is_woken] = fds.each_ref().map(|fd| !fd.revents().is_empty());
+    if is_woken {
         waker.clear_wakeups();
     }
-    Ok(Readiness { socket, waker: rung })
+
+    Ok(Readiness { socket, waker: is_woken })
 }
 
 /// The result of waiting for several sockets.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReadySockets {
-    /// The indexes of those that are ready, or have ended.
+    /// The indexes of the sockets that are ready or closed.
     pub sockets: Vec<usize>,
-    /// The waker was set; it has been cleared.
+    /// Whether the waker was triggered. Its pending wake-ups have been cleared.
     pub waker: bool,
 }
 
-/// Waits for any of `sockets` or for `waker`, as [`wait_with_waker`] does for one.
+/// Like [`wait_with_waker`], but waits for any of several `sockets`.
 pub fn wait_for_any<S: AsFd>(
     sockets: &[S],
-    what: Interest,
+    interest: Interest,
     waker: &Waker,
     deadline: Option<Deadline>,
 ) -> io::Result<ReadySockets> {
-    let sources = sockets.iter().map(|socket| (socket.as_fd(), what.flags()));
+    let sources = sockets.iter().map(|socket| (socket.as_fd(), interest.flags()));
     let sources = sources.chain([(waker.as_fd(), PollFlags::IN)]);
     let mut fds: Vec<PollFd<'_>> =
         sources.map(|(fd, flags)| PollFd::from_borrowed_fd(fd, flags)).collect();
     poll_until(&mut fds, deadline)?;
+
     let mut ready: Vec<usize> =
         (0..fds.len()).filter(|index| !fds[*index].revents().is_empty()).collect();
-    let rung = ready.pop_if(|index| *index == sockets.len()).is_some();
-    if rung {
+
+    // The waker is the last entry of `fds`, so its index is `sockets.len()`.
+    let is_woken = ready.pop_if(|index| *index == sockets.len()).is_some();
+    if is_woken {
         waker.clear_wakeups();
     }
-    Ok(ReadySockets { sockets: ready, waker: rung })
+
+    Ok(ReadySockets { sockets: ready, waker: is_woken })
 }
 
-/// The index of the first of `sockets` that is ready. `None` once `deadline` has passed, even if
-/// one is ready: a sender that never pauses gains nothing either.
+/// Waits until any of `sockets` is ready, and returns the lowest index of a ready socket.
+///
+/// Returns `None` once `deadline` has passed, even if a socket is ready. Otherwise a peer that
+/// sends continuously could keep the caller busy beyond the deadline.
 pub fn wait_for_first<'a, S: AsFd + 'a>(
     sockets: impl IntoIterator<Item = &'a S>,
-    what: Interest,
+    interest: Interest,
     deadline: Deadline,
 ) -> io::Result<Option<usize>> {
-    let mut fds: Vec<_> = sockets.into_iter().map(|it| PollFd::new(it, what.flags())).collect();
+    let mut fds: Vec<_> =
+        sockets.into_iter().map(|socket| PollFd::new(socket, interest.flags())).collect();
+    // If the deadline has passed, no socket gets marked as ready, so the result is `None`.
     if !deadline.has_passed() {
         poll_until(&mut fds, Some(deadline))?;
     }
     Ok(fds.iter().position(|fd| !fd.revents().is_empty()))
 }
 
-/// Waits for `waker`; false if `deadline` passed first.
+/// Waits until `waker` is triggered, and clears it. Returns false if `deadline` passed first.
 pub fn wait_for_waker(waker: &Waker, deadline: Deadline) -> io::Result<bool> {
-    let rung = wait(waker, Interest::Reading, deadline)?;
-    if rung {
+    let is_woken = wait(waker, Interest::Reading, deadline)?;
+    if is_woken {
         waker.clear_wakeups();
     }
-    Ok(rung)
+    Ok(is_woken)
 }
 
+/// Calls poll(2), retrying if a signal interrupts it. Returns the number of ready descriptors.
 fn poll_until(fds: &mut [PollFd<'_>], deadline: Option<Deadline>) -> io::Result<usize> {
     loop {
         let left = deadline.map(|deadline| timespec(deadline.left()));
@@ -212,7 +228,7 @@ fn poll_until(fds: &mut [PollFd<'_>], deadline: Option<Deadline>) -> io::Result<
     }
 }
 
-/// The duration as the system calls take it.
+/// Converts a duration to the `Timespec` that system calls take.
 pub(crate) fn timespec(span: Duration) -> Timespec {
     Timespec {
         tv_sec: i64::try_from(span.as_secs()).unwrap_or(i64::MAX),

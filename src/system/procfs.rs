@@ -1,6 +1,8 @@
-//! Processes as /proc shows them (proc_pid_stat(5)). Everything is read as bytes: a process name is
-//! any 15 bytes, and the kernel cuts longer ones in the middle of a character. An entry that exists
-//! and cannot be read is reported, never omitted.
+//! Information about processes, read from /proc (proc_pid_stat(5)).
+//!
+//! Files are read as bytes because a process name need not be UTF-8: the kernel truncates names to
+//! 15 bytes, possibly in the middle of a character. A process that exists but cannot be read is
+//! always reported to the caller.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -17,28 +19,30 @@ use rustix::io::Errno;
 
 use crate::thread::lock;
 
-/// Longer command lines are cut.
+/// The number of characters to which `command_of` truncates a command line.
 const COMMAND_MAX: usize = 120;
 
-/// A process at the time when it was read.
+/// The state of a process at the time when /proc was read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Process {
-    /// Its process id.
     pub pid: i32,
-    /// The id of its parent.
+    /// The process id of the parent.
     pub parent: i32,
-    /// Its process group; zero if that belongs to another PID namespace.
+    /// The process group id, or zero if the group belongs to another PID namespace.
     pub group: i32,
-    /// Its session; zero if that began in another PID namespace.
+    /// The session id, or zero if the session was created in another PID namespace.
     pub session: i32,
-    /// Its start time in clock ticks since boot. Together with the process id, it is unique.
+    /// The start time, in clock ticks since boot. Together with `pid`, it identifies a process even
+    /// if process ids are reused.
     pub started: u64,
+    /// The state letter from /proc/PID/stat, such as `R` (running) or `Z` (zombie).
     state: u8,
+    /// The number of threads.
     threads: u32,
 }
 
 impl Process {
-    /// The process `pid`; none if it does not exist, or /proc hides it (hidepid=2).
+    /// Reads the process `pid`. Returns `None` if it does not exist or /proc hides it (hidepid=2).
     pub fn read(pid: i32) -> io::Result<Option<Self>> {
         match fs::read(format!("/proc/{pid}/stat")) {
             Ok(stat) => match Self::parse(pid, &stat) {
@@ -50,7 +54,7 @@ impl Process {
         }
     }
 
-    /// This process.
+    /// Reads the calling process.
     pub fn own() -> io::Result<Self> {
         Self::read(own_pid())?.ok_or_else(|| io::Error::other("/proc does not show this process"))
     }
@@ -60,55 +64,63 @@ impl Process {
     pub fn parse(pid: i32, stat: &[u8]) -> Option<Self> {
         let end = stat.iter().rposition(|byte| *byte == b')')?;
         let mut fields = std::str::from_utf8(&stat[end + 1..]).ok()?.split_ascii_whitespace();
+
         let state = *fields.next()?.as_bytes().first()?;
         let parent = fields.next()?.parse().ok()?;
         let group = fields.next()?.parse().ok()?;
         let session = fields.next()?.parse().ok()?;
+
+        // The fields up to number 6 (`session`) have been consumed. Skip to field 20
+        // (`num_threads`), and then to field 22 (`starttime`). See proc_pid_stat(5).
         let threads = fields.nth(13)?.parse().ok()?;
         let started = fields.nth(1)?.parse().ok()?;
+
         Some(Self { pid, parent, group, session, started, state, threads })
     }
 
-    /// A child of `parent` that /proc does not let us read; it counts as alive.
+    /// Builds a placeholder for a child of `parent` whose /proc entry cannot be read. The
+    /// placeholder counts as alive.
     pub fn hidden(pid: i32, parent: i32) -> Self {
         let group = getpgid(Some(Pid::from_raw(pid))).map_or(0, Pid::as_raw);
         let session = session_of(pid).unwrap_or(0);
         Self { pid, parent, group, session, started: 0, state: b'?', threads: 1 }
     }
 
-    /// Whether it is a zombie. Its first thread may end before others do.
+    /// Returns whether the process is a zombie with no running threads. The state alone is not
+    /// enough, because the main thread may exit before the other threads.
     pub fn is_dead(&self) -> bool {
         matches!(self.state, b'Z' | b'X') && self.threads <= 1
     }
 
-    /// Whether it was stopped by a signal or a debugger.
+    /// Returns whether the process was stopped by a signal or a debugger.
     pub fn is_stopped(&self) -> bool {
         matches!(self.state, b'T' | b't')
     }
 
-    /// Its process id and start time.
+    /// Returns the process id and the start time, which together identify the process.
     pub fn id(&self) -> (i32, u64) {
         (self.pid, self.started)
     }
 
-    /// Whether it is the same process, possibly read at another time.
+    /// Returns whether `other` is the same process, possibly read at another time.
     pub fn is(&self, other: &Self) -> bool {
         self.id() == other.id()
     }
 }
 
-/// All processes that one pass over /proc found. Those that start or end meanwhile may be missing.
+/// The processes found in one scan of /proc. A process that starts or exits during the scan may be
+/// missing.
 #[derive(Clone, Default, Debug)]
 pub struct Snapshot {
     /// The processes that could be read.
     pub processes: Vec<Process>,
-    /// The ids of processes that exist and could not be read: those of other users, under
-    /// hidepid=1.
+    /// The ids of processes that exist but could not be read. With hidepid=1, this applies to the
+    /// processes of other users.
     pub unreadable: Vec<i32>,
 }
 
 impl Snapshot {
-    /// Reads /proc once.
+    /// Scans /proc once.
     pub fn take() -> io::Result<Self> {
         let mut snapshot = Self::default();
         for entry in fs::read_dir("/proc")? {
@@ -119,21 +131,24 @@ impl Snapshot {
                 Err(_) => snapshot.unreadable.push(pid),
             }
         }
+
         Ok(snapshot)
     }
 
-    /// Whether /proc shows all processes. If it hides process 1, it may hide others.
+    /// Returns whether the snapshot contains all processes: none was unreadable, and /proc does not
+    /// seem to hide any. Process 1 and this process certainly exist, so /proc is hiding processes
+    /// if either is missing.
     pub fn is_complete(&self) -> bool {
         self.unreadable.is_empty() && [1, own_pid()].iter().all(|pid| self.find(*pid).is_some())
     }
 
-    /// The process with that id.
+    /// Returns the process with the id `pid`.
     pub fn find(&self, pid: i32) -> Option<&Process> {
-        self.processes.iter().find(|one| one.pid == pid)
+        self.processes.iter().find(|process| process.pid == pid)
     }
 
-    /// Adds the children of `parent` that /proc hides, from the kernel's list of its children.
-    /// False if there is no such list.
+    /// Adds the children of `parent` that /proc hides, using the kernel's list of child processes.
+    /// Returns false if that list is unavailable.
     pub fn add_hidden_children(&mut self, parent: i32) -> bool {
         let Ok(children) = listed_children(parent) else { return false };
         for pid in children {
@@ -144,32 +159,37 @@ impl Snapshot {
         true
     }
 
-    /// All descendants of `roots`, except the spared ones and their descendants.
+    /// Returns all descendants of `roots`. A process for which `is_spared` returns true is skipped,
+    /// together with its own descendants.
     pub fn below(&self, roots: &[i32], is_spared: impl Fn(&Process) -> bool) -> Vec<Process> {
         let mut children: BTreeMap<i32, Vec<Process>> = BTreeMap::default();
-        for one in &self.processes {
-            children.entry(one.parent).or_default().push(*one);
+        for process in &self.processes {
+            children.entry(process.parent).or_default().push(*process);
         }
+
         let mut found = Vec::new();
         let mut parents = roots.to_vec();
         while let Some(parent) = parents.pop() {
-            for one in children.remove(&parent).unwrap_or_default() {
-                if !is_spared(&one) {
-                    parents.push(one.pid);
-                    found.push(one);
+            for child in children.remove(&parent).unwrap_or_default() {
+                if !is_spared(&child) {
+                    parents.push(child.pid);
+                    found.push(child);
                 }
             }
         }
+
         found
     }
 }
 
-/// A shared snapshot, so that /proc is not read again while it is recent enough.
+/// A cache that lets several callers share a recent snapshot instead of each scanning /proc. It
+/// holds the latest snapshot, and the time at which that was taken.
 #[derive(Default, Debug)]
 pub struct SharedSnapshot(Mutex<Option<(Moment, Arc<Snapshot>)>>);
 
 impl SharedSnapshot {
-    /// A snapshot that is not older than `age_max` at `now`.
+    /// Returns the cached snapshot if it is at most `age_max` old at `now`, and otherwise takes a
+    /// new snapshot.
     pub fn recent(&self, now: Moment, age_max: Duration) -> io::Result<Arc<Snapshot>> {
         let mut last = lock(&self.0);
         if let Some((taken, snapshot)) = &*last
@@ -177,118 +197,146 @@ impl SharedSnapshot {
         {
             return Ok(Arc::clone(snapshot));
         }
+
         let snapshot = Arc::new(Snapshot::take()?);
         *last = Some((now, Arc::clone(&snapshot)));
         Ok(snapshot)
     }
 }
 
-/// The children of `parent`, including zombies.
+/// Returns the ids of the children of `parent`, including zombies.
 pub fn children_of(parent: i32) -> io::Result<Vec<i32>> {
     match listed_children(parent) {
-        // The kernel was built without CONFIG_PROC_CHILDREN.
+        // A kernel without CONFIG_PROC_CHILDREN has no list of children, so scan all of /proc
+        // instead.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let snapshot = Snapshot::take()?;
             if !snapshot.unreadable.is_empty() {
                 return Err(io::ErrorKind::PermissionDenied.into());
             }
-            let children = snapshot.processes.iter().filter(|one| one.parent == parent);
-            Ok(children.map(|one| one.pid).collect())
+
+            let children = snapshot.processes.iter().filter(|process| process.parent == parent);
+            Ok(children.map(|process| process.pid).collect())
         }
         outcome => outcome,
     }
 }
 
-/// The same from /proc/PID/task/TID/children, which hidepid= does not filter.
+/// Reads the ids of the children of `parent` from /proc/PID/task/TID/children. The hidepid= mount
+/// option does not filter these files.
 fn listed_children(parent: i32) -> io::Result<Vec<i32>> {
     let mut found = Vec::new();
     for thread in fs::read_dir(format!("/proc/{parent}/task"))? {
         let list = match fs::read(thread?.path().join("children")) {
             Ok(list) => list,
-            // The thread ended meanwhile; its children now belong to another one.
+            // The thread has just exited, and another thread has inherited its children.
             Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => continue,
             Err(error) => return Err(error),
         };
+
         let list = String::from_utf8_lossy(&list).into_owned();
         found.extend(list.split_ascii_whitespace().filter_map(|pid| pid.parse::<i32>().ok()));
     }
+
     Ok(found)
 }
 
-/// Whether surely nothing is alive below `root`, a subreaper, except what is spared.
+/// Returns true only if it is certain that the subreaper `root` has no living descendants, apart
+/// from those that `is_spared` excludes.
 ///
-/// While anything is alive below a subreaper, one of its own children is alive, since it inherits
-/// the children of any process that dies. A child that is alive when a snapshot begins is in it,
-/// unless the subreaper reaped it meanwhile. The snapshot shows it as alive, or as a zombie
-/// although an earlier snapshot did not. Two snapshots therefore prove it, if the subreaper did not
-/// run between them. If /proc hides processes, the kernel's list of its children is as good.
+/// One scan of /proc can miss a process that forks and exits quickly, so this function takes two
+/// snapshots. It returns true if `root` slept throughout, and every child of `root` in the second
+/// snapshot was already a zombie in the first. A living descendant cannot escape this test:
+///
+/// 1. A subreaper inherits all orphans below it. So if any descendant is alive when the second scan
+///    begins, a direct child is alive too.
+/// 2. That child appears in the second snapshot even if it exits during the scan, because it stays
+///    a zombie while `root` sleeps.
+/// 3. That child was not a zombie in the first snapshot, so the test fails.
+///
+/// If /proc hides processes, the kernel's list of the subreaper's children supplies the missing
+/// ones.
 pub fn nothing_lives_below(root: i32, is_spared: impl Fn(&Process) -> bool) -> io::Result<bool> {
-    let before = context_switches_of(root);
+    let switches_before = context_switches_of(root);
     let first = Snapshot::take()?;
     let mut second = Snapshot::take()?;
-    let has_all = second.add_hidden_children(root) || second.is_complete();
-    let has_stood_still = before.is_some() && before == context_switches_of(root);
-    let was_dead = |one: &Process| first.processes.iter().any(|was| was.is(one) && was.is_dead());
-    let is_left = |one: &&Process| one.parent == root && !is_spared(one);
-    let mut children = second.processes.iter().filter(is_left);
-    let all_died = children.all(|one| one.is_dead() && was_dead(one));
-    Ok(has_stood_still && has_all && all_died)
+    let has_all_children = second.add_hidden_children(root) || second.is_complete();
+
+    // Check that `root` did not run during the two scans. `context_switches_of` returns `Some` only
+    // for a sleeping process, so equal results show that it slept throughout.
+    let root_was_idle = switches_before.is_some() && switches_before == context_switches_of(root);
+
+    let was_dead = |child: &Process| {
+        first.processes.iter().any(|earlier| earlier.is(child) && earlier.is_dead())
+    };
+    let is_relevant_child = |process: &&Process| process.parent == root && !is_spared(process);
+    let mut children = second.processes.iter().filter(is_relevant_child);
+    let all_died = children.all(|child| child.is_dead() && was_dead(child));
+
+    Ok(root_was_idle && has_all_children && all_died)
 }
 
-/// How many context switches a single-threaded process has had; none while it is running.
+/// Returns the numbers of voluntary and involuntary context switches of a process. Returns `None`
+/// if the process is running, has several threads, or cannot be read.
 fn context_switches_of(pid: i32) -> Option<(u64, u64)> {
     let pid = pid.to_string();
     let value = |name: &str| status_value(&pid, name);
-    let is_still = value("State").is_some_and(|state| !state.starts_with('R'));
-    if !is_still || value("Threads")? != "1" {
+
+    // Any state other than `R` means that the process is neither running nor about to run.
+    let is_idle = value("State").is_some_and(|state| !state.starts_with('R'));
+    if !is_idle || value("Threads")? != "1" {
         return None;
     }
+
     let count = |name: &str| value(name)?.parse().ok();
     Some((count("voluntary_ctxt_switches")?, count("nonvoluntary_ctxt_switches")?))
 }
 
-/// A value of /proc/PID/status (proc_pid_status(5)); `who` is a process id or `self`.
-pub fn status_value(who: &str, name: &str) -> Option<String> {
-    let status = fs::read(format!("/proc/{who}/status")).ok()?;
+/// Returns the field `name` of /proc/PID/status (proc_pid_status(5)). `process` is a process id or
+/// `self`.
+pub fn status_value(process: &str, name: &str) -> Option<String> {
+    let status = fs::read(format!("/proc/{process}/status")).ok()?;
     let mut lines = status.split(|byte| *byte == b'\n');
     let value = lines.find_map(|line| line.strip_prefix(name.as_bytes())?.strip_prefix(b":"))?;
     Some(String::from_utf8_lossy(value).trim().to_owned())
 }
 
-/// Its command line, for people, without unprintable characters.
+/// Returns the command line of a process for display, truncated and without control characters.
 pub fn command_of(pid: i32) -> String {
     let cmdline = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let text = String::from_utf8_lossy(&cmdline).replace('\0', " ");
     text.trim().chars().filter(|letter| !letter.is_control()).take(COMMAND_MAX).collect()
 }
 
-/// The name of its first thread, which the kernel stores itself, without unprintable characters.
+/// Returns the name of the main thread of a process, without control characters. Unlike the command
+/// line, this name is stored in the kernel rather than in the memory of the process.
 pub fn name_of(pid: i32) -> String {
     let name = fs::read(format!("/proc/{pid}/comm")).unwrap_or_default();
     String::from_utf8_lossy(&name).chars().filter(|letter| !letter.is_control()).collect()
 }
 
-/// Whether it is a living process of our program, according to its command line.
+/// Returns whether `pid` is a living quorate process, judging by its command line.
 pub fn is_quorate(pid: i32) -> bool {
     let cmdline = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let first = cmdline.split(|byte| *byte == 0).next().unwrap_or_default();
     Path::new(OsStr::from_bytes(first)).file_name() == Some(OsStr::new("quorate"))
 }
 
-/// Its initial environment, as `NAME=VALUE`. None if we may not read it, which says nothing about
-/// the process.
+/// Returns the initial environment of a process as `NAME=VALUE` entries. Returns `None` if the
+/// environment cannot be read, which does not imply that the process has exited.
 pub fn environment_of(pid: i32) -> Option<Vec<Vec<u8>>> {
     let text = fs::read(format!("/proc/{pid}/environ")).ok()?;
     Some(text.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect())
 }
 
-/// The session of the process `pid`, even if /proc hides it; zero if that began in another PID
-/// namespace.
+/// Returns the session id of the process `pid`, even if /proc hides the process. The id is zero if
+/// the session was created in another PID namespace.
 pub fn session_of(pid: i32) -> Option<i32> {
     getsid(Some(Pid::from_raw(pid))).ok().map(Pid::as_raw)
 }
 
-/// The time namespace of this process (time_namespaces(7)); empty if the kernel has none.
+/// Returns the name of this process's time namespace (time_namespaces(7)), or an empty string if
+/// the kernel does not support time namespaces.
 pub fn time_namespace() -> String {
     let link = fs::read_link("/proc/self/ns/time").unwrap_or_default();
     link.to_string_lossy().into_owned()
@@ -298,7 +346,8 @@ fn own_pid() -> i32 {
     Pid::this().as_raw()
 }
 
-/// ENOENT before its files were opened, ESRCH afterwards.
+/// Returns whether `error` means that the process has exited. Opening its /proc file then fails
+/// with ENOENT, and reading an already open file fails with ESRCH.
 fn is_gone(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::NOENT | Errno::SRCH))
 }

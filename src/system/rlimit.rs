@@ -1,24 +1,32 @@
-//! Resource limits of this process: raises the limit on open files as far as the administrator
-//! allows.
+//! Raises this process's limit on open files, as far as the hard limit allows.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::failure::{Exit, Failure};
 
-/// With fewer, peers and local programs would take file descriptors from each other.
+/// The lowest acceptable limit on open files. With a lower limit, connections of peers and of local
+/// clients would compete for file descriptors.
 pub(crate) const FILES_MIN: u64 = 64;
-/// A peer needs three: the session that it opened, ours, and our waker for that. Two thousand
-/// observers, all callers and all local programs together need less than this.
+/// The limit on open files that the daemon requests.
+///
+/// Each peer needs three descriptors: the incoming connection, the outgoing connection, and a waker
+/// for the latter. This limit is enough for two thousand observer nodes plus all other remote and
+/// local clients.
 pub const FILES_WANTED: u64 = 8192;
 
-/// Raises the limit for all connections that this daemon may have.
+/// Raises the limit on open files so that it covers all connections of the daemon. Fails if the
+/// resulting limit is below `FILES_MIN`.
 pub fn raise_open_files() -> Result<(), Failure> {
     let limit = getrlimit(Resource::Nofile);
     let raised = soft_limit(limit);
-    // If the system refuses, the existing limit applies.
+
+    // If `setrlimit` fails, the existing limit stays in effect.
     let is_raised = raised != limit.current
         && setrlimit(Resource::Nofile, Rlimit { current: raised, ..limit }).is_ok();
-    match if is_raised { raised } else { limit.current } {
+
+    let effective = if is_raised { raised } else { limit.current };
+
+    match effective {
         Some(files) if files < FILES_MIN => Err(Failure::new(
             Exit::Config,
             format!(
@@ -30,8 +38,8 @@ pub fn raise_open_files() -> Result<(), Failure> {
     }
 }
 
-/// The soft limit to set: the wanted one if the hard limit permits it, and never less than the
-/// current one. None means unlimited.
+/// Returns the soft limit to set: `FILES_WANTED` capped at the hard limit, but never less than the
+/// current soft limit. `None` means unlimited.
 pub(crate) fn soft_limit(limit: Rlimit) -> Option<u64> {
     let wanted = limit.maximum.map_or(FILES_WANTED, |maximum| maximum.min(FILES_WANTED));
     limit.current.map(|current| current.max(wanted))

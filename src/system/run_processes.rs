@@ -1,12 +1,15 @@
-//! The processes of one run, found even if their supervisors are dead and there is no control
-//! group. A process belongs to the run if it
+//! Tracks the processes of a run, which is one execution of a supervised program or hook. They can
+//! be found even if their supervisors have died and there is no control group.
 //!
-//! - was seen below the run's supervisors while they lived,
-//! - is in a session or a process group whose leader was, or
-//! - descends from such a process.
+//! A process belongs to the run if any of the following holds:
 //!
-//! This finds what a search by environment misses: servers overwrite their environment to show a
-//! title, `su -` empties it, and that of another user's program may be unreadable.
+//! - It was seen as a descendant of the run's supervisors while they were alive.
+//! - The leader of its session or process group was seen as such a descendant.
+//! - It descends from a process that belongs to the run.
+//!
+//! This finds processes that a search for environment variables misses. Servers overwrite their
+//! environment to set a process title, `su -` clears the environment, and the environment of
+//! another user's process may be unreadable.
 
 use std::collections::BTreeMap;
 
@@ -16,115 +19,162 @@ use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use crate::environment_scan::Marks;
 use crate::procfs::{Process, Snapshot};
 
-/// The longest chain of parents that is followed.
+/// The maximum number of ancestors that `supervisors_of` visits.
 const ANCESTORS_MAX: usize = 1000;
 
-/// What is known of one run.
+/// The processes that are known to belong to one run.
 #[derive(Clone, Default, Debug)]
 pub struct RunProcesses {
-    /// Processes seen below its supervisors, with their start times.
+    /// Maps the id of each process that belongs to the run to its start time. A process is added
+    /// when a scan finds it among the descendants of the run's supervisors. The start time tells it
+    /// apart from a later process with the same id.
     seen: BTreeMap<i32, u64>,
 }
 
 impl RunProcesses {
-    /// Restores `seen`, pairs of process id and start time, without those that are obsolete. The id
-    /// of a dead process refers to the run only while a living process has it as its group or
-    /// session; afterwards it may be reused.
+    /// Restores the state from `seen`, a saved list of process ids and start times.
+    ///
+    /// Entries whose ids may have been reused since are dropped. An id cannot have been reused if a
+    /// saved process that is still alive has it as its process id, group id or session id.
     pub fn restored(seen: &[(i32, u64)], snapshot: &Snapshot) -> Self {
-        let is_known = |one: &&Process| seen.contains(&one.id());
-        let living: Vec<&Process> = snapshot.processes.iter().filter(is_known).collect();
-        let is_held = |pid: i32| living.iter().any(|one| numbers(one).contains(&pid));
-        Self { seen: seen.iter().copied().filter(|(pid, _)| is_held(*pid)).collect() }
+        let was_seen = |process: &&Process| seen.contains(&process.id());
+        let living: Vec<&Process> = snapshot.processes.iter().filter(was_seen).collect();
+
+        let is_reserved =
+            |pid: i32| living.iter().any(|process| reserved_ids(process).contains(&pid));
+        Self { seen: seen.iter().copied().filter(|(pid, _)| is_reserved(*pid)).collect() }
     }
 
-    /// Remembers `living`, the descendants of the run's supervisors. Forgets ids that are no longer
-    /// in use as process, group or session, since only those can be reused.
+    /// Records `living`, the current descendants of the run's supervisors.
+    ///
+    /// Also forgets each recorded id that is free again, because the kernel may give it to an
+    /// unrelated process. An id is free once no process has it as its process, group or session id.
     pub fn observe(&mut self, living: &[Process], snapshot: &Snapshot) {
-        let mut taken: Vec<i32> = snapshot.processes.iter().flat_map(numbers).collect();
-        // For unreadable processes, the kernel still tells group and session.
+        let mut ids_in_use: Vec<i32> = snapshot.processes.iter().flat_map(reserved_ids).collect();
+        // Also count the ids of processes whose /proc entry is unreadable. `Process::hidden` gets
+        // their group and session ids through system calls. The 0 is a dummy parent id.
         let unreadable = snapshot.unreadable.iter();
-        taken.extend(unreadable.flat_map(|pid| numbers(&Process::hidden(*pid, 0))));
-        taken.sort();
-        // A process that forks and exits repeatedly may be in no snapshot, but is in its group.
-        self.seen.retain(|pid, _| taken.binary_search(pid).is_ok() || has_group(*pid));
-        for one in living {
-            self.seen.insert(one.pid, one.started);
+        ids_in_use.extend(unreadable.flat_map(|pid| reserved_ids(&Process::hidden(*pid, 0))));
+        ids_in_use.sort();
+
+        // Keep the ids that are still in use. A scan of /proc can miss a process group whose
+        // members keep forking and exiting. So before dropping an id, also ask the kernel whether a
+        // group has that id.
+        self.seen.retain(|pid, _| ids_in_use.binary_search(pid).is_ok() || has_group(*pid));
+
+        for process in living {
+            self.seen.insert(process.pid, process.started);
         }
     }
 
-    /// Also remembers the process groups of `living` whose leaders ended before they were seen, as
-    /// a hook does that starts something in the background. `inherited` is not the run's own group.
+    /// Records the process group id of each process in `living`. The leader of a group may exit
+    /// before any scan sees it, for example a hook that only starts a program in the background.
+    /// The recorded id keeps such a group attributed to the run.
+    ///
+    /// The group `inherited` is skipped. It is the group of the process that started the run, and
+    /// is not part of the run.
     pub fn observe_groups(&mut self, living: &[Process], inherited: i32) {
-        for one in living.iter().filter(|one| one.group != inherited && one.group > 1) {
-            // No process has this start time, so the group counts only while it has no leader.
-            self.seen.entry(one.group).or_insert(u64::MAX);
+        for process in
+            living.iter().filter(|process| process.group != inherited && process.group > 1)
+        {
+            // `seen` maps a process id to its start time, which is unknown if the group's leader
+            // was never seen. Use `u64::MAX` in that case. No real process has this start time, so
+            // a process that later reuses the id is recognized as unrelated.
+            self.seen.entry(process.group).or_insert(u64::MAX);
         }
     }
 
-    /// The remembered processes, as process id and start time.
+    /// Returns the recorded processes as pairs of process id and start time.
     pub fn seen(&self) -> Vec<(i32, u64)> {
         self.seen.iter().map(|(pid, started)| (*pid, *started)).collect()
     }
 
-    /// The living processes of the run.
+    /// Returns the living processes of the run, except those for which `is_spared` returns true.
     pub fn find(&self, snapshot: &Snapshot, is_spared: impl Fn(&Process) -> bool) -> Vec<Process> {
-        let belongs = |one: &&Process| !is_spared(one) && self.has_seen(one, snapshot);
+        let belongs = |process: &&Process| !is_spared(process) && self.has_seen(process, snapshot);
         let mut found: Vec<Process> = snapshot.processes.iter().filter(belongs).copied().collect();
-        let roots: Vec<i32> = found.iter().map(|one| one.pid).collect();
-        let below = snapshot.below(&roots, |one| is_spared(one) || roots.contains(&one.pid));
-        found.extend(below);
-        found.retain(|one| !one.is_dead());
+
+        // Add their descendants, without listing any process twice.
+        let roots: Vec<i32> = found.iter().map(|process| process.pid).collect();
+        let descendants =
+            snapshot.below(&roots, |process| is_spared(process) || roots.contains(&process.pid));
+        found.extend(descendants);
+
+        found.retain(|process| !process.is_dead());
         found
     }
 
-    /// Kills the process groups that its processes led. The kernel does that in one step, which
-    /// also ends a program that forks and exits faster than /proc can be read.
+    /// Kills the process groups that were created by processes of the run. The kernel signals a
+    /// whole group atomically, so this also kills a program that forks and exits faster than /proc
+    /// can be scanned.
     pub fn kill_groups(&self) {
         for group in self.groups() {
-            // A process that may not be killed is found alive, and reported.
+            // Errors are ignored: a process that cannot be killed is later found alive and
+            // reported.
             kill_process_group(group, Signal::KILL).ok();
         }
     }
 
-    /// Whether nothing is alive in those groups: the kernel reports that they do not exist, or
-    /// `snapshot`, taken after they were killed, contains only their zombies.
+    /// Returns whether all process groups of the run are dead. A group is dead if the kernel
+    /// reports that it does not exist, or if `snapshot` shows only zombies in it. Call
+    /// `kill_groups` before taking the snapshot.
     pub fn groups_are_dead(&self, snapshot: &Snapshot) -> bool {
         self.groups().all(|group| {
-            let is_in = |one: &&Process| one.group == group.as_raw_nonzero().get();
-            let mut members = snapshot.processes.iter().filter(is_in).peekable();
-            test_kill_process_group(group) == Err(Errno::SRCH)
-                || members.peek().is_some() && members.all(Process::is_dead)
+            if test_kill_process_group(group) == Err(Errno::SRCH) {
+                return true;
+            }
+
+            // The group exists, so it has members. It counts as dead if they are all zombies. If
+            // the snapshot shows no member at all, the scan has missed a process, which may be
+            // alive.
+            let is_member = |process: &&Process| process.group == group.as_raw_nonzero().get();
+            let mut members = snapshot.processes.iter().filter(is_member).peekable();
+            members.peek().is_some() && members.all(Process::is_dead)
         })
     }
 
-    /// The process groups of the run. A group has the id of the process that created it, so it
-    /// belongs to another program only if the id was reused.
+    /// Returns the ids of the process groups that the run may have created.
+    ///
+    /// A group has the id of the process that created it, so these are simply the recorded process
+    /// ids. An id that an unrelated process has reused is left out.
     fn groups(&self) -> impl Iterator<Item = Pid> {
-        let is_ours = |(pid, started): &(&i32, &u64)| {
-            // Signalling group 1 would signal every process.
-            **pid > 1
-                && Process::read(**pid)
-                    .is_ok_and(|now| now.is_none_or(|now| now.started == **started))
-        };
+        // Exclude the id 1: signalling that group means `kill(-1)`, which signals every process.
+        let is_ours = |(pid, started): &(&i32, &u64)| **pid > 1 && is_not_reused(**pid, **started);
         self.seen.iter().filter(is_ours).filter_map(|(pid, _)| Pid::from_raw(*pid))
     }
 
-    /// Whether the process, or the leader of its group or session, was seen.
-    pub fn has_seen(&self, one: &Process, snapshot: &Snapshot) -> bool {
-        let led_by = |leader: i32| {
+    /// Returns whether `process`, or the leader of its group or session, was recorded as part of
+    /// the run.
+    pub fn has_seen(&self, process: &Process, snapshot: &Snapshot) -> bool {
+        let is_recorded_leader = |leader: i32| {
             let Some(started) = self.seen.get(&leader) else { return false };
-            // The id may now belong to another process, which leads other groups.
-            snapshot.find(leader).is_none_or(|now| now.started == *started)
+            // The id `leader` was recorded for a process of the run. It is still valid unless a
+            // process with a different start time has the id by now.
+            snapshot.find(leader).is_none_or(|current| current.started == *started)
         };
-        self.seen.get(&one.pid) == Some(&one.started) || led_by(one.group) || led_by(one.session)
+
+        self.seen.get(&process.pid) == Some(&process.started)
+            || is_recorded_leader(process.group)
+            || is_recorded_leader(process.session)
     }
 }
 
-/// The ids that cannot be reused while this process exists.
-fn numbers(one: &Process) -> [i32; 3] {
-    [one.pid, one.group, one.session]
+/// Returns the ids that the kernel cannot reuse while `process` exists.
+fn reserved_ids(process: &Process) -> [i32; 3] {
+    [process.pid, process.group, process.session]
 }
 
+/// Returns whether `pid` is unused, or still belongs to the process with the start time `started`.
+/// Returns false if /proc cannot be read, because the id may then belong to an unrelated process.
+fn is_not_reused(pid: i32, started: u64) -> bool {
+    match Process::read(pid) {
+        Ok(Some(current)) => current.started == started,
+        Ok(None) => true,
+        Err(_) => false,
+    }
+}
+
+/// Returns whether a process group with the id `number` exists. Ids up to 1 never count.
 fn has_group(number: i32) -> bool {
     if number <= 1 {
         return false;
@@ -132,29 +182,38 @@ fn has_group(number: i32) -> bool {
     Pid::from_raw(number).is_some_and(|group| test_kill_process_group(group) != Err(Errno::SRCH))
 }
 
-/// Our supervisors above `one`, or itself, which end it in time. None if a process above it is
-/// gone, or cannot be identified. This process does not count: as process 1 of a container, it is
-/// above all others. Parents are read one by one, since they may have changed since any snapshot.
-pub fn supervisors_of(one: &Process, marks: &Marks) -> Option<Vec<i32>> {
+/// Returns the ids of the supervisors of `descendant`: the quorate processes among `descendant` and
+/// its ancestors. Returns `None` if `descendant` has exited or an ancestor cannot be identified.
+///
+/// The calling process is never listed. In a container it may be process 1, which is an ancestor
+/// even of processes that it does not supervise.
+///
+/// Each parent id is read afresh from /proc, because it may have changed since the last snapshot.
+pub fn supervisors_of(descendant: &Process, marks: &Marks) -> Option<Vec<i32>> {
     let mut found = Vec::new();
-    let mut pid = one.pid;
+    let mut pid = descendant.pid;
+
     for _ in 0..ANCESTORS_MAX {
+        // Stop at the calling process, or at the top of the process tree, where the parent id is 0.
         if pid == own_pid() || pid == 0 {
             return Some(found);
         }
+
         if marks.is_quorate(pid)? {
             found.push(pid);
         }
+
         pid = match Process::read(pid) {
             Ok(Some(process)) => process.parent,
-            // Its parent has just died, so it has another one now.
-            Ok(None) if pid != one.pid => {
+            // An ancestor has just exited and its children have a new parent, so start over.
+            Ok(None) if pid != descendant.pid => {
                 found.clear();
-                one.pid
+                descendant.pid
             }
             Ok(None) | Err(_) => return None,
         };
     }
+
     None
 }
 

@@ -1,5 +1,7 @@
-//! Signals of the daemon: delivers TERM, INT, HUP and USR1 as values on a channel. The Rust runtime
-//! ignores SIGPIPE before `main`.
+//! Signal handling: delivers signals, such as the daemon's TERM, INT, HUP and USR1, as values on a
+//! channel.
+//!
+//! SIGPIPE needs no handler, because the Rust runtime sets it to be ignored before `main`.
 
 use std::ffi::c_int;
 use std::io;
@@ -10,13 +12,14 @@ use signal_hook::iterator::Signals;
 
 use crate::thread::spawn;
 
-/// How many signals may wait; more of them would add nothing.
+/// The capacity of the channel for signals. Queuing more signals than this would serve no purpose.
 const SIGNALS_WAITING_MAX: usize = 16;
 
-/// A request through a signal.
+/// The action that a signal requests from the daemon.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Signal {
-    /// TERM or INT, by its number: hand over and exit; the second time, exit at once.
+    /// TERM or INT, with the signal number: hand over the master role and exit. A second such
+    /// signal makes the daemon exit immediately.
     Leave(i32),
     /// HUP: read node.yaml again.
     Reload,
@@ -24,7 +27,8 @@ pub enum Signal {
     Report,
 }
 
-/// Handles the daemon's signals from now on, on a thread of its own.
+/// Installs handlers for the daemon's signals, and returns the channel to which a dedicated thread
+/// forwards them.
 pub fn catch() -> io::Result<Receiver<Signal>> {
     receive(&[SIGTERM, SIGINT, SIGHUP, SIGUSR1], |number| match number {
         SIGHUP => Signal::Reload,
@@ -33,16 +37,17 @@ pub fn catch() -> io::Result<Receiver<Signal>> {
     })
 }
 
-/// What a signal asks a program with a terminal to do.
+/// The action that a signal requests from an interactive terminal program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TerminalSignal {
     /// HUP, INT, QUIT or TERM: clean up and exit.
     End,
-    /// WINCH: the terminal has another size.
+    /// WINCH: the terminal was resized.
     Resized,
 }
 
-/// Handles the signals of a terminal from now on, instead of ending the process.
+/// Installs handlers for the signals of an interactive program, so that they arrive on the returned
+/// channel instead of terminating the process.
 pub fn catch_terminal() -> io::Result<Receiver<TerminalSignal>> {
     receive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH], |number| match number {
         SIGWINCH => TerminalSignal::Resized,
@@ -50,18 +55,22 @@ pub fn catch_terminal() -> io::Result<Receiver<TerminalSignal>> {
     })
 }
 
+/// Installs handlers for the signals in `numbers`. A new thread converts each received signal with
+/// `convert`, and sends the result to the returned channel.
 fn receive<T: Send + 'static>(
     numbers: &[c_int],
-    meaning: fn(c_int) -> T,
+    convert: fn(c_int) -> T,
 ) -> io::Result<Receiver<T>> {
     let mut signals = Signals::new(numbers)?;
     let (sender, receiver) = bounded(SIGNALS_WAITING_MAX);
+
     spawn("signals", move || {
         for number in signals.forever() {
-            if sender.send(meaning(number)).is_err() {
+            if sender.send(convert(number)).is_err() {
                 return;
             }
         }
     })?;
+
     Ok(receiver)
 }

@@ -1,6 +1,9 @@
-//! Resets the TCP connections of an address, as `ss --kill` does (sock_diag(7), linux/inet_diag.h).
-//! Once the address is gone, the machine can send their clients nothing, and those wait for
-//! minutes.
+//! Resets the TCP connections on a local IP address, as `ss --kill` does (sock_diag(7),
+//! linux/inet_diag.h).
+//!
+//! quorate does this just before it removes an address from the machine. Once the address is gone,
+//! the machine cannot send anything on those connections, so their clients would wait minutes for a
+//! timeout.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -16,57 +19,84 @@ use crate::poll::Deadline;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;
 const IPPROTO_TCP: u8 = 6;
-/// `TCP_ESTABLISHED` and `TCP_CLOSE_WAIT`: the states in which a peer may wait for an answer, and
-/// the program has not closed the connection.
+/// The TCP states in which a connection is reset: `TCP_ESTABLISHED` (state 1) and `TCP_CLOSE_WAIT`
+/// (state 8). Bit `n` of the mask stands for state `n`. In these states the local program has not
+/// closed the connection, and the peer may be waiting for a response.
 const STATES: u32 = 1 << 1 | 1 << 8;
-/// Where `inet_diag_msg` has its `inet_diag_sockid`, and that its local address and interface.
+/// The byte range of the `inet_diag_sockid` within an `inet_diag_msg`.
 const SOCKET_ID: Range<usize> = 4..52;
+/// The offset of the local address in an `inet_diag_sockid`.
 const LOCAL_ADDRESS: usize = 4;
+/// The offset of the interface index in an `inet_diag_sockid`.
 const INTERFACE: usize = 36;
-/// The removal of an address waits no longer for this.
+/// The time limit for resetting the connections on an IP address. It is short because the caller is
+/// waiting to remove that address.
 const RESET_WITHIN: Duration = Duration::from_millis(50);
 
-/// Needs a kernel with `CONFIG_INET_DIAG_DESTROY`.
+/// Resets the TCP connections whose local address is one of `addresses`. Requires a kernel with
+/// `CONFIG_INET_DIAG_DESTROY`.
 pub fn reset_connections(addresses: &[AssignedAddress]) -> io::Result<()> {
     let mut netlink = Netlink::sockets()?;
     let deadline = Deadline::after(RESET_WITHIN);
-    let [ipv4, ipv6] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()].map(family);
-    // An IPv6 socket can have an IPv4 address.
+    let ipv4 = family(Ipv4Addr::UNSPECIFIED.into());
+    let ipv6 = family(Ipv6Addr::UNSPECIFIED.into());
+
+    // IPv6 sockets are always searched, because they can have an IPv4-mapped address.
     let has_ipv4 = addresses.iter().any(|it| it.ip.is_ipv4());
-    for family in has_ipv4.then_some(ipv4).into_iter().chain([ipv6]) {
-        let mut found = Vec::new();
-        let all = request(SOCK_DIAG_BY_FAMILY, family, &[0; SOCKET_ID.end - SOCKET_ID.start]);
-        netlink.dump(all, &mut |payload| {
+    let families = if has_ipv4 { vec![ipv4, ipv6] } else { vec![ipv6] };
+
+    for family in families {
+        // List the connections of this family, and select those on `addresses`.
+        let mut destroy_requests = Vec::new();
+        let list_all = request(SOCK_DIAG_BY_FAMILY, family, &[0; SOCKET_ID.end - SOCKET_ID.start]);
+        netlink.dump(list_all, &mut |payload| {
             let Some(id) = payload.get(SOCKET_ID) else { return };
-            let local = &id[LOCAL_ADDRESS..];
-            let local = if family == ipv4 {
-                local.first_chunk::<4>().map(|bytes| IpAddr::from(*bytes))
-            } else {
-                local.first_chunk::<16>().map(|bytes| IpAddr::from(*bytes).to_canonical())
-            };
-            // Other interfaces may have the same link-local address. Zero stands for any.
-            let index = number(id, INTERFACE).filter(|it| *it != 0);
-            let is_local = |it: &AssignedAddress| {
-                local == Some(it.ip)
-                    && (!is_link_local(it.ip) || index.is_none_or(|at| at == it.index))
-            };
-            if addresses.iter().any(is_local) {
-                found.push(request(SOCK_DESTROY, family, id));
+            if is_bound_to_any(id, family == ipv4, addresses) {
+                destroy_requests.push(request(SOCK_DESTROY, family, id));
             }
         })?;
-        for destroy in found.into_iter().take_while(|_| !deadline.has_passed()) {
-            let has_ended = |error: &io::Error| {
-                matches!(Errno::from_io_error(error), Some(Errno::NOENT | Errno::STALE))
-            };
-            netlink
-                .change(destroy, 0)
-                .or_else(|it| if has_ended(&it) { Ok(()) } else { Err(it) })?;
+
+        for destroy in destroy_requests {
+            if deadline.has_passed() {
+                break;
+            }
+            match netlink.change(destroy, 0) {
+                Err(error) if is_already_closed(&error) => {}
+                outcome => outcome?,
+            }
         }
     }
+
     Ok(())
 }
 
-/// An `inet_diag_req_v2`.
+/// Returns whether the local address of a socket is one of `addresses`. `id` is the socket's
+/// `inet_diag_sockid`.
+fn is_bound_to_any(id: &[u8], is_ipv4_socket: bool, addresses: &[AssignedAddress]) -> bool {
+    let address_bytes = &id[LOCAL_ADDRESS..];
+    let local_ip = if is_ipv4_socket {
+        address_bytes.first_chunk::<4>().map(|bytes| IpAddr::from(*bytes))
+    } else {
+        address_bytes.first_chunk::<16>().map(|bytes| IpAddr::from(*bytes).to_canonical())
+    };
+
+    // Index zero means that the socket is not bound to an interface.
+    let bound_index = number(id, INTERFACE).filter(|index| *index != 0);
+
+    addresses.iter().any(|address| {
+        // Other interfaces may have the same link-local address, so compare the interface too.
+        let interface_matches =
+            !is_link_local(address.ip) || bound_index.is_none_or(|index| index == address.index);
+        local_ip == Some(address.ip) && interface_matches
+    })
+}
+
+/// Returns whether a reset failed because the connection has ended since it was listed.
+fn is_already_closed(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::NOENT | Errno::STALE))
+}
+
+/// Builds a netlink request with an `inet_diag_req_v2` for the TCP socket `id`.
 fn request(kind: u16, family: u8, id: &[u8]) -> Message {
     message(kind, &[&[family, IPPROTO_TCP, 0, 0], &STATES.to_ne_bytes(), id].concat(), Vec::new())
 }

@@ -1,32 +1,37 @@
-//! Time zones: this machine's (localtime(5)), and those of its time zone database.
+//! Looks up time zones: the machine's local zone (localtime(5)), and named zones in its time zone
+//! database.
 
 use std::{fs, io};
 
 use tz::{TimeZone, UtcDateTime};
 
-/// The zone with this name, such as `Europe/Berlin`, if this machine has it.
+/// Returns the time zone called `name`, such as `Europe/Berlin`, if this machine's database has it.
 pub fn named(name: &str) -> Option<TimeZone> {
     if name.eq_ignore_ascii_case("UTC") {
         return Some(TimeZone::utc());
     }
-    // Only from a file: as a POSIX rule, `UTC+2` would mean two hours behind UTC.
-    TimeZone::from_tz_data(&fs::read(format!("{}/{name}", directory())).ok()?).ok()
+    // Only look the name up in the database, and do not parse it as a POSIX rule. In POSIX syntax,
+    // `UTC+2` would surprisingly mean two hours behind UTC.
+    TimeZone::from_tz_data(&fs::read(format!("{}/{name}", database_directory())).ok()?).ok()
 }
 
-/// Whether this machine has a time zone database, and that has no such zone.
+/// Returns whether `name` is missing from this machine's time zone database. Returns false if the
+/// machine has no database.
 pub fn is_unknown(name: &str) -> bool {
-    named(name).is_none() && fs::metadata(format!("{}/Europe", directory())).is_ok()
+    named(name).is_none() && fs::metadata(format!("{}/Europe", database_directory())).is_ok()
 }
 
-fn directory() -> String {
+fn database_directory() -> String {
     std::env::var("TZDIR").unwrap_or_else(|_| "/usr/share/zoneinfo".into())
 }
 
-/// The zone that `TZ` names, or else that of the machine.
+/// Returns the time zone in the `TZ` environment variable, or else the machine's time zone.
 pub fn of_process() -> Option<TimeZone> {
     of_variable("TZ").or_else(of_machine)
 }
 
+/// Returns the time zone in an environment variable, which holds either a zone name or a POSIX
+/// rule.
 fn of_variable(variable: &str) -> Option<TimeZone> {
     let value = std::env::var(variable).ok()?;
     named(value.trim_start_matches(':')).or_else(|| TimeZone::from_posix_tz(&value).ok())
@@ -36,34 +41,58 @@ fn of_machine() -> Option<TimeZone> {
     TimeZone::from_tz_data(&fs::read("/etc/localtime").ok()?).ok()
 }
 
-/// When the local time of `unix_s` came first, if the clocks have been put back since. The zones
-/// are those by which a cron may have started this process (crontab(5) of cronie has `CRON_TZ`).
+/// When the clocks are put back, an hour of local time occurs twice. If `unix_s` lies in the second
+/// occurrence, returns the matching Unix time in the first: the second 02:30 maps to the first
+/// 02:30. Otherwise returns `None`.
+///
+/// This tries every zone that a cron daemon may have used to schedule this process: `CRON_TZ`
+/// (crontab(5) of cronie), `TZ`, and the machine's zone.
 pub fn first_pass(unix_s: u64) -> Option<u64> {
-    const DAY_S: u64 = 24 * 3600;
-    [of_variable("CRON_TZ"), of_variable("TZ"), of_machine()].iter().flatten().find_map(|zone| {
-        let offset = |unix_s| offset_at(Some(zone), unix_s).0;
-        let before = offset(unix_s.saturating_sub(DAY_S));
-        let first = unix_s.checked_sub(u64::try_from(before - offset(unix_s)).ok()?)?;
-        (first < unix_s && offset(first) == before).then_some(first)
-    })
+    let zones = [of_variable("CRON_TZ"), of_variable("TZ"), of_machine()];
+    zones.iter().flatten().find_map(|zone| first_pass_in(zone, unix_s))
 }
 
-/// Seconds ahead of UTC at `unix_s`, and the abbreviation for that. Without a zone it is UTC.
+/// Returns the earlier Unix time that had the same local time in `zone` as `unix_s`. There is one
+/// only if `unix_s` lies in the period that is repeated after the clocks are put back.
+fn first_pass_in(zone: &TimeZone, unix_s: u64) -> Option<u64> {
+    const DAY_S: u64 = 24 * 3600;
+
+    // If the clocks were put back within the last day, the offset from UTC has decreased.
+    let (old_offset, _) = offset_at(Some(zone), unix_s.saturating_sub(DAY_S));
+    let (new_offset, _) = offset_at(Some(zone), unix_s);
+    let put_back_s = u64::try_from(old_offset - new_offset).ok()?;
+    if put_back_s == 0 {
+        return None;
+    }
+
+    // Go back by the amount by which the clocks were put back. The result has the same local time
+    // as `unix_s` only if the old offset from UTC still applied then.
+    let first = unix_s.checked_sub(put_back_s)?;
+    let (offset_at_first, _) = offset_at(Some(zone), first);
+    (offset_at_first == old_offset).then_some(first)
+}
+
+/// Returns the offset of `zone` from UTC at `unix_s`, in seconds, and the zone's abbreviation at
+/// that time. Falls back to UTC if there is no zone, or if it has no abbreviation for that time.
 pub fn offset_at(zone: Option<&TimeZone>, unix_s: u64) -> (i32, &str) {
     let local = zone.and_then(|zone| zone.find_local_time_type(unix_s.try_into().ok()?).ok());
     let named = local.filter(|it| !it.time_zone_designation().is_empty());
     named.map_or((0, "UTC"), |it| (it.ut_offset(), it.time_zone_designation()))
 }
 
-/// Seconds ahead of UTC in the middle of January and of July of this year. `TZ` is ignored, since
-/// cron does not have this process's environment. Without the file, the zone is UTC.
+/// Returns the machine's offsets from UTC, in seconds, in mid-January and in mid-July of this year.
+///
+/// The zone comes from /etc/localtime, and is UTC if that file is missing. `TZ` is ignored, because
+/// the result must be the zone that cron uses, and cron does not share this process's environment.
 pub fn offsets() -> io::Result<[i32; 2]> {
     let zone = match fs::read("/etc/localtime") {
         Err(error) if error.kind() == io::ErrorKind::NotFound => TimeZone::utc(),
         data => TimeZone::from_tz_data(&data?).map_err(io::Error::other)?,
     };
+
     let now = i64::try_from(super::clock::read().wall_ns / 1_000_000_000).unwrap_or(0);
     let year = UtcDateTime::from_timespec(now, 0).map_err(io::Error::other)?.year();
+
     let offset = |month| -> Result<i32, tz::TzError> {
         let time = UtcDateTime::new(year, month, 15, 0, 0, 0, 0)?.unix_time();
         Ok(zone.find_local_time_type(time)?.ut_offset())

@@ -1,9 +1,16 @@
-//! The timer of the election loop: sleeps until the node's next deadline.
+//! The timer on which the election loop sleeps until the node's next deadline.
 //!
-//! It is a timerfd on CLOCK_BOOTTIME, for three reasons. It continues in suspend, so a resumed
-//! machine runs at once, while a condition variable (CLOCK_MONOTONIC) would sleep on with an
-//! expired lease. The driver sets it with one system call that never blocks, so the loop needs no
-//! second wake-up to learn of a new deadline. And timer slack does not delay it.
+//! It is a timerfd on `CLOCK_BOOTTIME`, for three reasons:
+//!
+//! - That clock keeps running during suspend, so the loop wakes as soon as the machine resumes. A
+//!   condition variable uses `CLOCK_MONOTONIC`, and would keep sleeping although the lease has
+//!   expired.
+//! - Another thread can set the timer with one non-blocking system call, so the loop need not be
+//!   woken just to learn of a new deadline.
+//! - Timer slack does not delay a timerfd.
+//!
+//! A deadline is a `Moment`, which has a value for each of two clocks: the boot clock and the raw
+//! monotonic clock. `expiry_for` reduces it to one expiry time on the boot clock.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -15,19 +22,22 @@ use rustix::time::{
     timerfd_settime,
 };
 
-/// If only one clock has reached a deadline, the other is read again after this time at the latest.
-/// After a suspend they may be hours apart, and the loop must not spin meanwhile.
+/// The interval at which the election loop wakes up while only one of the two clocks (boot and raw
+/// monotonic) has reached a deadline. This state can last for hours, because the raw clock falls
+/// behind during a suspend.
 pub const RETRY_MAX: Duration = Duration::from_millis(5);
 
-/// If two clocks reach a deadline within this time of each other, the timer waits for the later
-/// one. Otherwise each deadline that needs both would cost two ticks. It is well within the 2 ms by
-/// which every lease is shortened (R22).
+/// A deadline has one value for the boot clock and one for the raw monotonic clock, and the timer
+/// is normally set for whichever is due first. If the two are at most this far apart, it is set for
+/// the later one instead, which saves a second wake-up. Every lease has a safety margin of 2 ms
+/// (R22), which covers this delay.
 pub(crate) const CLOCKS_TOGETHER: Duration = Duration::from_micros(500);
 
-/// The delay for a deadline that has already passed, so that no fault can make the loop spin.
+/// The shortest delay of the timer. It applies even to a deadline that has already passed, so that
+/// a bug cannot make the election loop spin.
 pub const DELAY_MIN: Duration = Duration::from_micros(100);
 
-/// The timer. It fires once each time it is set.
+/// A one-shot timer on the boot clock.
 #[derive(Debug)]
 pub struct BootTimer {
     timer: OwnedFd,
@@ -40,9 +50,11 @@ impl BootTimer {
         Ok(Self { timer })
     }
 
-    /// Sets the timer to fire when CLOCK_BOOTTIME reads `at_boot_ns`, at once if that has passed;
-    /// `None` disables it. Replaces the previous setting; never blocks.
+    /// Sets the timer to fire when `CLOCK_BOOTTIME` reaches `at_boot_ns`, or immediately if that
+    /// time has passed. `None` disarms the timer. This replaces the previous setting, and never
+    /// blocks.
     pub fn arm(&self, at_boot_ns: Option<u64>) {
+        // An expiry of zero would disarm the timerfd, so use at least 1 ns.
         let value = at_boot_ns.map_or(Duration::ZERO, |ns| Duration::from_nanos(ns.max(1)));
         let setting =
             Itimerspec { it_interval: timespec(Duration::ZERO), it_value: timespec(value) };
@@ -53,11 +65,11 @@ impl BootTimer {
     /// Sleeps until the timer fires.
     ///
     /// # Errors
-    /// The error of the system; the loop cannot continue then.
+    /// Fails if the timerfd cannot be read. The election loop cannot continue in that case.
     pub fn wait(&self) -> io::Result<()> {
-        let mut rings = [0; 8];
+        let mut expirations = [0; 8];
         loop {
-            match rustix::io::read(&self.timer, &mut rings) {
+            match rustix::io::read(&self.timer, &mut expirations) {
                 Ok(_) => return Ok(()),
                 Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
@@ -66,29 +78,44 @@ impl BootTimer {
     }
 }
 
-/// The boot time at which to wake up for the deadline `wake`, as computed at `now`. That is when
-/// the earlier of both clocks reaches it, since power that ends with either clock must end then
-/// (R21). It is not possible to sleep on raw time. Its remaining time is taken as boot time, and
-/// measured again at each step.
+/// Returns when the timer should fire for the deadline `wake`, in nanoseconds on the boot clock.
+///
+/// A deadline has one value for the boot clock and one for the raw monotonic clock. Normally the
+/// timer fires when the first of these clocks reaches its value, because a lease must end as soon
+/// as either clock shows it as expired (R21).
+///
+/// Linux has no timer on the raw clock, so the time left on that clock is counted down on the boot
+/// clock instead. The election loop recomputes it at every step.
 pub fn expiry_for(now: Moment, wake: Moment) -> u64 {
     let boot = Duration::from_nanos(wake.boot_ns.saturating_sub(now.boot_ns));
     let raw = Duration::from_nanos(wake.raw_ns.saturating_sub(now.raw_ns));
-    let [earlier, later] = [boot.min(raw), boot.max(raw)];
+    let earlier = boot.min(raw);
+    let later = boot.max(raw);
+
     let delay = if later - earlier <= CLOCKS_TOGETHER {
         later
     } else if earlier.is_zero() {
-        // Whatever needs one clock was handled at `now`; the rest needs both.
+        // One of the two clocks has reached the deadline, and the other has not. If this is the end
+        // of a lease, the election loop has already reacted, because one clock is enough for that.
+        // A waiting period needs both clocks, so sleep until the second one catches up, but at most
+        // `RETRY_MAX`.
         later.min(RETRY_MAX)
     } else {
         earlier
     };
+
     now.after(delay.max(DELAY_MIN)).boot_ns
 }
 
-/// Whether a timer that is `set` serves for `due` too. Each step computes its deadline from new
-/// clock readings, so the same one comes out a few nanoseconds earlier or later.
+/// Returns whether the timer can be left as it is, because its current expiry `set` is about the
+/// same as the wanted expiry `due`. `None` means disarmed.
+///
+/// A small difference is tolerated. The election loop recomputes its deadline from new clock
+/// readings at every step, so the same deadline varies by a few nanoseconds.
 pub fn is_set_for(set: Option<u64>, due: Option<u64>) -> bool {
-    // Less than `DELAY_MIN`, so that a timer that has fired is always set again.
+    // A timer that has already fired must never count as still set. Its `set` is in the past,
+    // whereas `due` is always at least `DELAY_MIN` in the future. A tolerance below `DELAY_MIN`
+    // therefore tells the two apart.
     let is_close =
         |(set, due): (u64, u64)| Duration::from_nanos(set.abs_diff(due)) < DELAY_MIN / 10;
     set == due || set.zip(due).is_some_and(is_close)

@@ -1,10 +1,10 @@
-//! Decides whether a program may be started on this node's behalf: only root and the daemon's user
-//! may be able to change the program, or what its path resolves to.
+//! Checks that a program is safe for the daemon to start. Nobody but root and the daemon's user may
+//! have the permission to modify the program, or to make its path lead to another file.
 //!
-//! The path is walked from the root, through every symbolic link. Each directory, each link and the
-//! file itself must belong to root or to the daemon's user, and be writable by nobody else. A
-//! sticky directory like /tmp, where only owners may remove and rename, does not endanger other
-//! users' files.
+//! The path is resolved step by step from the root directory, following every symbolic link. Each
+//! directory, each link and the file itself must belong to root or to the daemon's user, and must
+//! not be writable by other users. A sticky directory such as /tmp is accepted, because users
+//! cannot remove or rename each other's files in it.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -19,10 +19,10 @@ use rustix::process::geteuid;
 
 /// The kernel's own limit on symbolic links.
 const LINKS_MAX: usize = 40;
-/// How much of a script's first line the kernel reads.
+/// The number of bytes of a script's `#!` line that the kernel reads.
 const FIRST_LINE_MAX: u64 = 256;
 
-/// The file that names most programs.
+/// The configuration file in which most programs are named. Error messages refer the user to it.
 const NODE_FILE: &str = "node.yaml";
 
 const WRITABLE_BY_GROUP: u32 = 0o020;
@@ -32,9 +32,9 @@ const STICKY: u32 = 0o1000;
 /// Why a program must not, or cannot, be started.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UntrustedPath {
-    /// The problem, with its path.
+    /// A description of the problem, including the affected path.
     pub message: String,
-    /// What to do now.
+    /// How the user can fix the problem.
     pub advice: String,
 }
 
@@ -46,75 +46,85 @@ impl fmt::Display for UntrustedPath {
 
 impl std::error::Error for UntrustedPath {}
 
-fn unsound(message: String, advice: impl Into<String>) -> UntrustedPath {
+fn rejection(message: String, advice: impl Into<String>) -> UntrustedPath {
     UntrustedPath { message, advice: advice.into() }
 }
 
-/// Whether the program at `path` may be started now.
+/// Checks that this process can safely start the program at `path`.
 pub fn check(path: &Path) -> Result<(), UntrustedPath> {
     check_for(path, geteuid().as_raw(), NODE_FILE)
 }
 
-/// Whether only root and this process's user can change the file or directory at `path`.
+/// Checks that only root and this process's user can change the file or directory at `path`.
 pub fn check_owners(path: &Path) -> Result<(), UntrustedPath> {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     walk(&path, geteuid().as_raw(), NODE_FILE).map(drop)
 }
 
-/// Whether the program at `path` may be started now as the user `me`. `source` is the file that
-/// names the program, for the advice.
-pub fn check_for(path: &Path, me: u32, source: &str) -> Result<(), UntrustedPath> {
+/// Checks that the user with the id `user_id` can safely start the program at `path`. `source` is
+/// the configuration file that names the program, and appears in the advice of an error.
+pub fn check_for(path: &Path, user_id: u32, source: &str) -> Result<(), UntrustedPath> {
     if !path.is_absolute() {
         let message = format!("{} is not an absolute path", path.display());
-        return Err(unsound(message, "write the full path, beginning with /"));
+        return Err(rejection(message, "write the full path, beginning with /"));
     }
-    let (program, meta) = walk(path, me, source)?;
+
+    let (program, meta) = walk(path, user_id, source)?;
     let shown = program.display();
     if !meta.is_file() {
         let advice = format!("name a program in {source}");
-        return Err(unsound(format!("{shown} is not a regular file"), advice));
+        return Err(rejection(format!("{shown} is not a regular file"), advice));
     }
+
     if access(&program, Access::EXEC_OK).is_err() {
         let message = format!("{shown} is not executable (mode {:04o})", meta.mode() & 0o7777);
         let advice = format!("chmod a+x {shown}, unless its file system is mounted noexec");
-        return Err(unsound(message, advice));
+        return Err(rejection(message, advice));
     }
+
     check_first_line(&program)
 }
 
-/// The file to which `path` resolves, if every step can be trusted.
-fn walk(path: &Path, me: u32, source: &str) -> Result<(PathBuf, Metadata), UntrustedPath> {
-    let mut steps: Vec<OsString> = steps(path);
-    let mut at = PathBuf::from("/");
-    let mut meta = trusted_metadata(&at, me, source)?;
+/// Resolves `path` one component at a time, checking the owner and mode of each. Returns the
+/// resolved path and its metadata.
+fn walk(path: &Path, user_id: u32, source: &str) -> Result<(PathBuf, Metadata), UntrustedPath> {
+    let mut remaining: Vec<OsString> = reversed_components(path);
+    let mut current = PathBuf::from("/");
+    let mut meta = trusted_metadata(&current, user_id, source)?;
     let mut links = 0;
-    while let Some(step) = steps.pop() {
-        if step == ".." {
-            at.pop();
-            meta = trusted_metadata(&at, me, source)?;
+
+    while let Some(component) = remaining.pop() {
+        if component == ".." {
+            current.pop();
+            meta = trusted_metadata(&current, user_id, source)?;
             continue;
         }
-        at.push(step);
-        meta = trusted_metadata(&at, me, source)?;
+
+        current.push(component);
+        meta = trusted_metadata(&current, user_id, source)?;
         if meta.is_symlink() {
             links += 1;
-            let target = fs::read_link(&at).map_err(|error| inaccessible(&at, &error, source))?;
+            let target =
+                fs::read_link(&current).map_err(|error| inaccessible(&current, &error, source))?;
             if links > LINKS_MAX {
                 let message = format!("{} has too many levels of symbolic links", path.display());
-                return Err(unsound(message, "write the path of the program itself"));
+                return Err(rejection(message, "write the path of the program itself"));
             }
-            at.pop();
+
+            // Continue with the link's target in place of the link.
+            current.pop();
             if target.is_absolute() {
-                at = PathBuf::from("/");
+                current = PathBuf::from("/");
             }
-            steps.extend(crate::trusted_path::steps(&target));
+            remaining.extend(reversed_components(&target));
         }
     }
-    Ok((at, meta))
+
+    Ok((current, meta))
 }
 
-/// The components of a path, the first one last.
-fn steps(path: &Path) -> Vec<OsString> {
+/// Returns the components of `path` in reverse order, so that `pop` yields them from first to last.
+fn reversed_components(path: &Path) -> Vec<OsString> {
     let names = path.components().rev().filter_map(|component| match component {
         Component::Normal(name) => Some(name.to_owned()),
         Component::ParentDir => Some("..".into()),
@@ -123,76 +133,95 @@ fn steps(path: &Path) -> Vec<OsString> {
     names.collect()
 }
 
-/// The metadata of `path`, if no other user can change it.
-fn trusted_metadata(path: &Path, me: u32, source: &str) -> Result<Metadata, UntrustedPath> {
+/// Returns the metadata of `path`, or an error if a user other than root and `user_id` can change
+/// it. A final symbolic link is not followed.
+fn trusted_metadata(path: &Path, user_id: u32, source: &str) -> Result<Metadata, UntrustedPath> {
     let meta = fs::symlink_metadata(path).map_err(|error| inaccessible(path, &error, source))?;
     let shown = path.display();
-    if meta.uid() != 0 && meta.uid() != me {
+
+    if meta.uid() != 0 && meta.uid() != user_id {
         let message = format!("{shown} belongs to user {}, not to root", meta.uid());
-        let us = if me == 0 { String::new() } else { format!(" (or to user {me})") };
-        return Err(unsound(format!("{message}{us}"), format!("chown -h root {shown}")));
+        let alternative =
+            if user_id == 0 { String::new() } else { format!(" (or to user {user_id})") };
+        return Err(rejection(format!("{message}{alternative}"), format!("chown -h root {shown}")));
     }
+
     let mode = meta.mode();
-    // The mode of a link is meaningless. In a sticky directory, the owner of the next component
-    // matters.
+    // The write permissions do not matter in two cases:
+    //
+    // - For a symbolic link, the mode is meaningless.
+    // - In a sticky directory, only an entry's owner can replace the entry. That owner is checked
+    //   with the next path component.
     if meta.is_symlink() || (meta.is_dir() && mode & STICKY != 0) {
         return Ok(meta);
     }
-    let who = if mode & WRITABLE_BY_OTHERS != 0 {
+
+    // Write access for the group is acceptable only if it is the root group.
+    let writers = if mode & WRITABLE_BY_OTHERS != 0 {
         "all users"
     } else if mode & WRITABLE_BY_GROUP != 0 && meta.gid() != 0 {
         "its group"
     } else {
         return Ok(meta);
     };
+
     let mode = mode & 0o7777;
-    let message = format!("{shown} can be changed by {who} (mode {mode:04o})");
-    Err(unsound(message, format!("chmod go-w {shown}")))
+    let message = format!("{shown} can be changed by {writers} (mode {mode:04o})");
+    Err(rejection(message, format!("chmod go-w {shown}")))
 }
 
+/// Converts an error from accessing `path` into a rejection with suitable advice.
 fn inaccessible(path: &Path, error: &io::Error, source: &str) -> UntrustedPath {
     let shown = path.display();
     if error.kind() == io::ErrorKind::NotFound {
         let advice = format!("install it, or correct {source}");
-        return unsound(format!("{shown} does not exist"), advice);
+        return rejection(format!("{shown} does not exist"), advice);
     }
+
     if error.kind() == io::ErrorKind::NotADirectory {
-        return unsound(
+        return rejection(
             format!("{shown}: part of the path is not a directory"),
             format!("correct the path in {source}"),
         );
     }
-    unsound(format!("cannot access {shown}: {error}"), "give this user permission to read it")
+
+    rejection(format!("cannot access {shown}: {error}"), "give this user permission to read it")
 }
 
-/// A script whose interpreter is missing fails as if the script itself were missing. This reports
-/// it clearly.
+/// Checks that the interpreter in a script's `#!` line exists. Without this check, a missing
+/// interpreter would cause a confusing error that suggests the script itself is missing.
 fn check_first_line(program: &Path) -> Result<(), UntrustedPath> {
-    // A program that can be executed but not read is permitted, without this check.
+    // A program that is executable but not readable cannot be checked, and is accepted.
     let Ok(line) = first_line(program) else { return Ok(()) };
     let Some(rest) = line.strip_prefix(b"#!") else { return Ok(()) };
+
     let rest = rest.trim_ascii_start();
     let end = rest.iter().position(|byte| matches!(byte, b' ' | b'\t')).unwrap_or(rest.len());
     let interpreter = &rest[..end];
+
     let shown = program.display();
     if interpreter.ends_with(b"\r") {
         let message = format!("{shown} has Windows line endings");
-        return Err(unsound(message, format!("sed -i 's/\\r$//' {shown}")));
+        return Err(rejection(message, format!("sed -i 's/\\r$//' {shown}")));
     }
+
     let interpreter = PathBuf::from(OsString::from_vec(interpreter.to_vec()));
     if fs::metadata(&interpreter).is_err() {
         let missing = interpreter.as_os_str().as_bytes().escape_ascii().to_string();
         let message = format!("{shown} needs `{missing}`, which does not exist");
-        return Err(unsound(message, "install it, or correct the first line"));
+        return Err(rejection(message, "install it, or correct the first line"));
     }
+
     Ok(())
 }
 
+/// Reads the first line of `program`, up to `FIRST_LINE_MAX` bytes and without the newline.
 fn first_line(program: &Path) -> io::Result<Vec<u8>> {
     let flags = i32::try_from(OFlags::NONBLOCK.bits()).expect("a small flag");
     let file = File::options().read(true).custom_flags(flags).open(program)?;
     let mut line = Vec::new();
     file.take(FIRST_LINE_MAX).read_to_end(&mut line)?;
+
     let end = line.iter().position(|byte| *byte == b'\n').unwrap_or(line.len());
     line.truncate(end);
     Ok(line)

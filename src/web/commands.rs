@@ -1,6 +1,8 @@
-//! `quorate web` and `quorate operator password`: the web interface, and the one-time links with
-//! which operators set their passwords. The secret of a link is generated in this process, and
-//! printed only after the cluster has committed its hash.
+//! The commands `quorate web` and `quorate operator password`. They manage the web interface, and
+//! create the one-time links with which operators set their passwords.
+//!
+//! The secret of a link is generated in this process. It is printed only after the cluster has
+//! committed its hash.
 
 use std::time::Duration;
 
@@ -27,7 +29,7 @@ use quorate_protocol::types::{Hash, NodeId};
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
-/// What the web interface adds to the program.
+/// The commands and the daemon extension that this crate adds to the program.
 pub const CAPABILITY: Capability = Capability {
     commands: &[PASSWORD, ENABLE, DISABLE, STATUS],
     listed_before: "serve",
@@ -35,10 +37,11 @@ pub const CAPABILITY: Capability = Capability {
     daemon: Some(crate::extension::EXTENSION),
 };
 
-/// How long a link is valid.
+/// How long a one-time link for setting a password is valid.
 const LINK_TTL: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long the nodes may take to follow an edit, and the time between two queries.
-const FOLLOWED_WITHIN: Duration = Duration::from_secs(5);
+/// How long a command waits for the nodes to apply an edit of cluster.yaml.
+const APPLIED_WITHIN: Duration = Duration::from_secs(5);
+/// The interval between status queries while waiting for the nodes to apply an edit.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
 pub(crate) const ENABLE: CommandSpec = CommandSpec {
@@ -61,31 +64,52 @@ fn enable(args: &mut Args) -> Parsed {
     let named = args.text("operator")?.map(|word| operator::named(args, &word)).transpose()?;
     let url = args.text("url")?;
     let port = args.number("port")?;
+
     action(move |paths, console| {
-        let first = named.clone().or(NodeId::new("admin")).expect("that is a name");
-        let token = new_token(&first)?;
+        let first_operator = named.clone().or(NodeId::new("admin")).expect("that is a name");
+        let token = new_token(&first_operator)?;
+
+        // `has_link` says whether the committed edit includes a one-time link for setting a
+        // password. The closure below sets it, and does so anew if the edit is retried.
         let mut has_link = false;
         let report = edited(&paths.socket, |current| {
-            let set = |key, value| YamlEdit::at(&["web", key], Some(value));
-            let port = port.or(settings(current)?.is_none().then_some(PORT_DEFAULT));
-            let mut edits = Vec::from_iter(port.map(|port| set("port", YamlValue::Whole(port))));
-            edits.extend(url.clone().map(|url| set("url", YamlValue::Text(url))));
+            // Without --port, keep the current port if the web interface is already enabled.
+            let was_enabled = settings(current)?.is_some();
+            let port = if was_enabled { port } else { Some(port.unwrap_or(PORT_DEFAULT)) };
+
+            let mut edits = Vec::new();
+            if let Some(port) = port {
+                edits.push(YamlEdit::at(&["web", "port"], Some(YamlValue::Whole(port))));
+            }
+            if let Some(url) = url.clone() {
+                edits.push(YamlEdit::at(&["web", "url"], Some(YamlValue::Text(url))));
+            }
+
+            // Decide whether to create a one-time link for setting the password of
+            // `first_operator`. With `--operator`, a link is needed if that operator has no
+            // password. Without the flag, it is needed only if no administrator has a password
+            // either.
             let all = operators(current)?;
-            let is_meant = |it: &&Operator| {
-                it.name == first || named.is_none() && it.permission == Permission::Admin
+            let is_relevant = |candidate: &&Operator| {
+                candidate.name == first_operator
+                    || named.is_none() && candidate.permission == Permission::Admin
             };
-            has_link = all.iter().filter(is_meant).all(|it| it.password.is_none());
+            has_link = all.iter().filter(is_relevant).all(|it| it.password.is_none());
             if has_link {
-                let is_new = all.iter().all(|it| it.name != first);
-                edits.extend(link_edits(&all, &first, is_new.then_some(Permission::Admin), &token));
+                // A new operator becomes an administrator. An existing operator's permission stays.
+                let is_new = all.iter().all(|it| it.name != first_operator);
+                let permission = is_new.then_some(Permission::Admin);
+                edits.extend(link_edits(&all, &first_operator, permission, &token));
             }
             Ok(edits)
         })?;
+
         let revision = report.revision;
         conclude(report, Format::Text, console)?;
-        let web = followed(&paths.socket, revision)?;
+        let web = await_listeners(&paths.socket, revision)?;
         console.print(&listing(&web))?;
         warn_of_links(&paths.socket, &web, console)?;
+
         if url.is_some() {
             console.note("quorate doctor on each node checks that it listens where the URL leads");
         } else if web.url.is_none() && web.nodes.iter().filter(|it| it.url.is_some()).count() > 1 {
@@ -94,8 +118,9 @@ fn enable(args: &mut Args) -> Parsed {
                  to the node that sends it; for one login, give a shared address with --url",
             );
         }
+
         if has_link {
-            print_link(&web, &first, &token, console)?;
+            print_link(&web, &first_operator, &token, console)?;
         }
         Ok(Exit::Done)
     })
@@ -111,20 +136,24 @@ pub(crate) const DISABLE: CommandSpec = CommandSpec {
 
 fn disable(_: &mut Args) -> Parsed {
     action(|paths, console| {
+        // Note the settings that this edit removes, so that the user can restore them.
         let mut flags = String::new();
         let report = edited(&paths.socket, |current| {
             flags = settings(current)?.map(|it| flags_of(&it)).unwrap_or_default();
             Ok(vec![YamlEdit::at(&["web"], None)])
         })?;
+
         let exit = conclude(report, Format::Text, console)?;
         if !flags.is_empty() {
             console.note(&format!("to open it at the same address: quorate web enable{flags}"));
         }
+
         Ok(exit)
     })
 }
 
-/// The flags of `web enable` that differ from its defaults, each after a space.
+/// Returns the flags with which `quorate web enable` would restore these settings. Default values
+/// are omitted, and each flag is preceded by a space.
 fn flags_of(WebSettings { port, url }: &WebSettings) -> String {
     let port = (u64::from(*port) != PORT_DEFAULT).then(|| format!(" --port {port}"));
     let url = url.as_ref().map(|url| format!(" --url {}", url.origin()));
@@ -143,12 +172,14 @@ pub(crate) const STATUS: CommandSpec = CommandSpec {
 fn status(args: &mut Args) -> Parsed {
     let format = args.format();
     action(move |paths, console| {
-        let web = followed(&paths.socket, None)?;
+        let web = await_listeners(&paths.socket, None)?;
+
         match format {
             Format::Json => console.print_json(&web)?,
             Format::Text if web.enabled => console.print(&listing(&web))?,
             Format::Text => console.note("the web interface is off: quorate web enable opens it"),
         }
+
         Ok(if web.nodes.iter().any(|it| it.url.is_some()) { Exit::Done } else { Exit::No })
     })
 }
@@ -167,29 +198,36 @@ pub(crate) const PASSWORD: CommandSpec = CommandSpec {
 fn password(args: &mut Args) -> Parsed {
     let name = operator::operator(args)?;
     let permission = operator::permission(args)?;
+
     action(move |paths, console| {
         let token = new_token(&name)?;
         let report = edited(&paths.socket, |current| {
-            let off = "the web interface is off: run quorate web enable first";
-            settings(current)?.ok_or_else(|| Failure::new(Exit::No, off))?;
+            if settings(current)?.is_none() {
+                let off = "the web interface is off: run quorate web enable first";
+                return Err(Failure::new(Exit::No, off));
+            }
             Ok(link_edits(&operators(current)?, &name, permission, &token))
         })?;
+
         let revision = report.revision;
         conclude(report, Format::Text, console)?;
-        print_link(&followed(&paths.socket, revision)?, &name, &token, console)?;
+        print_link(&await_listeners(&paths.socket, revision)?, &name, &token, console)?;
         Ok(Exit::Done)
     })
 }
 
+/// Returns the `web` section of cluster.yaml, or `None` if the web interface is disabled.
 fn settings(current: &CurrentDocument) -> Result<Option<WebSettings>, Failure> {
     WebSettings::of(&current.report.body).map_err(invalid)
 }
 
+/// Generates the secret of a one-time link, in the form `NAME~RANDOM`.
 fn new_token(name: &NodeId) -> Result<String, Failure> {
     Ok(format!("{name}~{}", Hash(identity::random()?)))
 }
 
-/// The edits that replace the password of `name` with a link.
+/// Returns the edits of cluster.yaml that replace the password of the operator `name` with a
+/// one-time link. They also add the operator if necessary, and set `permission` if it is given.
 fn link_edits(
     all: &[Operator],
     name: &NodeId,
@@ -198,32 +236,46 @@ fn link_edits(
 ) -> Vec<YamlEdit> {
     let present = all.iter().find(|it| it.name == *name);
     let operator = present.cloned().unwrap_or_else(|| Operator::without_key(name.clone()));
-    let mut edits = Vec::from_iter(present.is_none().then(|| operator.addition()));
-    edits.extend(
-        permission.map(|it| operator.edit("permission", Some(YamlValue::Word(it.word().into())))),
-    );
+
+    let mut edits = Vec::new();
+    if present.is_none() {
+        edits.push(operator.addition());
+    }
+    if let Some(permission) = permission {
+        edits.push(operator.edit("permission", Some(YamlValue::Word(permission.word().into()))));
+    }
     edits.extend(operator.with_link(token, clock::wall_seconds(LINK_TTL)).login_edits());
     edits
 }
 
-/// The state of all listeners, once those that answer follow `revision`.
-fn followed(socket: &ResolvedPath, revision: Option<u64>) -> Result<WebReport, Failure> {
-    let asked = Stopwatch::start();
+/// Returns the state of all nodes' web listeners. If `revision` is given, waits up to
+/// `APPLIED_WITHIN` until every responding node has applied that revision of cluster.yaml.
+fn await_listeners(socket: &ResolvedPath, revision: Option<u64>) -> Result<WebReport, Failure> {
+    let stopwatch = Stopwatch::start();
     loop {
-        let web: WebReport = client::ask(socket, &Request::Web {}, ANSWER_LIMIT + FOLLOWED_WITHIN)?;
-        let lags = |own: Option<u64>| own.is_some() && own < revision;
-        let is_behind =
-            web.nodes.iter().any(|it| lags(it.revision)) || !web.enabled && revision.is_some();
-        if !is_behind || asked.left_of(FOLLOWED_WITHIN).is_zero() {
+        let web: WebReport = client::ask(socket, &Request::Web {}, ANSWER_LIMIT + APPLIED_WITHIN)?;
+
+        // A node lags if it reports an older revision. A node that has not answered reports `None`,
+        // and is not waited for.
+        let lags = |applied: Option<u64>| applied.is_some() && applied < revision;
+        // If `revision` is given, it is the revision that enables the web interface. So if the
+        // local node still reports the interface as disabled, that node has not received the
+        // revision yet.
+        let is_local_node_behind = revision.is_some() && !web.enabled;
+        let is_behind = is_local_node_behind || web.nodes.iter().any(|it| lags(it.revision));
+        if !is_behind || stopwatch.left_of(APPLIED_WITHIN).is_zero() {
             return Ok(web);
         }
+
         pause(POLL_EVERY);
     }
 }
 
+/// Formats the shared URL, if there is one, and each node's URL and certificate fingerprint.
 fn listing(web: &WebReport) -> String {
     let width = web.nodes.iter().map(|it| it.node.len()).max().unwrap_or(0);
     let mut text = web.url.as_ref().map(|url| format!("{url}/\n")).unwrap_or_default();
+
     for node in &web.nodes {
         let reason = || format!("off: {}", node.reason.as_deref().unwrap_or("it is starting"));
         text += &format!("{:width$}  {}\n", node.node, node.url.clone().unwrap_or_else(reason));
@@ -231,10 +283,15 @@ fn listing(web: &WebReport) -> String {
             text += &format!("{:width$}  SHA-256 {fingerprint}\n", "");
         }
     }
+
     text
 }
 
-/// Without `url`, an alert links to the address that cluster.yaml implies for its sender.
+/// Prints a warning if the links in some node's alerts would not work.
+///
+/// If the web interface has no `url` configured, an alert links to the cluster address of the node
+/// that sends it. The link is broken if that node serves the web interface on another address, or
+/// not at all.
 fn warn_of_links(
     socket: &ResolvedPath,
     web: &WebReport,
@@ -242,34 +299,47 @@ fn warn_of_links(
 ) -> Result<(), Failure> {
     let current = CurrentDocument::of(socket)?;
     let Some(settings) = settings(&current)?.filter(|it| it.url.is_none()) else { return Ok(()) };
-    let differs = web.nodes.iter().filter(|node| node.revision.is_some()).filter(|node| {
+
+    // Collect the nodes whose alerts would link to a URL at which they do not listen. Skip the
+    // nodes that have not answered or cannot become master.
+    let mut mismatched: Vec<&str> = Vec::new();
+    for node in web.nodes.iter().filter(|node| node.revision.is_some()) {
         let member = current.config.members.all().find(|it| it.id.as_str() == node.node);
-        member.is_some_and(|it| it.may_lead() && node.url != Some(settings.base_url(it) + "/"))
-    });
-    let differs: Vec<&str> = differs.map(|node| node.node.as_str()).collect();
-    if !differs.is_empty() {
+        if let Some(member) = member
+            && member.may_lead()
+            && node.url != Some(settings.base_url(member) + "/")
+        {
+            mismatched.push(node.node.as_str());
+        }
+    }
+
+    if !mismatched.is_empty() {
         console.note(&format!(
             "warning: links in alerts from {} will not work; give the address that people use \
              with --url",
-            names::listed(&differs)
+            names::listed(&mismatched)
         ));
     }
     Ok(())
 }
 
-/// The secret is in the fragment, which a browser sends to no server or proxy.
+/// Prints the one-time link at which the operator `name` sets a password. The secret is in the URL
+/// fragment, which a browser never sends to a server or proxy.
 fn print_link(
     web: &WebReport,
     name: &NodeId,
     token: &str,
     console: &mut Console<'_>,
 ) -> Result<(), Failure> {
-    // A plain listener accepts only its proxy.
-    let mut of_nodes = web.nodes.iter().filter_map(|it| it.url.as_deref());
-    let base = web.url.as_deref().or_else(|| of_nodes.find(|url| url.starts_with("https:")));
+    // Base the link on the cluster's configured `url`, or else on the first node that serves HTTPS.
+    // A node that serves plain HTTP is of no use here, because it accepts connections only from its
+    // reverse proxy.
+    let mut node_urls = web.nodes.iter().filter_map(|it| it.url.as_deref());
+    let base = web.url.as_deref().or_else(|| node_urls.find(|url| url.starts_with("https:")));
     if base.is_none() {
         console.note("replace ADDRESS with that of your proxy, or of a node once it listens");
     }
+
     let base = base.unwrap_or("https://ADDRESS");
     console.note(&format!("{name} sets a password at this link, which works once, within a day:"));
     console.print(&format!("{}/setup#{token}\n", base.trim_end_matches('/')))?;

@@ -1,4 +1,5 @@
-//! The declarations of the keys of cluster.yaml as JSON, from which the page generates its forms.
+//! Describes the keys of cluster.yaml as JSON. The script of the web page generates its forms from
+//! this description.
 
 use quorate_config::settings::keys::{
     Key, KeyDefault, Kind, Mapping, Secrecy, Shape, ValueType, files,
@@ -7,15 +8,17 @@ use quorate_monitor::settings::checks;
 use quorate_probe::settings::probes;
 use serde_json::{Map, Value, json};
 
-/// Every mapping, by its place.
+/// Returns a JSON object that describes every YAML mapping in cluster.yaml, indexed by the
+/// mapping's path in the file.
 pub(super) fn of_cluster() -> String {
     let file = files()
         .into_iter()
         .find(|file| file.name == "cluster.yaml")
         .expect("it is a settings file");
+
     let mut all = Map::new();
-    for it in file.mappings() {
-        all.insert(it.place.to_owned(), mapping(it));
+    for declared in file.mappings() {
+        all.insert(declared.place.to_owned(), mapping(declared));
     }
     Value::Object(all).to_string()
 }
@@ -29,6 +32,8 @@ fn mapping(mapping: &Mapping) -> Value {
     })
 }
 
+/// Describes one variant of a mapping, such as an `http` check: the key that selects the variant,
+/// and the options that it accepts.
 fn kind(kind: &Kind) -> Value {
     json!({
         "key": key(&kind.key),
@@ -61,6 +66,7 @@ fn key(key: &Key) -> Value {
         Shape::Entries(_) => "entries",
         Shape::Pairs => "pairs",
     };
+
     json!({
         "name": key.name,
         "label": key.form.label,

@@ -1,4 +1,5 @@
-//! The web interface as an extension of the node, and what nodes ask each other about it.
+//! Plugs the web interface into the daemon as an extension, and defines the requests that nodes
+//! send each other about it.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -32,20 +33,20 @@ use super::password::upgrade::FormerHashes;
 use super::public::PublicSite;
 use super::{listener, url_check};
 
-/// Starts the web interface. Monitoring has to be started before it.
+/// The extension that starts the web interface. The monitoring extension must be started first.
 pub(crate) const EXTENSION: ExtensionSpec =
     ExtensionSpec { start: |context| WebInterface::start(context), inspect: |_, _| Vec::new() };
 
 /// How long `quorate web status` waits for other nodes.
 const REPORTS_WITHIN: Duration = Duration::from_secs(2);
-/// Most nodes that it asks, each on a thread.
+/// The maximum number of nodes that `quorate web status` queries. Each query takes a thread.
 const REPORTS_MAX: usize = 64;
 
-/// This node's web listener.
+/// Reports the state of this node's web listener.
 pub(super) struct WebReporter {
-    /// Whether cluster.yaml and node.yaml ask for it.
+    /// Whether cluster.yaml and node.yaml require this node to serve the web interface.
     pub(super) is_wanted: bool,
-    /// Returns its present state.
+    /// Returns the current state of the listener.
     pub(super) report: Box<dyn Fn() -> NodeWebReport + Send>,
 }
 
@@ -56,30 +57,35 @@ pub(super) struct WebInterface {
     pub(super) settings: NodeSettings,
     pub(super) state_dir: PathBuf,
     pub(super) peers: Arc<PeerRequests>,
-    /// The state of the listener, for other nodes.
+    /// Provides the listener's state for status requests. It is `None` until the listener thread
+    /// has started.
     reporter: Mutex<Option<WebReporter>>,
 }
 
-/// A request of another node.
+/// A request about the web interface that one node sends to another.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum WebRequest {
-    /// Send the state of the web listener.
+    /// Asks for the state of the receiver's web listener.
     Web,
-    /// For the master: record that this session has ended.
+    /// Asks the master to record that this session was signed out.
     SignOut(SessionName),
-    /// For the master: answer `Noted` if every member verifies Argon2id hashes.
+    /// Asks the master whether every member can verify Argon2id password hashes. If so, the answer
+    /// is `Noted`.
     AllReadArgon2,
-    /// For the master: record these hashes, and delete those that have expired.
+    /// Asks the master to record these replaced password hashes, and to delete the expired ones.
     FormerHashes(FormerHashes),
 }
 
+/// The response to a `WebRequest`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum WebAnswer {
     Web(NodeWebReport),
-    /// The document at this position has the record.
+    /// The master has committed the change at this position in the replicated history. A node has
+    /// the change once it has reached this position.
     Recorded(Position),
+    /// The positive answer to `AllReadArgon2`.
     Noted,
     Refused(String),
     Unavailable(String),
@@ -125,27 +131,30 @@ impl WebInterface {
             peers: Arc::clone(context.peers),
             reporter: Mutex::default(),
         });
-        let theirs = Arc::clone(&web);
+
+        let handler = Arc::clone(&web);
         context.peers.register(move |_, request, _| {
             let answer = match request {
-                WebRequest::Web => theirs.answer_web(),
-                WebRequest::SignOut(session) => theirs.answer_sign_out(&session),
-                WebRequest::AllReadArgon2 => theirs.answer_all_read_argon2(),
-                WebRequest::FormerHashes(added) => theirs.answer_former_hashes(&added),
+                WebRequest::Web => handler.answer_web(),
+                WebRequest::SignOut(session) => handler.answer_sign_out(&session),
+                WebRequest::AllReadArgon2 => handler.answer_all_read_argon2(),
+                WebRequest::FormerHashes(added) => handler.answer_former_hashes(&added),
             };
+            // The second element is the binary attachment, which these answers do not use.
             Some((answer, Vec::new()))
         });
+
         web
     }
 
-    /// The answer to `quorate web status`.
+    /// Builds the response to `quorate web status`.
     fn status(&self) -> Response {
         let web = FullSections::of_revision(&self.driver.committed()).web.clone();
         Response::Web(WebReport {
             schema: SCHEMA,
             enabled: web.is_some(),
-            nodes: web.iter().flat_map(|_| self.reports()).collect(),
-            url: web.and_then(|it| Some(it.url?.origin())),
+            nodes: if web.is_some() { self.reports() } else { Vec::new() },
+            url: web.and_then(|settings| settings.url).map(|url| url.origin()),
         })
     }
 
@@ -158,24 +167,29 @@ impl WebInterface {
         WebAnswer::Web(lock(&self.reporter).as_ref().map(|it| (it.report)()).unwrap_or_default())
     }
 
-    /// Why this node does not serve the web interface although it should.
+    /// Returns a finding for `quorate doctor` if this node should serve the web interface but does
+    /// not.
     fn obstacle(&self) -> Option<ObstacleReport> {
-        let why = lock(&self.reporter)
-            .as_ref()
-            .filter(|it| it.is_wanted)
-            .map(|it| (it.report)())?
-            .reason?;
+        let report = match lock(&self.reporter).as_ref() {
+            Some(reporter) if reporter.is_wanted => (reporter.report)(),
+            Some(_) | None => return None,
+        };
+
+        // A report has a reason only if the node is not serving.
+        let why = report.reason?;
         let message = format!("{} does not serve the web interface: {why}", self.driver.name());
         Some(ObstacleReport::new(Code::WebDown, Effect::None, message))
     }
 
-    /// The reports of the members: this node, the other voters, then observers.
+    /// Collects the listener state of each member: first this node, then the other voters, then the
+    /// observers.
     fn reports(&self) -> Vec<NodeWebReport> {
         let config = self.driver.committed().config;
         let peers = config.members.voters().chain(config.members.all().filter(|it| !it.votes()));
         let peers = peers.filter(|it| it.id != *self.driver.name()).take(REPORTS_MAX - 1);
         let names = [self.driver.name().as_str()].into_iter().chain(peers.map(|it| it.id.as_str()));
         let names: Vec<Name> = names.map(Name::from).collect();
+
         let mut answers = self.peers.ask_each(&names, WebRequest::Web, REPORTS_WITHIN);
         let report = |name: &Name| {
             let node = name.to_string();
@@ -190,13 +204,14 @@ impl WebInterface {
         names.iter().map(report).collect()
     }
 
-    /// Has the master change a record, and waits until this node knows of that.
+    /// Sends `request` to the master, which updates a replicated record. Then waits until that
+    /// update has reached this node.
     pub(super) fn record(&self, request: &WebRequest) -> Result<(), String> {
         match self.peers.ask_master(request)? {
             PeerAnswer::Recorded(position) => {
                 self.peers.await_position(position, ANSWER_LIMIT);
-                let is_known = self.driver.committed().position >= position;
-                is_known.then_some(()).ok_or_else(|| "this node is behind the master".to_owned())
+                let has_arrived = self.driver.committed().position >= position;
+                if has_arrived { Ok(()) } else { Err("this node is behind the master".to_owned()) }
             }
             other @ (PeerAnswer::Noted
             | PeerAnswer::TimeZone(_)
@@ -207,12 +222,14 @@ impl WebInterface {
         }
     }
 
+    /// Handles `WebRequest::SignOut` on the master.
     fn answer_sign_out(&self, session: &SessionName) -> WebAnswer {
         let now_ms = self.monitor.now().wall.0;
         self.update_record(SIGN_OUT_RECORD, |record: &mut SignOuts| record.add(session, now_ms))
     }
 
-    /// On the master: commits what `change` makes of the record of that name.
+    /// Applies `change` to the replicated record called `name`, and commits the result. This
+    /// succeeds only on the master.
     pub(super) fn update_record<T: Default + Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -223,6 +240,7 @@ impl WebInterface {
             change(&mut record);
             Some(record)
         });
+
         match outcome {
             Ok(()) => WebAnswer::Recorded(self.driver.committed().position),
             Err(error) => WebAnswer::Unavailable(error.to_string()),

@@ -1,5 +1,8 @@
-//! Whether an edit grants access that would outlast the session which makes it. Such an edit needs
-//! the password again. Two whole documents are compared, so the route of the edit does not matter.
+//! Detects edits of cluster.yaml that grant access beyond the current session, such as adding an
+//! operator or a node key. The operator must enter the password again for such an edit.
+//!
+//! The complete old and new configurations are compared, so it does not matter which API endpoint
+//! made the edit.
 
 use quorate_config::settings::ConfigError;
 use quorate_config::settings::cluster::ClusterDocument;
@@ -7,40 +10,69 @@ use quorate_config::settings::operators::Operator;
 use quorate_monitor::settings::FullSections;
 use quorate_protocol::membership::Member;
 
-/// The first grant of the edit from `old` to the text `after`, in words that follow "to".
+/// Checks whether the edit from `old` to the text `after` gives anyone new access. If so, returns a
+/// description of the first grant that it finds. The description completes the sentence "enter your
+/// password again to …".
 pub(crate) fn first_grant(
     old: &ClusterDocument,
     after: &str,
 ) -> Result<Option<String>, ConfigError> {
     let new = ClusterDocument::committed(after)?;
-    let is_new_member = |member: &&Member| {
-        let mut promotions = new.pending.newcomers.iter().filter(|it| it.id == member.id);
-        promotions.any(|it| !old.pending.newcomers.contains(it))
-            || !old.config.members.find(&member.id).is_some_and(|was| {
-                was.role == member.role && member.pins().all(|pin| was.pins().any(|it| it == pin))
-            })
-    };
-    let is_new_operator = |it: &&Operator| !old.operators.iter().any(|was| includes(was, it));
-    let [old_url, new_url] = [old, &new].map(|it| FullSections::of(it).web.as_ref()?.url.as_ref());
-    let member = new.config.members.all().find(is_new_member);
-    Ok(if new.pending.invites.iter().any(|it| !old.pending.invites.contains(it)) {
-        Some("invite a node".to_owned())
-    } else if let Some(member) = member {
-        Some(format!("give node {} a key or a role", member.id))
-    } else if let Some(operator) = new.operators.iter().find(is_new_operator) {
-        Some(format!("give operator {} access", operator.name))
-    } else {
-        // `quorate operator password` prints its link with that address.
-        (new_url.is_some() && new_url != old_url)
-            .then(|| "change the address of the web interface".to_owned())
-    })
+
+    if new.pending.invites.iter().any(|it| !old.pending.invites.contains(it)) {
+        return Ok(Some("invite a node".to_owned()));
+    }
+
+    for member in new.config.members.all() {
+        if member_gains_access(member, old, &new) {
+            return Ok(Some(format!("give node {} a key or a role", member.id)));
+        }
+    }
+
+    for operator in &new.operators {
+        if !old.operators.iter().any(|previous| includes(previous, operator)) {
+            return Ok(Some(format!("give operator {} access", operator.name)));
+        }
+    }
+
+    // Changing `web.url` can grant access. `quorate operator password` prints secret links under
+    // that URL, so whoever controls the URL could obtain them.
+    let old_url = FullSections::of(old).web.as_ref().and_then(|web| web.url.as_ref());
+    let new_url = FullSections::of(&new).web.as_ref().and_then(|web| web.url.as_ref());
+    if new_url.is_some() && new_url != old_url {
+        return Ok(Some("change the address of the web interface".to_owned()));
+    }
+
+    Ok(None)
 }
 
-/// Whether `old` has every credential and permission that `new` has.
+/// Returns whether the change from `old` to `new` gives `member` new access. That is the case if
+/// the member is added, is scheduled for promotion, or gets another role or a new key. `member` is
+/// the entry in `new`.
+fn member_gains_access(member: &Member, old: &ClusterDocument, new: &ClusterDocument) -> bool {
+    let mut promotions = new.pending.newcomers.iter().filter(|it| it.id == member.id);
+    if promotions.any(|it| !old.pending.newcomers.contains(it)) {
+        return true;
+    }
+
+    let Some(previous) = old.config.members.find(&member.id) else { return true };
+    let has_new_key = member.pins().any(|pin| previous.pins().all(|it| it != pin));
+    previous.role != member.role || has_new_key
+}
+
+/// Returns whether `old` and `new` describe the same operator, and `new` has no credential or
+/// permission that `old` lacks.
 fn includes(old: &Operator, new: &Operator) -> bool {
+    // Check that the edit adds no credential: each one must be unchanged or removed. Extending the
+    // expiry of a one-time link counts as adding a new link.
+    let no_new_key = old.pin == new.pin || !new.has_key();
+    let no_new_password = old.password == new.password || new.password.is_none();
+    let no_new_link =
+        (old.link == new.link && old.link_until >= new.link_until) || new.link.is_none();
+
     old.name == new.name
         && old.permission >= new.permission
-        && (old.pin == new.pin || !new.has_key())
-        && (old.password == new.password || new.password.is_none())
-        && (old.link == new.link && old.link_until >= new.link_until || new.link.is_none())
+        && no_new_key
+        && no_new_password
+        && no_new_link
 }

@@ -1,14 +1,17 @@
-//! Sessions as signed cookies. The issuing node signs with its own key, and any member accepts the
-//! signature of any member, so no node stores a session and cluster.yaml has nothing that grants
-//! one.
+//! Sessions of the web interface, stored in signed cookies.
+//!
+//! The issuing node signs a cookie with its own private key, and every member accepts the signature
+//! of any member. No node therefore needs to store sessions, and the content of cluster.yaml is not
+//! enough to forge a cookie.
 //!
 //! ```text
 //! cookie  = operator ~ id ~ began ~ renewed ~ kind ~ Base64url(public key, signature)
 //! signed  = context, cluster, generation, the operator's password hash, the five fields
 //! ```
 //!
-//! The hash is signed but not sent: a session ends when the password is changed or removed. For
-//! another hash of the same password, see `password::upgrade`.
+//! The signature covers the operator's password hash, which the cookie itself does not contain. A
+//! session therefore ends when the password is changed or removed. If only the hash algorithm
+//! changes, `password::upgrade` keeps the sessions valid.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use quorate_config::settings::cluster::hash;
@@ -18,22 +21,26 @@ use quorate_node::network::keys::{self, Keys};
 use quorate_protocol::membership::ClusterConfig;
 
 const HOUR_MS: u64 = 3_600_000;
-/// How far the clock of the issuing node may be ahead.
+/// How far the clock of the node that issued a cookie may be ahead of this node's clock.
 const SKEW_MS_MAX: u64 = HOUR_MS;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CookieKind {
-    /// A session that ends with the browser at the latest.
+    /// A short session, which ends at the latest when the browser is closed.
     Brief,
+    /// A long session, which survives a restart of the browser.
     Remembered,
-    /// No session: it only shows that this browser has signed in before.
+    /// A cookie that grants no access. It only proves that this browser has signed in before, which
+    /// gives the browser its own login rate limit.
     Device,
 }
 
 impl CookieKind {
+    /// All kinds, in the order of their declaration. A cookie stores its kind as an index into this
+    /// array.
     const ALL: [Self; 3] = [Self::Brief, Self::Remembered, Self::Device];
 
-    /// How long it is valid without a renewal, and at most, in milliseconds.
+    /// Returns the idle timeout and the maximum lifetime of this kind of cookie, in milliseconds.
     pub(crate) const fn limits_ms(self) -> (u64, u64) {
         match self {
             Self::Brief => (2 * HOUR_MS, 12 * HOUR_MS),
@@ -42,20 +49,25 @@ impl CookieKind {
         }
     }
 
-    /// Browsers accept a `__Host-` cookie only from this very host, over HTTPS. They do not tell
-    /// ports apart, so the name includes the cluster.
+    /// Returns the name of the cookie.
+    ///
+    /// With the prefix `__Host-`, browsers accept the cookie only from this exact host, over HTTPS.
+    /// The name also includes part of the cluster id. Browsers share cookies between all ports of a
+    /// host, so two clusters on one host would otherwise overwrite each other's cookies.
     pub(crate) fn name(self, config: &ClusterConfig) -> String {
         let prefix = if self == Self::Device { "device" } else { "id" };
         format!("__Host-{prefix}-{}", &config.cluster.to_string()[..8])
     }
 
-    /// The header line that sets the cookie, or with an empty `value` removes it.
+    /// Returns the `Set-Cookie` header line for `value`. An empty `value` deletes the cookie.
     pub(super) fn header(self, config: &ClusterConfig, value: &str) -> String {
+        let (idle_ms, _) = self.limits_ms();
         let age = match self {
             _ if value.is_empty() => "; Max-Age=0".to_owned(),
             Self::Brief => String::new(),
-            Self::Remembered | Self::Device => format!("; Max-Age={}", self.limits_ms().0 / 1000),
+            Self::Remembered | Self::Device => format!("; Max-Age={}", idle_ms / 1000),
         };
+
         let name = self.name(config);
         format!("Set-Cookie: {name}={value}; Path=/; Secure; HttpOnly; SameSite=Strict{age}\r\n")
     }
@@ -65,7 +77,7 @@ impl CookieKind {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct WebSession {
     pub operator: String,
-    /// Random, and known only to the browser.
+    /// A random session id, which is stored only in the browser's cookie.
     pub id: u128,
     pub began_ms: u64,
     pub renewed_ms: u64,
@@ -73,7 +85,7 @@ pub(crate) struct WebSession {
 }
 
 impl WebSession {
-    /// The value of its cookie.
+    /// Serializes and signs this session, and returns the value for its cookie.
     pub(crate) fn signed(
         &self,
         keys: &Keys,
@@ -86,8 +98,8 @@ impl WebSession {
         format!("{fields}~{}", Base64UrlUnpadded::encode_string(&proof))
     }
 
-    /// The session in `cookie`, if a member has signed it and it has not expired. `password_of`
-    /// returns the hash of an operator.
+    /// Parses `cookie`, and returns its session if a cluster member has signed it and it has not
+    /// expired. `password_of` looks up an operator's password hash by name.
     pub(crate) fn verified(
         cookie: &str,
         config: &ClusterConfig,
@@ -95,35 +107,45 @@ impl WebSession {
         now_ms: u64,
     ) -> Option<Self> {
         let (fields, proof) = cookie.rsplit_once('~')?;
-        let mut words = fields.split('~');
+        let mut values = fields.split('~');
         let session = Self {
-            operator: words.next()?.to_owned(),
-            id: u128::from_str_radix(words.next()?, 16).ok()?,
-            began_ms: words.next()?.parse().ok()?,
-            renewed_ms: words.next()?.parse().ok()?,
-            kind: *CookieKind::ALL.get(words.next()?.parse::<usize>().ok()?)?,
+            operator: values.next()?.to_owned(),
+            id: u128::from_str_radix(values.next()?, 16).ok()?,
+            began_ms: values.next()?.parse().ok()?,
+            renewed_ms: values.next()?.parse().ok()?,
+            kind: *CookieKind::ALL.get(values.next()?.parse::<usize>().ok()?)?,
         };
+
         let message = message(fields, config, &password_of(&session.operator)?);
         let signer = keys::signer_of(&message, &Base64UrlUnpadded::decode_vec(proof).ok()?)?;
+
+        let is_signed_by_member =
+            config.members.all().any(|member| member.pins().any(|pin| pin == signer));
+
         let (idle_ms, life_ms) = session.kind.limits_ms();
-        let is_valid = config.members.all().any(|member| member.pins().any(|pin| pin == signer))
-            && session.renewed_ms.saturating_sub(now_ms) < SKEW_MS_MAX
-            && now_ms.saturating_sub(session.renewed_ms) < idle_ms
-            && now_ms.saturating_sub(session.began_ms) < life_ms;
-        is_valid.then_some(session)
+        let is_from_the_future = session.renewed_ms.saturating_sub(now_ms) >= SKEW_MS_MAX;
+        let has_expired = now_ms.saturating_sub(session.renewed_ms) >= idle_ms
+            || now_ms.saturating_sub(session.began_ms) >= life_ms;
+
+        (is_signed_by_member && !is_from_the_future && !has_expired).then_some(session)
     }
 
-    /// The token that its requests must carry. It does not reveal the id.
+    /// Returns the CSRF token that this session's POST requests must carry. The token is a hash, so
+    /// it does not reveal the session id.
     pub(super) fn csrf_token(&self) -> String {
         hash(&format!("csrf {:x}", self.id)).to_string()
     }
 
+    /// Returns the operator and start time, which identify this session in the list of sign-outs.
     pub(super) fn name(&self) -> SessionName {
         (self.operator.clone(), self.began_ms)
     }
 }
 
-/// The context keeps these signatures apart from those of TLS, which begin with 64 spaces.
+/// Builds the message that this node signs to issue a cookie.
+///
+/// The same private key also signs TLS handshakes. Their messages begin with 64 spaces, whereas
+/// this one begins with `quorate web session`, so one signature can never pass for the other.
 fn message(fields: &str, config: &ClusterConfig, password: &PasswordHash) -> Vec<u8> {
     let ClusterConfig { cluster, generation, .. } = config;
     format!("quorate web session\n{cluster}\n{generation}\n{}\n{fields}", password.as_str()).into()

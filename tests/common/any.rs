@@ -1,4 +1,10 @@
-//! Generates any valid value of the wire and disk formats, from a seed or from given bytes.
+//! Generates arbitrary valid values of the wire and disk formats, from a seed or from given bytes.
+//!
+//! `Any` is the generator. It takes every decision from `Choices`, and mixes in realistic values
+//! from `Near`. The main entry points are `Any::message` and `Any::durable`.
+//!
+//! The order of the draws matters. Adding, removing or moving a draw changes all later values, so a
+//! seed or a saved fuzzer input then produces a different case.
 
 use std::time::Duration;
 
@@ -21,6 +27,7 @@ use quorate_protocol::undo::{UndoReport, UndoState};
 
 use super::sample::{document, id, identity};
 
+/// The reasons for refusing a handover that the generator picks from.
 const HANDOVER_REFUSALS: [HandoverRefusal; 14] = [
     HandoverRefusal::NotMaster,
     HandoverRefusal::NotElectable,
@@ -38,19 +45,19 @@ const HANDOVER_REFUSALS: [HandoverRefusal; 14] = [
     HandoverRefusal::DataBehind { master: 7, target: Some(3) },
 ];
 
-/// Where choices come from.
+/// The source of the generator's decisions.
 enum Choices<'a> {
-    /// A generator: endless.
-    Chance(Rng),
-    /// Somebody else's bytes; past their end every choice is the first.
+    /// A random number generator, which never runs out.
+    Random(Rng),
+    /// Bytes that the caller supplies. After they are used up, every decision yields zero.
     Bytes(&'a [u8]),
 }
 
 impl Choices<'_> {
-    /// A number below `count`, which is at most 256.
+    /// Returns a number below `count`. `count` must be at most 256.
     fn pick(&mut self, count: u64) -> u64 {
         match self {
-            Self::Chance(rng) => rng.bits() % count,
+            Self::Random(rng) => rng.bits() % count,
             Self::Bytes(bytes) => {
                 let Some((first, rest)) = bytes.split_first() else { return 0 };
                 *bytes = rest;
@@ -59,10 +66,10 @@ impl Choices<'_> {
         }
     }
 
-    /// Any 64 bits.
+    /// Returns 64 arbitrary bits.
     fn bits(&mut self) -> u64 {
         match self {
-            Self::Chance(rng) => rng.bits(),
+            Self::Random(rng) => rng.bits(),
             Self::Bytes(bytes) => {
                 let (taken, rest) = bytes.split_at(bytes.len().min(8));
                 *bytes = rest;
@@ -71,14 +78,17 @@ impl Choices<'_> {
         }
     }
 
-    /// One of `known`, or `None` if there are none.
-    fn one_of<T: Clone>(&mut self, known: &[T]) -> Option<T> {
-        let count = u64::try_from(known.len()).ok().filter(|count| *count > 0)?;
-        known.get(usize::try_from(self.pick(count)).ok()?).cloned()
+    /// Returns one of `candidates`, or `None` if the slice is empty.
+    fn one_of<T: Clone>(&mut self, candidates: &[T]) -> Option<T> {
+        let count = u64::try_from(candidates.len()).ok().filter(|count| *count > 0)?;
+        candidates.get(usize::try_from(self.pick(count)).ok()?).cloned()
     }
 }
 
-/// What values are drawn from besides the extremes: what they must be near to in order to matter.
+/// Realistic values that the generator picks from, in addition to extreme and random ones.
+///
+/// A test fills in values that the code under test knows, such as the current term. Purely random
+/// values would almost never match those.
 pub struct Near {
     pub names: Vec<NodeId>,
     pub numbers: Vec<u64>,
@@ -101,7 +111,7 @@ impl Default for Near {
     }
 }
 
-/// Makes one value after the other.
+/// A generator of arbitrary values, such as protocol messages and state records.
 pub struct Any<'a> {
     choices: Choices<'a>,
     pub near: Near,
@@ -109,37 +119,42 @@ pub struct Any<'a> {
 
 impl<'a> Any<'a> {
     pub fn from_seed(seed: u64) -> Self {
-        Self { choices: Choices::Chance(Rng::new(seed)), near: Near::default() }
+        Self { choices: Choices::Random(Rng::new(seed)), near: Near::default() }
     }
 
     pub fn from_bytes(bytes: &'a [u8]) -> Self {
         Self { choices: Choices::Bytes(bytes), near: Near::default() }
     }
 
-    /// Whether given bytes are all used up.
+    /// Returns whether the bytes given to `from_bytes` are used up. A seeded generator never runs
+    /// out.
     pub fn is_exhausted(&self) -> bool {
         matches!(self.choices, Choices::Bytes([]))
     }
 
-    /// A number below `count`, which is at most 256.
+    /// Returns a number below `count`. `count` must be at most 256.
     pub fn pick(&mut self, count: u64) -> u64 {
         self.choices.pick(count)
     }
 
-    /// A number below `count`, however large that is; zero for zero.
+    /// Returns a number below `count`, which may be of any size. Returns zero if `count` is zero.
     pub fn below(&mut self, count: usize) -> usize {
         (self.choices.bits() as usize).checked_rem(count).unwrap_or(0)
     }
 
-    /// One of `known`, if there is one.
-    pub fn choose<T: Clone>(&mut self, known: &[T]) -> Option<T> {
-        self.choices.one_of(known)
+    /// Returns one of `candidates`, or `None` if the slice is empty.
+    pub fn choose<T: Clone>(&mut self, candidates: &[T]) -> Option<T> {
+        self.choices.one_of(candidates)
     }
 
+    /// Returns an arbitrary boolean.
     pub fn is_so(&mut self) -> bool {
         self.pick(2) == 1
     }
 
+    /// Returns an arbitrary number. Half of the time it is one of the realistic values in
+    /// `near.numbers`, or a small number if there are none. Otherwise it is zero, `u64::MAX`, a
+    /// small number or a random one.
     pub fn number(&mut self) -> u64 {
         match self.pick(8) {
             0 => 0,
@@ -182,6 +197,8 @@ impl<'a> Any<'a> {
         Moment { boot_ns: self.number(), raw_ns: self.number() }
     }
 
+    /// Returns one of `near.documents`, with an arbitrary author. In half of all cases, its
+    /// position (term and version) is replaced by an arbitrary one too.
     pub fn document(&mut self) -> Document {
         let near = self.choices.one_of(&self.near.documents);
         let byline = if self.is_so() { Byline::new(&self.name().to_string(), 7) } else { None };
@@ -189,7 +206,7 @@ impl<'a> Any<'a> {
         if self.is_so() { chosen } else { chosen.restamped(self.position()) }
     }
 
-    fn undo(&mut self) -> UndoReport {
+    fn undo_report(&mut self) -> UndoReport {
         let term = Term(self.number());
         let state = match self.pick(3) {
             0 => UndoState::Done,
@@ -199,6 +216,7 @@ impl<'a> Any<'a> {
         UndoReport { state, has_fence: self.is_so() }
     }
 
+    /// Returns the state that a node reports about itself to its peers.
     pub fn presence(&mut self) -> PeerState {
         let echo = Echo { reading: self.moment(), held: self.span() };
         PeerState {
@@ -209,7 +227,7 @@ impl<'a> Any<'a> {
             is_electable: self.is_so(),
             is_stopping: self.is_so(),
             is_defunct: self.is_so(),
-            undo: self.is_so().then(|| self.undo()),
+            undo: self.is_so().then(|| self.undo_report()),
             is_healthy: self.is_so(),
             freshness: self.is_so().then(|| self.number()),
             age: self.span(),
@@ -230,6 +248,8 @@ impl<'a> Any<'a> {
             delay: self.span(),
             doublings: 3,
         };
+        // Generate one arbitrary `Moment`, and use it for the `survey` field of both `SampleReport`
+        // and `Outlook`.
         let survey = Moment { boot_ns: self.number(), raw_ns: self.number() };
         let sample = SampleReport {
             state: if self.is_so() { SampleState::Taken } else { SampleState::Missed },
@@ -238,6 +258,7 @@ impl<'a> Any<'a> {
         };
         let last_master =
             MasterPosition { master: self.name(), term: Term(self.number()), value: self.number() };
+
         Outlook {
             moved: self.is_so().then_some(moved),
             failback: self.is_so().then_some(failback),
@@ -271,7 +292,7 @@ impl<'a> Any<'a> {
         }
     }
 
-    fn refusal(&mut self) -> VoteRefusal {
+    fn vote_refusal(&mut self) -> VoteRefusal {
         match self.pick(14) {
             0 => VoteRefusal::StaleTerm { mine: Term(self.number()) },
             1 => VoteRefusal::TermJump { mine: Term(self.number()) },
@@ -290,8 +311,13 @@ impl<'a> Any<'a> {
         }
     }
 
+    /// Returns a voter's answer, which either grants or refuses a vote or a heartbeat.
     fn verdict(&mut self) -> HeartbeatReply {
-        if self.is_so() { HeartbeatReply::Granted } else { HeartbeatReply::Refused(self.refusal()) }
+        if self.is_so() {
+            HeartbeatReply::Granted
+        } else {
+            HeartbeatReply::Refused(self.vote_refusal())
+        }
     }
 
     fn vote_request(&mut self) -> VoteRequest {
@@ -321,7 +347,7 @@ impl<'a> Any<'a> {
         }
     }
 
-    /// A heartbeat whose promise is in range: the codec refuses all others.
+    /// Returns a heartbeat whose `promise` is in the range that the codec accepts, 1 ns to 300 s.
     pub fn heartbeat(&mut self) -> Heartbeat {
         Heartbeat {
             term: Term(self.number()),
@@ -444,11 +470,15 @@ impl<'a> Any<'a> {
         }
     }
 
-    /// A record whose parts do not contradict each other.
+    /// Returns a node's persistent state, with arbitrary but consistent values. The committed
+    /// document is not newer than the accepted one, and the node's term is at least that of the
+    /// accepted document.
     pub fn durable(&mut self) -> Durable {
-        let [one, other] = [self.document(), self.document()];
+        let one = self.document();
+        let other = self.document();
         let is_ordered = other.position <= one.position;
         let (accepted, committed) = if is_ordered { (one, other) } else { (other, one) };
+
         Durable {
             identity: identity(),
             sequence: self.number(),

@@ -3,7 +3,7 @@
 use quorate_config::settings::{ConfigError, cluster};
 use quorate_protocol::membership::ClusterConfig;
 
-/// A valid document; each test changes one thing in it.
+/// A valid cluster.yaml with three nodes. Each test changes one thing in it.
 pub const SHOP: &str = r#"# our shop
 cluster: shop
 id: "7d1c0000000000000000000000000001"
@@ -23,7 +23,8 @@ nodes:
     storage: "cccccccccccccccccccccccccccccccc"
 "#;
 
-/// A valid document with these further lines, as it is committed.
+/// Returns `SHOP` with `lines` appended, in the normalized spelling in which the cluster commits
+/// it.
 pub fn committed(lines: &str) -> String {
     let body = cluster::usual_spelling(&format!("{SHOP}{lines}\n"), "cluster.yaml");
     let body = body.unwrap_or_else(|problem| panic!("{problem}\n{lines}"));
@@ -35,18 +36,19 @@ pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {
     cluster::parse(body, "cluster.yaml").map_err(|problem| problem.to_string())
 }
 
-/// `SHOP` with the only `old` in it replaced.
+/// Returns `SHOP` with `old` replaced by `new`. `old` must occur exactly once.
 pub fn shop_with(old: &str, new: &str) -> String {
     assert_eq!(SHOP.matches(old).count(), 1, "`{old}` must be in SHOP exactly once");
     SHOP.replace(old, new)
 }
 
-/// Why `text` is refused.
+/// Returns the error with which the parser rejects `text`. Panics if the parser accepts it.
 pub fn refusal(text: &str) -> ConfigError {
     cluster::parse(text, "cluster.yaml").expect_err("the document must be refused")
 }
 
-/// `text` is refused at `place` (`line:column`) with a message and hint that hold all of `words`.
+/// Asserts that the parser rejects `text` at `place` (`line:column`), and that the error message
+/// and its hint together contain all of `words`.
 #[track_caller]
 pub fn assert_refused(text: &str, place: &str, words: &[&str]) {
     let shown = refusal(text).to_string();
@@ -56,11 +58,14 @@ pub fn assert_refused(text: &str, place: &str, words: &[&str]) {
     }
 }
 
-/// `text` as editors on other systems save it, each with its name.
+/// Returns `text` in the encodings and line endings that editors on various systems use. Each
+/// variant has a label for failure messages.
 pub fn saved(text: &str) -> [(&'static str, Vec<u8>); 6] {
+    // U+FEFF is the byte order mark.
     let utf16 = |mark: char, bytes: fn(u16) -> [u8; 2]| {
         format!("{mark}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(bytes).collect()
     };
+
     [
         ("as it is", text.into()),
         ("with a mark", format!("\u{feff}{text}").into()),

@@ -1,4 +1,5 @@
-//! Helpers of the daemon's tests: a directory for each test, documents, records, settings.
+//! Fixtures for the daemon's tests: temporary directories, cluster configurations and state
+//! records.
 
 pub use crate::documents::parse_config;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
-/// A place on disk that goes away with the test.
+/// A temporary directory that is deleted when this value is dropped.
 pub struct TestDir(tempfile::TempDir);
 
 impl TestDir {
@@ -26,6 +27,7 @@ impl TestDir {
         self.path("state-dir")
     }
 
+    /// Returns the locations of a node's files inside this directory.
     pub fn paths(&self) -> Paths {
         let place = |name: &str| ResolvedPath::local(self.path(name), "test");
         Paths {
@@ -36,7 +38,8 @@ impl TestDir {
     }
 }
 
-/// The member `name` of every test document; `number` makes its key and disk its own.
+/// Returns a voter called `name`. Its port, key and storage id are derived from `number`, so each
+/// member needs a different number.
 pub fn member(name: &str, number: u8) -> Member {
     Member {
         id: node(name),
@@ -55,7 +58,7 @@ pub fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
 }
 
-/// A first document with these members.
+/// Returns the first revision of a cluster.yaml that lists `members`.
 pub fn document(members: &[Member]) -> Document {
     let lines: Vec<String> = members.iter().map(cluster::node_line).collect();
     let body = format!("{}{}\n", cluster::template("shop", ClusterId([7; 16])), lines.join("\n"));
@@ -63,7 +66,7 @@ pub fn document(members: &[Member]) -> Document {
     cluster::document(&body, "cluster.yaml", first, 1).expect("a document")
 }
 
-/// The first state of the first member.
+/// Returns the state record that `members[0]` has right after the cluster was created.
 pub fn founding(members: &[Member]) -> Durable {
     let identity = Identity {
         cluster: ClusterId([7; 16]),
@@ -74,12 +77,13 @@ pub fn founding(members: &[Member]) -> Durable {
     Durable::founding(identity, document(members))
 }
 
-/// The first state of alpha, alone in its cluster.
+/// Returns the initial state record of alpha in a single-node cluster.
 pub fn alone() -> Durable {
     founding(&[member("alpha", 1)])
 }
 
-/// The same node, one write later, in a later term.
+/// Returns the state record that a node writes after `record`, when it enters the next election
+/// term.
 pub fn later(record: &Durable) -> Durable {
     let term = record.term.next().expect("a next term");
     Durable { sequence: record.sequence + 1, term, vote: None, ..record.clone() }

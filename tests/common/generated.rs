@@ -1,23 +1,26 @@
-//! Files that tests generate: documents in contrib, and snapshots of the program's output in
-//! `tests/snapshots`. `UPDATE_DOCUMENTS=1` writes them again. Read the difference before you commit
-//! it.
+//! Compares generated text with files in the repository: documents in contrib, and snapshots of the
+//! program's output in `tests/snapshots`.
+//!
+//! With `UPDATE_DOCUMENTS=1`, the files are rewritten instead. Read the diff before you commit it.
 
 use std::fmt::Display;
 use std::fs;
 
 use crate::root;
 
-/// Set, it lets documents be rewritten.
+/// If this environment variable is set, the files are rewritten instead of compared.
 const UPDATE: &str = "UPDATE_DOCUMENTS";
 
-/// That `tests/snapshots/NAME.txt` has that text. `name` must be a literal: tidy looks for it, to
-/// find snapshots that no test uses.
+/// Asserts that the content of `tests/snapshots/NAME.txt` equals `text`.
+///
+/// `name` must be a string literal, because the tidy tests search for it to find unused snapshots.
 #[track_caller]
 pub fn assert_snapshot(name: &str, text: &str) {
     assert_written(&format!("tests/snapshots/{name}.txt"), text);
 }
 
-/// The same for several texts in one file, each below its label.
+/// Like `assert_snapshot`, but for several texts in one file. Each text follows a line with its
+/// label.
 #[track_caller]
 pub fn assert_snapshot_of_cases(
     name: &str,
@@ -27,7 +30,7 @@ pub fn assert_snapshot_of_cases(
     assert_snapshot(name, &cases.collect::<String>());
 }
 
-/// That the file at `path` in the repository has that text.
+/// Asserts that the content of the file at `path`, relative to the repository root, equals `text`.
 #[track_caller]
 pub fn assert_written(path: &str, text: &str) {
     let file = root().join(path);
@@ -36,6 +39,7 @@ pub fn assert_written(path: &str, text: &str) {
         fs::write(&file, text).unwrap();
         return;
     }
+
     let written = fs::read_to_string(&file).unwrap_or_else(|error| {
         panic!("cannot read {path}: {error}; {UPDATE}=1 cargo test TEST writes it")
     });
@@ -47,9 +51,13 @@ pub fn assert_written(path: &str, text: &str) {
     );
 }
 
+/// Describes the first line in which the two texts differ.
 fn first_difference(written: &str, generated: &str) -> String {
-    let [old, new] = [written, generated].map(|text| text.split_inclusive('\n'));
-    let same = old.clone().zip(new.clone()).take_while(|(old, new)| old == new).count();
-    let [old, new] = [old, new].map(|mut lines| lines.nth(same).unwrap_or_default());
+    let old_lines = || written.split_inclusive('\n');
+    let new_lines = || generated.split_inclusive('\n');
+    let same = old_lines().zip(new_lines()).take_while(|(old, new)| old == new).count();
+
+    let old = old_lines().nth(same).unwrap_or_default();
+    let new = new_lines().nth(same).unwrap_or_default();
     format!("line {}\n     file: {old:?}\ngenerated: {new:?}\n", same + 1)
 }

@@ -4,10 +4,10 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// The text of the file up to its last newline.
+/// Returns the text of the file up to its last newline.
 ///
-/// A read can overlap a write and return only the beginning of its line, even if the writer makes
-/// one system call for each line: Linux extends a file one page at a time.
+/// A read that overlaps a write can see only the beginning of the new line. This happens even if
+/// the line is written in one system call, because Linux extends a file one page at a time.
 pub fn whole_lines(path: impl AsRef<Path>) -> io::Result<String> {
     let mut bytes = fs::read(path)?;
 

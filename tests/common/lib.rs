@@ -1,7 +1,12 @@
-//! What the tests of several crates share: sample values, snapshots, and the list of skipped tests.
+//! Helpers that the tests of several crates share: sample values, snapshots, and the list of
+//! skipped tests.
 //!
-//! It uses no crate above `config`, so the tests of the lower crates build no daemon. The unit tests
-//! of `system` and `config` have their own copy of their crate, with types that differ from those here.
+//! This crate depends only on `config` and the crates that `config` uses, so testing those crates
+//! does not build the daemon.
+//!
+//! In the unit tests of `system` and `config`, these helpers cannot take or return types of the
+//! crate under test. Cargo compiles a separate copy of a crate for its unit tests, and the types of
+//! that copy are incompatible with those that the helpers use.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
@@ -26,13 +31,15 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::Mode;
 
-/// The root of the repository.
+/// Returns the root directory of the repository.
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap().to_owned()
 }
 
-/// Runs a block before the first test of a test program. The test harness has no such step, so the
-/// loader calls it. The block must need nothing that Rust's own start sets up.
+/// Runs a block before the first test of a test binary.
+///
+/// The test harness has no set-up step, so the block is registered in `.init_array` and the loader
+/// calls it. It runs before `main`, and must not rely on the initialization of the Rust runtime.
 #[macro_export]
 macro_rules! before_tests {
     ($body:block) => {
@@ -46,8 +53,8 @@ macro_rules! before_tests {
     };
 }
 
-// quorate refuses hooks and sockets in a folder that its group can change. The files that tests
-// create would be such under the umask 002, which Ubuntu gives to ordinary users.
+// quorate rejects hooks and sockets in a group-writable directory. Ubuntu gives ordinary users the
+// umask 002, under which the tests would create such directories. So the tests use the umask 022.
 before_tests!({
     rustix::process::umask(Mode::WGRP | Mode::WOTH);
 });

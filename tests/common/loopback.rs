@@ -3,21 +3,27 @@
 use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Clusters made by this process so far: each listens at ports of its own.
-static MADE: AtomicU32 = AtomicU32::new(0);
+/// The number of ports that this process has handed out. Each test cluster gets its own port.
+static PORTS_USED: AtomicU32 = AtomicU32::new(0);
 
-/// An address that nobody else on this machine uses, also while it is closed.
+/// Returns a loopback address that no other process uses, even while nothing listens on it.
 pub fn unused_address() -> String {
     loopback_addresses(1).remove(0)
 }
 
-/// Several of them, with one port. It is below the range from which Linux takes ports for `:0` and
-/// for connections (ip(7), `ip_local_port_range`): once closed, those may go to any socket.
+/// Returns `count` unused loopback addresses that all have the same port.
+///
+/// The port is below the ephemeral range (ip(7), `ip_local_port_range`). An ephemeral port would
+/// not be safe, because Linux could assign it to another socket as soon as the test closes it.
 pub fn loopback_addresses(count: usize) -> Vec<String> {
-    // One test runs this program again, always as process 1 of a new namespace.
+    // Derive the two middle bytes of the IP addresses from the process id, so that each test
+    // process has its own addresses. One test reruns this binary in a new PID namespace, where the
+    // process id is always 1, so mix in the namespace's id too.
     let namespace = std::fs::metadata("/proc/self/ns/pid").map_or(0, |it| it.ino());
-    let own = namespace + u64::from(std::process::id());
-    let [high, low] = [(own >> 8) % 254 + 1, own % 256];
-    let port = 10_000 + MADE.fetch_add(1, Ordering::Relaxed);
+    let process_key = namespace + u64::from(std::process::id());
+    let high = (process_key >> 8) % 254 + 1;
+    let low = process_key % 256;
+
+    let port = 10_000 + PORTS_USED.fetch_add(1, Ordering::Relaxed);
     (1..=count).map(|host| format!("127.{high}.{low}.{host}:{port}")).collect()
 }

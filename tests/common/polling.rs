@@ -1,4 +1,5 @@
-//! Polls for conditions that send no notification when they change, up to a deadline.
+//! Helpers that poll for a condition until it holds or a deadline passes. Use them when there is no
+//! event to wait for.
 
 use std::fs;
 use std::sync::mpsc::channel;
@@ -8,7 +9,9 @@ use rustix::process::Pid;
 
 use super::time_scale::{PATIENCE, now, pause_after};
 
-/// What `found` finds, as soon as it finds it.
+/// Calls `found` repeatedly until it returns a value, and returns that value.
+///
+/// Panics after `PATIENCE`, with `what` as the description of the awaited condition.
 pub fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let started = now();
     loop {
@@ -16,19 +19,22 @@ pub fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(now() - started < PATIENCE, "not within {PATIENCE:?}: {what}");
-        // Nobody speaks here: it only lets others run between two looks.
-        let (_speaker, listener) = channel::<()>();
-        assert!(listener.recv_timeout(pause_after(now() - started)).is_err());
+
+        // Pause before the next attempt by waiting on a channel that never receives a message. The
+        // project's lints forbid `thread::sleep`.
+        let (_sender, receiver) = channel::<()>();
+        assert!(receiver.recv_timeout(pause_after(now() - started)).is_err());
     }
 }
 
-/// Every process that the system shows.
+/// Returns the ids of all processes in `/proc`.
 pub fn pids() -> impl Iterator<Item = i32> {
     let all = fs::read_dir("/proc").unwrap().flatten();
     all.filter_map(|process| process.file_name().to_str()?.parse().ok())
 }
 
-/// The first child of `parent` with `word` in its command line, as soon as there is one.
+/// Waits until `parent` has a child with `word` in its command line, and returns the first such
+/// child.
 pub fn child_of(parent: Pid, word: &str) -> Pid {
     let parent = parent.as_raw_pid();
     eventually(&format!("process {parent} has a child `{word}`"), || {
@@ -37,7 +43,7 @@ pub fn child_of(parent: Pid, word: &str) -> Pid {
     })
 }
 
-/// Whether that file of a process in /proc contains `text`.
+/// Returns whether `/proc/PID/FILE` contains `text`.
 pub fn mentions(pid: i32, file: &str, text: &str) -> bool {
     let bytes = fs::read(format!("/proc/{pid}/{file}"));
     bytes.is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text))

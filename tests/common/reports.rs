@@ -1,4 +1,4 @@
-//! Sample reports for other tests.
+//! Sample status and event reports for use in tests.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,10 @@ use quorate_config::wire::control::{
 };
 use quorate_config::wire::findings::SelfReport;
 
-const AT: PositionReport = PositionReport { term: 12, version: 9 };
+/// The term and version of the cluster configuration on all sample nodes.
+const POSITION: PositionReport = PositionReport { term: 12, version: 9 };
 
-/// bravo, a follower of alpha in a sound cluster of three.
+/// Returns the status of bravo as a follower of alpha, in a healthy cluster of three nodes.
 pub fn follower() -> StatusReport {
     StatusReport {
         schema: SCHEMA,
@@ -49,8 +50,8 @@ pub fn follower() -> StatusReport {
         withdrawn: None,
         room: None,
         quorum: QuorumReport { ok: true, have: 3, need: 2 },
-        accepted: AT,
-        committed: AT,
+        accepted: POSITION,
+        committed: POSITION,
         revision: 7,
         dead_after_ms: 4_000,
         heartbeat_ms: 500,
@@ -83,14 +84,14 @@ pub fn follower() -> StatusReport {
     }
 }
 
-/// The room of a node whose disk is full.
+/// Returns the disk space report of a node whose disk is full.
 pub fn full_disk() -> RoomReport {
     let refusal = Some("cannot write a new state: No space left on device".into());
     let scarcity = Some("only 0 KiB are free".into());
     RoomReport { free_bytes: 0, free_files: None, scarcity, refusal }
 }
 
-/// The same node as the master.
+/// Returns the status of bravo as the master of a healthy cluster of three nodes.
 pub fn master() -> StatusReport {
     StatusReport {
         role: "master".into(),
@@ -113,7 +114,7 @@ pub fn master() -> StatusReport {
     }
 }
 
-/// The same node, alone.
+/// Returns the status of bravo when neither of its two peers is reachable.
 pub fn alone() -> StatusReport {
     let silent = |id| PeerReport {
         heard: false,
@@ -126,6 +127,7 @@ pub fn alone() -> StatusReport {
         link_state: LinkState::Refused,
         ..peer(id)
     };
+
     StatusReport {
         role: "candidate".into(),
         master: None,
@@ -140,7 +142,7 @@ pub fn alone() -> StatusReport {
     }
 }
 
-/// A voter heard both ways that follows alpha.
+/// Returns the report on a voter that is reachable in both directions, while alpha is master.
 pub fn peer(id: &str) -> PeerReport {
     PeerReport {
         id: id.into(),
@@ -151,7 +153,7 @@ pub fn peer(id: &str) -> PeerReport {
         last_heard_ms: Some(85),
         streak_ms: Some(100_000),
         round_trip_us: Some(310),
-        position: Some(AT),
+        position: Some(POSITION),
         term: Some(12),
         vote_ready: Some(true),
         hold_off_left_ms: None,
@@ -169,7 +171,7 @@ pub fn peer(id: &str) -> PeerReport {
     }
 }
 
-/// An election, as an event.
+/// Returns the event that bravo logs when it wins an election.
 pub fn elected() -> EventReport {
     EventReport {
         schema: SCHEMA,
@@ -190,12 +192,13 @@ pub fn elected() -> EventReport {
     }
 }
 
-/// `status` with its findings, if the other nodes report no problem.
+/// Adds the diagnostic findings to `status`, assuming that the other nodes report no problem.
 pub fn assessed(mut status: StatusReport) -> StatusReport {
     let findings = assessment::disk(&status, None).into_iter().collect();
     let own = (status.node.clone(), SelfReport { findings, ..SelfReport::default() });
     let peers = status.peers.iter().map(|peer| (peer.id.clone(), SelfReport::default()));
     let reports = peers.chain([own]).collect();
+
     assessment::assess(&mut status, &reports, &[]);
     status
 }

@@ -1,4 +1,4 @@
-//! The names, documents and records that examples are made of.
+//! Minimal node names, cluster configurations and identities from which tests build examples.
 
 use std::sync::Arc;
 
@@ -14,6 +14,7 @@ pub fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
 }
 
+/// Returns the configuration of a cluster whose only member is alpha.
 pub fn config() -> ClusterConfig {
     let member = Member {
         id: id("alpha"),
@@ -26,6 +27,7 @@ pub fn config() -> ClusterConfig {
         is_in_sync: true,
         standby: None,
     };
+
     ClusterConfig {
         name: "shop".into(),
         cluster: ClusterId([3; 16]),
@@ -47,10 +49,14 @@ pub fn config() -> ClusterConfig {
     }
 }
 
+/// A stub parser that accepts any text unless it starts with `bad`. Its error message contains a
+/// terminal escape sequence.
 pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {
     if body.starts_with("bad") { Err("line 1: bad\u{1b}[2J".into()) } else { Ok(config()) }
 }
 
+/// Returns a document with the text `body`. The text is not parsed: the settings are always those
+/// of `config`.
 pub fn document(body: &str) -> Document {
     Document {
         position: Position { term: Term(4), version: 17 },

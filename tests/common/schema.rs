@@ -1,4 +1,4 @@
-//! The published JSON Schema of all output for programs, and a validator for it.
+//! The published JSON Schema of all machine-readable output, and a validator for it.
 //!
 //! `tests/schema.rs` generates the file from the types.
 
@@ -16,7 +16,7 @@ use crate::root;
 /// The path of the schema in the repository.
 pub const FILE: &str = "contrib/doc/quorate.schema.json";
 
-/// The schema.
+/// Returns the parsed schema. The file is read only once.
 pub fn schema() -> &'static Value {
     static SCHEMA: OnceLock<Value> = OnceLock::new();
     SCHEMA.get_or_init(|| serde_json::from_slice(&fs::read(root().join(FILE)).unwrap()).unwrap())

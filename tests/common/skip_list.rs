@@ -1,4 +1,4 @@
-//! The last lines of a test run: which tests this machine could not run, and why.
+//! Prints the summary at the end of a test run: which tests could not run on this machine, and why.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 
 use super::skip_file;
 
-/// Prints the list and removes its file.
+/// Prints the list of skipped tests, and deletes the file that holds it.
 #[expect(clippy::print_stdout, reason = "this is the module's purpose")]
 pub fn print() {
     let path = skip_file::path();
@@ -15,8 +15,9 @@ pub fn print() {
         Err(error) if error.kind() == ErrorKind::NotFound => return println!("skipped: nothing"),
         Err(error) => panic!("cannot read the list of skipped tests, {path}: {error}"),
     };
+
     let lines: BTreeSet<&str> = text.lines().collect();
-    // The summary of `.ci/run` repeats the lines that begin so.
+    // `.ci/run` copies the lines that start with `skipped:` into its summary.
     lines.iter().for_each(|line| println!("skipped: {line}"));
     fs::remove_file(path).expect("the list of skipped tests can be removed");
 }

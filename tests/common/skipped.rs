@@ -1,4 +1,4 @@
-//! Runs after the tests of `cargo test`, and prints what they skipped.
+//! Runs last in `cargo test`, and prints which tests were skipped.
 
 fn main() {
     test_common::skip_list::print();

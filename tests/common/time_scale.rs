@@ -1,19 +1,21 @@
-//! The clock of the process tests: how long things take on this machine.
+//! The clock, timeout and polling interval for tests that run real processes.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// How long anything may take before a test gives up; far beyond what it takes.
+/// The timeout for every wait in a test. It is far longer than any operation should take.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The pause before the next look at something that was awaited for so long already. It grows, so
-/// that a long wait costs little processor time, and a short one little delay.
+/// Returns the pause before the next poll of a condition that has been awaited for `waited`.
+///
+/// The pause grows with the wait, so that long waits use little CPU time and short waits end
+/// promptly.
 pub fn pause_after(waited: Duration) -> Duration {
     (waited / 2).clamp(Duration::from_millis(10), Duration::from_millis(200))
 }
 
-/// Time since some moment that all processes of this boot share.
+/// Returns the time on the monotonic clock, which all processes share until the next reboot.
 pub fn now() -> Duration {
     let reading = clock_gettime(ClockId::Monotonic);
     Duration::new(

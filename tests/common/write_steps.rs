@@ -1,20 +1,25 @@
-//! The steps in which a node writes its state file. Unit tests play through a power cut after each,
-//! and process tests show that a real daemon takes them.
+//! The steps in which a node writes its state file.
+//!
+//! Unit tests simulate a power cut after each step. Process tests verify that a real daemon
+//! performs the same steps.
 
-/// One step of a write.
+/// One step of writing the state file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
+    /// Removes the temporary file that an interrupted write may have left.
     RemoveLeftover,
     Create,
     Write,
     SyncFile,
+    /// Renames the new file to the name of the state file.
     Rename,
+    /// Atomically swaps the names of the spare file and the state file.
     Exchange,
     SyncDirectory,
 }
 
 impl Step {
-    /// The system call it is made by.
+    /// Returns the name of the system call that performs this step.
     pub fn call(self) -> &'static str {
         match self {
             Self::RemoveLeftover => "unlink",
@@ -26,11 +31,12 @@ impl Step {
     }
 }
 
-/// How one record is written: over the one before the present one, whose name it then gets.
+/// The usual steps of writing a state record. The node overwrites the spare file, which holds the
+/// previous record, and then swaps the names of the spare file and the current file.
 pub const STEPS: [Step; 4] = [Step::Write, Step::SyncFile, Step::Exchange, Step::SyncDirectory];
 
-/// How one is written where there is no file to write over: the first, and each on a file system
-/// that cannot exchange names.
+/// The steps of writing a state record when there is no spare file to overwrite. This applies to
+/// the first write, and to every write on a file system that cannot swap two names.
 pub const NEW_FILE_STEPS: [Step; 6] = [
     Step::RemoveLeftover,
     Step::Create,

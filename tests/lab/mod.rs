@@ -1,4 +1,4 @@
-//! The second tier: tests that need root, namespaces or other programs, and those that take long.
+//! The lab tests, which need root, namespaces or other programs, or take a long time.
 
 pub(crate) mod cli;
 pub(crate) mod contrib;

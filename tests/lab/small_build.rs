@@ -1,4 +1,7 @@
-//! The small build, alone and beside full nodes.
+//! Tests of the small build, alone and in a cluster with nodes of the full build.
+//!
+//! The small build is compiled with `--no-default-features`. It lacks monitoring and the web
+//! interface.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -18,12 +21,15 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Outcome, QUORATE, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
-use crate::support::shop::{Shop, edit, has_recorded_delivery};
+use crate::support::shop::{Shop, await_recorded_delivery, edit};
 
+/// Text that the small build's error message contains when a feature is missing.
 const FULL_BUILD: &str = "full build";
+/// A `checks` section for cluster.yaml, which only the full build can read.
 const CHECK: &str = "checks:\n  - {name: db, tcp: \"127.0.0.1:9\"}\n";
 
-/// The small build: that of `QUORATE_SMALL_BINARY`, or one that is built now.
+/// The path of the small build. It is taken from `QUORATE_SMALL_BINARY`, or else the program is
+/// compiled on first use.
 #[expect(clippy::disallowed_methods, reason = "cargo needs the whole environment")]
 pub(crate) static SMALL: LazyLock<PathBuf> = LazyLock::new(|| {
     env::var_os("QUORATE_SMALL_BINARY").map(PathBuf::from).unwrap_or_else(|| {
@@ -32,16 +38,18 @@ pub(crate) static SMALL: LazyLock<PathBuf> = LazyLock::new(|| {
         let built =
             Command::new(env!("CARGO")).args(arguments.split(' ')).current_dir(root).output();
         let built = built.expect("cargo can be started");
+
         assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
         PathBuf::from(root).join("target/small/debug/quorate")
     })
 });
 
-fn small<'a>(words: impl IntoIterator<Item = &'a str>) -> Outcome {
-    run(&[], [SMALL.to_str().unwrap()].into_iter().chain(words))
+/// Runs the small build with `arguments`.
+fn small<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Outcome {
+    run(&[], [SMALL.to_str().unwrap()].into_iter().chain(arguments))
 }
 
-/// Three running nodes, of which those named are small.
+/// Starts three nodes and waits for a master. The nodes in `names` run the small build.
 fn with_small(names: &[&str]) -> Cluster {
     let program = SMALL.clone();
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
@@ -49,11 +57,13 @@ fn with_small(names: &[&str]) -> Cluster {
             node.program.clone_from(&program);
         }
     });
+
     cluster.start();
-    cluster.settles();
+    cluster.await_settled();
     cluster
 }
 
+/// Appends `lines` to cluster.yaml by running `quorate apply` on the node `name`.
 fn apply(cluster: &mut Cluster, name: &str, lines: &str) -> Outcome {
     let node = cluster.node(name);
     let file = node.home.join("next.yaml");
@@ -62,7 +72,9 @@ fn apply(cluster: &mut Cluster, name: &str, lines: &str) -> Outcome {
 }
 
 #[test]
-fn every_command_is_in_the_small_build_or_is_refused_by_naming_the_full_build() {
+fn the_small_build_either_has_a_command_or_rejects_it_and_points_to_the_full_build() {
+    // Collect the commands of the full build that the small build rejects. `demo-node` is internal
+    // to the demo, so users never call it.
     let mut refused = Vec::new();
     for name in commands::all().map(|spec| spec.name).filter(|name| *name != "demo-node") {
         let outcome = small(["--help"].into_iter().chain(name.split(' ')));
@@ -72,23 +84,27 @@ fn every_command_is_in_the_small_build_or_is_refused_by_naming_the_full_build() 
             refused.push(name);
         }
     }
+
+    // Every entry of `FULL_ONLY` must name a rejected command, or a group of such commands.
     for word in FULL_ONLY {
-        let is_meant = |name: &&str| *name == word || name.starts_with(&format!("{word} "));
-        assert!(refused.iter().any(is_meant), "`{word}` is not among {refused:?}");
+        let matches_word = |name: &&str| *name == word || name.starts_with(&format!("{word} "));
+        assert!(refused.iter().any(matches_word), "`{word}` is not among {refused:?}");
     }
 }
 
-/// A section that it does not declare would be shown without masks.
+/// The small build must know the name of every section of cluster.yaml, even of those that it
+/// cannot parse. It masks the text of such sections, because they may hold secrets. A section that
+/// it did not know would be shown unmasked.
 #[test]
 fn the_small_build_declares_every_section_of_cluster_yaml() {
     let page = small(["man", "5"]).printed();
-    let unread = page.matches("Only the full build of quorate reads it.").count();
-    let own: usize = CORE_KEYS.iter().map(|keys| keys.len()).sum();
-    assert_eq!(own + unread, cluster::file().top.keys().len());
+    let full_only_count = page.matches("Only the full build of quorate reads it.").count();
+    let core_count: usize = CORE_KEYS.iter().map(|keys| keys.len()).sum();
+    assert_eq!(core_count + full_only_count, cluster::file().top.keys().len());
 }
 
 #[test]
-fn a_service_file_with_a_probe_of_the_full_build_is_refused_by_naming_that() {
+fn the_small_build_rejects_a_service_file_with_a_probe_that_needs_the_full_build() {
     let mut cluster = ClusterBuilder::of(1).found_after(|nodes| nodes[0].program = SMALL.clone());
     let file = cluster.place().join("web.yaml");
     let node = &*cluster.node("alpha");
@@ -96,6 +112,7 @@ fn a_service_file_with_a_probe_of_the_full_build_is_refused_by_naming_that() {
         fs::write(&file, format!("run: {{command: [/bin/true]}}\ncheck: {probe}\n")).unwrap();
         node.ask(&["service", "test", file.to_str().unwrap()])
     };
+
     checked("{tcp: \"127.0.0.1:80\"}").printed();
     checked("{http: \"http://127.0.0.1/\"}").refused(65, &[FULL_BUILD]);
     checked("{tcp: \"127.0.0.1:80\", expect: ok}").refused(65, &[FULL_BUILD]);
@@ -107,6 +124,7 @@ fn a_service_fails_over_between_a_small_and_a_full_node() {
     let port = listener.local_addr().unwrap().port();
     let text =
         format!("run: {{command: [/bin/sleep, \"600\"]}}\ncheck: {{tcp: \"localhost:{port}\"}}\n");
+
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
         nodes[0].program = SMALL.clone();
         for node in nodes {
@@ -115,81 +133,107 @@ fn a_service_fails_over_between_a_small_and_a_full_node() {
         }
     });
     cluster.start();
+
     for name in ["alpha", "bravo"] {
         cluster.make_master(name);
         cluster.until("the service runs on that node, and all files count as equal", |view| {
             let status = report(view, name)?;
             let is_running = status.services.first()?.state == ServiceState::Running;
-            (is_running && !status.findings.iter().any(|it| it.service.is_some())).then_some(())
+            // The nodes compare their service files, and report a finding about the service if the
+            // files differ. There must be no such finding.
+            let has_service_finding =
+                status.findings.iter().any(|finding| finding.service.is_some());
+            (is_running && !has_service_finding).then_some(())
         });
     }
 }
 
 /// R195
 #[test]
-fn monitoring_cannot_begin_while_a_small_node_can_be_master() {
+fn monitoring_cannot_be_enabled_while_a_small_node_can_become_master() {
     let mut cluster = with_small(&["alpha"]);
     cluster.make_master("alpha");
+
+    // The master alpha runs the small build, so the edit must fail on either node. From bravo, the
+    // edit reaches alpha's daemon, which rejects it (exit code 1). On alpha, the `apply` command
+    // already rejects the file (exit code 65).
     for lines in [CHECK, "web: {}\n"] {
         apply(&mut cluster, "bravo", lines)
             .refused(1, &[FULL_BUILD, "node set alpha role=witness"]);
         apply(&mut cluster, "alpha", lines).refused(65, &[FULL_BUILD]);
     }
+
+    // Once alpha is a witness, it cannot become master, and the check is accepted.
     cluster.make_master("bravo");
     cluster.node("bravo").ask(&["node", "set", "alpha", "role=witness"]).printed();
     apply(&mut cluster, "bravo", CHECK).printed();
     eventually("alpha has the check", || {
         cluster.node("alpha").ask(&["show"]).printed().contains("checks").then_some(())
     });
-    // The small node still makes edits that leave the checks as they are.
+
+    // The small node can still make edits that do not change the checks.
     cluster.node("alpha").ask(&["node", "set", "bravo", "priority=150"]).printed();
     edit(cluster.node("alpha"), |masked| masked.replace("priority: 150", "priority: 160"));
     let shown = eventually("bravo has both edits", || {
         Some(cluster.node("bravo").ask(&["show"]).printed())
-            .filter(|it| it.contains("priority: 160"))
+            .filter(|text| text.contains("priority: 160"))
     });
     assert!(shown.contains(CHECK), "{shown}");
 }
 
 /// R195
 #[test]
-fn a_small_voter_never_leads_a_cluster_with_checks_and_carries_its_incidents() {
+fn a_small_voter_never_leads_a_cluster_with_checks_but_stores_its_incidents() {
     let mut cluster = with_small(&[]);
     cluster.make_master("bravo");
+    // `Shop` is a stub web site with a check on it, and a webhook that collects the alerts.
     let shop = Shop::watched_by(cluster.node("bravo"));
+
     cluster.stop("alpha");
+    // Counts how often alpha has become master.
     let masterships = |cluster: &mut Cluster| {
         let log = whole_lines(cluster.node("alpha").acting_log()).unwrap_or_default();
         log.lines().filter(|line| line.split_whitespace().nth(1) == Some("begin")).count()
     };
     let before = masterships(&mut cluster);
+
+    // Restart alpha with the small build.
     cluster.node("alpha").program = SMALL.clone();
     cluster.node("alpha").start();
-    cluster.settles();
-    cluster.until("alpha says why it cannot lead", |view| {
-        report(view, "bravo")?.findings.iter().find(|it| it.is(Code::NewerWords)).map(drop)
+    cluster.await_settled();
+    cluster.until("bravo reports why alpha cannot lead", |view| {
+        report(view, "bravo")?
+            .findings
+            .iter()
+            .find(|finding| finding.is(Code::NewerWords))
+            .map(drop)
     });
+
     shop.set_down(true);
-    shop.is_told(&["down"]);
-    has_recorded_delivery(cluster.node("alpha"));
-    // The policy prefers alpha.
+    shop.await_alerts(&["down"]);
+    await_recorded_delivery(cluster.node("alpha"));
+
+    // The election policy prefers alpha, but charlie must win because alpha cannot run checks.
     cluster.crash("bravo");
     cluster.until("charlie is master", |view| {
         (report(view, "charlie")?.role.as_str() == "master").then_some(())
     });
+
     shop.set_down(false);
-    shop.is_told(&["down", "up"]);
+    shop.await_alerts(&["down", "up"]);
     assert_eq!(masterships(&mut cluster), before);
 }
 
 /// M26
 #[test]
-fn one_full_node_beside_two_small_witnesses_reports_an_outage_and_its_end() {
+fn one_full_node_with_two_small_witnesses_reports_an_outage_and_the_recovery() {
     let mut cluster = with_small(&["bravo", "charlie"]);
     cluster.make_master("alpha");
     for name in ["bravo", "charlie"] {
         cluster.node("alpha").ask(&["node", "set", name, "role=witness"]).printed();
     }
+
+    // `Shop` is a stub web site with a check named `läden`. Only alpha can probe it.
     let shop = Shop::watched_by(cluster.node("alpha"));
     let probed: Value = cluster
         .node("alpha")
@@ -198,12 +242,15 @@ fn one_full_node_beside_two_small_witnesses_reports_an_outage_and_its_end() {
         .parse()
         .unwrap();
     assert_eq!(probed["probes"].as_array().unwrap().len(), 1, "{probed}");
+
     shop.set_down(true);
-    shop.is_told(&["down"]);
+    shop.await_alerts(&["down"]);
     shop.set_down(false);
-    shop.is_told(&["down", "up"]);
+    shop.await_alerts(&["down", "up"]);
+
+    // `on: each` gives the check a separate state for each node that can probe it.
     edit(cluster.node("alpha"), |text| text.replace("every: 1s", "every: 1s, on: each"));
-    eventually("only alpha has a state for it", || {
+    eventually("only alpha has a state for the check", || {
         let checks: Value = cluster.node("alpha").ask(&["checks", "--json"]).stdout.parse().ok()?;
         let [only] = &checks["checks"].as_array()?[..] else { return None };
         (only["state"] == "up").then_some(())
@@ -212,38 +259,49 @@ fn one_full_node_beside_two_small_witnesses_reports_an_outage_and_its_end() {
 
 /// R195
 #[test]
-fn a_small_master_rejects_checks_from_a_release_that_knows_no_small_build() {
+fn a_small_master_rejects_checks_sent_by_a_release_that_predates_the_small_build() {
     let Some(older) = previous_release::program("0.9.0") else { return };
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
-        (nodes[0].program, nodes[1].program) = (SMALL.clone(), older);
+        nodes[0].program = SMALL.clone();
+        nodes[1].program = older;
     });
     cluster.start();
     cluster.make_master("alpha");
+
     apply(&mut cluster, "bravo", CHECK).refused(1, &["transfer"]);
     assert!(!cluster.node("alpha").ask(&["show"]).printed().contains("checks"));
 }
 
 #[test]
-fn a_small_witness_sends_no_masked_document_and_recovers_no_cluster_that_it_cannot_lead() {
+fn a_small_witness_refuses_contact_list_and_recover_in_a_cluster_with_checks() {
     let mut cluster = with_small(&["charlie"]);
     cluster.make_master("alpha");
     cluster.node("alpha").ask(&["node", "set", "charlie", "role=witness"]).printed();
     apply(&mut cluster, "alpha", CHECK).printed();
+
+    // Create the key with which an operator runs commands remotely.
     let key = cluster.place().join("anna.key");
     let issued = cluster.node("alpha").ask(&["operator", "add", "anna"]).printed();
     fs::write(&key, issued).unwrap();
     fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
-    let contacts = |host: &str| {
+
+    // Run `contact list` remotely. It must succeed through alpha, but fail through charlie, which
+    // runs the small build. That build cannot read the monitoring sections of cluster.yaml and
+    // masks all their text, so its list would be useless.
+    let list_contacts = |host: &str| {
         run(
             &[],
             [QUORATE, "--operator-key", key.to_str().unwrap(), "--host", host, "contact", "list"],
         )
     };
-    contacts("alpha").printed();
+    list_contacts("alpha").printed();
     eventually("charlie names the full build", || {
-        let outcome = contacts("charlie");
+        let outcome = list_contacts("charlie");
         (outcome.code != 0 && outcome.stderr.contains(FULL_BUILD)).then_some(())
     });
+
+    // charlie's small build must refuse to recover this cluster, because it cannot be master of a
+    // cluster that has checks.
     ["alpha", "bravo", "charlie"].into_iter().for_each(|name| cluster.crash(name));
     let recovery = cluster.node("charlie").ask(&["recover", "--generation", "--cluster", "shop"]);
     recovery.refused(1, &[FULL_BUILD]);

@@ -1,5 +1,6 @@
-//! The first tier of end-to-end tests: real daemons on the loopback network, used as an operator
-//! would. They need no other program than a POSIX system has, and no privilege.
+//! The first tier of end-to-end tests. They run real daemons on the loopback network and use them
+//! as an operator would. They need no privileges, and only the programs that every POSIX system
+//! has.
 
 pub(crate) mod cli;
 pub(crate) mod contrib;

@@ -1,4 +1,5 @@
-//! The command line with the commands of all crates: parsing, help and the reference.
+//! Tests of the command line with the commands of all crates: parsing, help texts and the command
+//! reference.
 
 mod aliases;
 mod args;

@@ -1,4 +1,8 @@
-//! Every event, alarm, reason, refusal and exit has one stable code, and every code is explained.
+//! Tests that every event, alarm, reason, refusal and exit status has its own stable code, and that
+//! every code is explained.
+//!
+//! Most functions here return one example of each variant of an enum. The tests compare the codes
+//! of these examples with the table of codes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,8 +19,10 @@ use quorate_system::failure::Exit;
 
 use test_common::fixtures::node;
 
-/// One example of every variant. A variant without one does not compile, since the patterns are
-/// the arms of a match, and each example must be what its pattern says.
+/// Builds a `Vec` with one example of every variant of an enum, from `pattern => example` pairs.
+///
+/// The patterns become the arms of a `match`, so a missing variant is a compile error. The macro
+/// also asserts that no two examples match the same pattern.
 macro_rules! every {
     ($kind:ty: $($pattern:pat => $value:expr),+ $(,)?) => {{
         let every: Vec<$kind> = vec![$($value),+];
@@ -27,12 +33,12 @@ macro_rules! every {
     }};
 }
 
-const AT: Position = Position { term: Term(7), version: 3 };
+const POSITION: Position = Position { term: Term(7), version: 3 };
 const SPAN: Duration = Duration::from_millis(9);
 const TERM: Term = Term(7);
 
 fn events() -> Vec<Event> {
-    let position = AT;
+    let position = POSITION;
     every!(Event:
         Event::Standing { .. } => Event::Standing { term: TERM },
         Event::ElectionFailed { .. } =>
@@ -69,14 +75,17 @@ fn events() -> Vec<Event> {
 }
 
 fn alarms() -> Vec<Alarm> {
-    let [first, second] = ["alpha", "bravo"].map(node);
+    let first = node("alpha");
+    let second = node("bravo");
     let peer = node("charlie");
+
     every!(Alarm:
         Alarm::StorageFailed { .. } => Alarm::StorageFailed { error: String::new() },
         Alarm::TwoMastersInTerm { .. } =>
             Alarm::TwoMastersInTerm { term: TERM, first: first.clone(), second: second.clone() },
         Alarm::TermJump { .. } => Alarm::TermJump { peer: peer.clone(), term: TERM },
-        Alarm::PositionConflict { .. } => Alarm::PositionConflict { peer: peer.clone(), at: AT },
+        Alarm::PositionConflict { .. } =>
+            Alarm::PositionConflict { peer: peer.clone(), at: POSITION },
         Alarm::VoterIgnored { .. } => Alarm::VoterIgnored { voter: peer.clone(), term: TERM },
         Alarm::ClockRate { .. } => Alarm::ClockRate { voter: peer.clone() },
         Alarm::Suspicion(ClockFault::Stall(_)) => Alarm::Suspicion(ClockFault::Stall(SPAN)),
@@ -90,7 +99,7 @@ fn alarms() -> Vec<Alarm> {
     )
 }
 
-fn stops() -> Vec<StopReason> {
+fn stop_reasons() -> Vec<StopReason> {
     let voter = node("bravo");
     every!(StopReason:
         StopReason::LeaseRanOut => StopReason::LeaseRanOut,
@@ -118,7 +127,7 @@ fn stops() -> Vec<StopReason> {
     )
 }
 
-fn changes() -> Vec<ChangeReason> {
+fn change_reasons() -> Vec<ChangeReason> {
     every!(ChangeReason:
         ChangeReason::ElectedHere => ChangeReason::ElectedHere,
         ChangeReason::Stopped(_) => ChangeReason::Stopped(StopReason::Failback),
@@ -130,17 +139,20 @@ fn changes() -> Vec<ChangeReason> {
     )
 }
 
-fn refusals() -> Vec<VoteRefusal> {
-    let [by, to, first] = ["alpha", "bravo", "charlie"].map(node);
+fn vote_refusals() -> Vec<VoteRefusal> {
+    let by = node("alpha");
+    let to = node("bravo");
+    let first = node("charlie");
+
     every!(VoteRefusal:
         VoteRefusal::StaleTerm { .. } => VoteRefusal::StaleTerm { mine: TERM },
         VoteRefusal::TermJump { .. } => VoteRefusal::TermJump { mine: TERM },
         VoteRefusal::AlreadyVoted { .. } => VoteRefusal::AlreadyVoted { by: by.clone() },
-        VoteRefusal::PositionBehind { .. } => VoteRefusal::PositionBehind { mine: AT },
+        VoteRefusal::PositionBehind { .. } => VoteRefusal::PositionBehind { mine: POSITION },
         VoteRefusal::BehindLastMaster { .. } =>
             VoteRefusal::BehindLastMaster { master: node("alpha"), at: 7 },
         VoteRefusal::DataBehind { .. } => VoteRefusal::DataBehind { mine: 7 },
-        VoteRefusal::PositionConflict { .. } => VoteRefusal::PositionConflict { at: AT },
+        VoteRefusal::PositionConflict { .. } => VoteRefusal::PositionConflict { at: POSITION },
         VoteRefusal::Promised { .. } => VoteRefusal::Promised { to: to.clone(), remaining: SPAN },
         VoteRefusal::LeaseHolder { .. } => VoteRefusal::LeaseHolder { remaining: SPAN },
         VoteRefusal::StillStopping => VoteRefusal::StillStopping,
@@ -152,7 +164,7 @@ fn refusals() -> Vec<VoteRefusal> {
     )
 }
 
-fn handovers() -> Vec<HandoverRefusal> {
+fn handover_refusals() -> Vec<HandoverRefusal> {
     every!(HandoverRefusal:
         HandoverRefusal::NotMaster => HandoverRefusal::NotMaster,
         HandoverRefusal::NotElectable => HandoverRefusal::NotElectable,
@@ -195,8 +207,10 @@ fn rejections() -> Vec<Rejection> {
     )
 }
 
-fn members() -> Vec<ChangeRefusal> {
-    let [node, at] = ["alpha", "bravo"].map(node);
+fn membership_refusals() -> Vec<ChangeRefusal> {
+    let at = node("bravo");
+    let node = node("alpha");
+
     every!(ChangeRefusal:
         ChangeRefusal::TwoAtOnce => ChangeRefusal::TwoAtOnce,
         ChangeRefusal::MasterMustLead => ChangeRefusal::MasterMustLead,
@@ -210,8 +224,8 @@ fn members() -> Vec<ChangeRefusal> {
     )
 }
 
-/// Codes of `quorate run` alone, as env(1) has them.
-const RUN: [u8; 3] = [125, 126, 127];
+/// The exit codes that only `quorate run` uses. They have the same meanings as in env(1).
+const RUN_EXIT_CODES: [u8; 3] = [125, 126, 127];
 
 fn exits() -> Vec<Exit> {
     every!(Exit:
@@ -232,69 +246,85 @@ fn exits() -> Vec<Exit> {
     )
 }
 
-/// For each kind, the codes of the variants that do not wrap another kind.
-fn given() -> Vec<(&'static str, Vec<Code>)> {
-    let is_own = |event: &&Event| !matches!(event, Event::Alarm(_));
-    let is_change = |reason: &&ChangeReason| !matches!(reason, ChangeReason::Stopped(_));
-    let is_rejection = |why: &&Rejection| !matches!(why, Rejection::Members(_));
-    let mut refused: Vec<_> = refusals().iter().map(codes::of_refusal).collect();
+/// Returns the name of each kind of code, with the codes of that kind's variants.
+///
+/// Variants that only wrap another kind, such as `Event::Alarm`, are left out, because they use the
+/// code of the wrapped value.
+fn codes_by_kind() -> Vec<(&'static str, Vec<Code>)> {
+    let mut events = events();
+    events.retain(|event| !matches!(event, Event::Alarm(_)));
+    let mut change_reasons = change_reasons();
+    change_reasons.retain(|reason| !matches!(reason, ChangeReason::Stopped(_)));
+    let mut rejections = rejections();
+    rejections.retain(|rejection| !matches!(rejection, Rejection::Members(_)));
+
+    // `NoAnswer` and `RejectedRevoked` are added by hand, because no refusal or rejection variant
+    // maps to these codes.
+    let mut refused: Vec<_> = vote_refusals().iter().map(codes::of_refusal).collect();
     refused.push(Code::NoAnswer);
-    let mut rejected: Vec<_> =
-        rejections().iter().filter(is_rejection).map(codes::of_rejection).collect();
+
+    let mut rejected: Vec<_> = rejections.iter().map(codes::of_rejection).collect();
     rejected.push(Code::RejectedRevoked);
-    rejected.extend(members().iter().map(codes::of_members));
-    let exit = |number: u8| Code::find(&number.to_string()).unwrap();
+    rejected.extend(membership_refusals().iter().map(codes::of_members));
+
+    // Each exit code must be listed in the table of codes, under its number. The exit codes that
+    // stand for signals are not listed.
+    let mut exits = exits();
+    exits.retain(|exit| !matches!(exit, Exit::Signal(_)));
+    let exit_numbers = exits.iter().map(|exit| exit.code()).chain(RUN_EXIT_CODES);
+    let exit_codes: Vec<Code> =
+        exit_numbers.map(|number| Code::find(&number.to_string()).unwrap()).collect();
+
     vec![
-        ("event", events().iter().filter(is_own).map(|event| describe(event).code).collect()),
+        ("event", events.iter().map(|event| describe(event).code).collect()),
         ("alarm", alarms().iter().map(codes::of_alarm).collect()),
-        // A killed daemon reports nothing, so `history` derives that end.
-        ("end", stops().iter().map(codes::of_stop).chain([Code::EndedDaemonLost]).collect()),
-        ("change", changes().iter().filter(is_change).map(codes::of_change).collect()),
+        // `EndedDaemonLost` is added by hand, because no `StopReason` has that code. A killed
+        // daemon cannot log why its term ended, so the `history` command infers the code.
+        ("end", stop_reasons().iter().map(codes::of_stop).chain([Code::EndedDaemonLost]).collect()),
+        ("change", change_reasons.iter().map(codes::of_change).collect()),
         ("refusal", refused),
-        ("handover-refusal", handovers().iter().map(codes::of_handover).collect()),
+        ("handover-refusal", handover_refusals().iter().map(codes::of_handover).collect()),
         ("rejection", rejected),
-        (
-            "exit",
-            exits()
-                .iter()
-                .filter(|exit| !matches!(exit, Exit::Signal(_)))
-                .map(|exit| exit.code())
-                .chain(RUN)
-                .map(exit)
-                .collect(),
-        ),
+        ("exit", exit_codes),
     ]
 }
 
 #[test]
 fn every_variant_has_a_code_of_its_own_and_every_code_a_variant() {
-    for (kind, codes) in given() {
+    for (kind, codes) in codes_by_kind() {
         let table: BTreeSet<_> = Code::all().filter(|code| code.row().kind == kind).collect();
         let unique: BTreeSet<_> = codes.iter().copied().collect();
-        assert_eq!(unique.len(), codes.len(), "two share one: {codes:?}");
-        // The daemon has events and alarms of its own.
-        let is_open = ["event", "alarm"].contains(&kind);
-        assert!(if is_open { unique.is_subset(&table) } else { unique == table }, "{kind}");
+        assert_eq!(unique.len(), codes.len(), "two variants share a code: {codes:?}");
+
+        // For events and alarms, the table may have more codes than the protocol's enums, because
+        // the daemon defines some of its own.
+        let has_daemon_codes = ["event", "alarm"].contains(&kind);
+        assert!(
+            if has_daemon_codes { unique.is_subset(&table) } else { unique == table },
+            "{kind}"
+        );
     }
 }
 
 #[test]
-fn every_code_of_the_alarm_section_has_that_severity() {
+fn every_alarm_code_has_the_severity_alarm() {
     for code in Code::all().filter(|code| code.row().kind == "alarm") {
         assert_eq!(code.row().severity, Severity::Alarm, "{code}");
     }
 }
 
 #[test]
-fn what_wraps_another_kind_has_its_code() {
+fn a_wrapping_variant_has_the_code_of_the_value_that_it_wraps() {
     for alarm in alarms() {
         assert_eq!(describe(&Event::Alarm(alarm.clone())).code, codes::of_alarm(&alarm));
     }
-    for reason in stops() {
+
+    for reason in stop_reasons() {
         let code = codes::of_stop(&reason);
         assert_eq!(codes::of_change(&ChangeReason::Stopped(reason)), code);
     }
-    for refusal in members() {
+
+    for refusal in membership_refusals() {
         let code = codes::of_members(&refusal);
         assert_eq!(codes::of_rejection(&Rejection::Members(refusal)), code);
     }
@@ -312,14 +342,21 @@ fn every_code_is_lower_case_with_dashes_and_explained_in_sentences() {
 }
 
 #[test]
-fn the_commands_of_an_advice_exist() {
-    let help = quorate_cli::help::shown_names().collect::<BTreeSet<_>>();
+fn every_command_mentioned_in_the_explanation_of_a_code_exists() {
+    let command_names = quorate_cli::help::shown_names().collect::<BTreeSet<_>>();
     for code in Code::all() {
-        for (_, rest) in [code.row().means, code.row().advice].into_iter().flat_map(|text| {
-            text.match_indices("quorate ").map(|(at, word)| (at, &text[at + word.len()..]))
-        }) {
-            let word = rest.split(|c: char| !c.is_ascii_alphabetic() && c != '-').next().unwrap();
-            assert!(word == "COMMAND" || help.contains(word), "{}: quorate {word}", code.name());
+        for text in [code.row().means, code.row().advice] {
+            for (at, program) in text.match_indices("quorate ") {
+                // Take the word that follows the program's name. `COMMAND` is a placeholder.
+                let rest = &text[at + program.len()..];
+                let word =
+                    rest.split(|c: char| !c.is_ascii_alphabetic() && c != '-').next().unwrap();
+                assert!(
+                    word == "COMMAND" || command_names.contains(word),
+                    "{}: quorate {word}",
+                    code.name()
+                );
+            }
         }
     }
 }

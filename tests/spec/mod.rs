@@ -1,5 +1,6 @@
-//! What holds only for the assembled program: the lists of all commands, keys and codes, and the
-//! properties of its parsers. Every other unit test is in the `tests` folder of its crate.
+//! Unit tests that need the whole program: they cover the complete lists of commands, configuration
+//! keys and codes, and the properties of the parsers. All other unit tests are in the `tests`
+//! folder of their crate.
 
 mod cli;
 mod codes;

@@ -9,55 +9,61 @@ use super::node::Node;
 
 const NAMES: [&str; 5] = ["alpha", "bravo", "charlie", "delta", "echo"];
 
-/// Shorter than the default, longer than a busy test machine ever stands still.
+/// The default `timing` of test clusters. It is shorter than the program's default, but longer than
+/// any stall of a busy test machine.
 const TIMING: &str = "{heartbeat: 200ms, dead_after: 2s, stop: 200ms}";
 
-/// The choices for a new cluster. By default it has a short timing and no failback.
+/// The options for a new test cluster. By default the cluster has short timeouts and no failback.
 pub(crate) struct ClusterBuilder<'a> {
     addresses: Vec<String>,
+    /// The wrapper command of each node, in the order of `addresses`.
     prefixes: Vec<Vec<String>>,
     timing: &'a str,
     failback: &'a str,
 }
 
 impl<'a> ClusterBuilder<'a> {
-    /// That many nodes on the loopback network.
+    /// Prepares a cluster of `count` nodes on the loopback network.
     pub(crate) fn of(count: usize) -> Self {
         Self::at(&loopback_addresses(count))
     }
 
-    /// A node at each address.
+    /// Prepares a cluster with one node at each of `addresses`.
     pub(crate) fn at(addresses: &[String]) -> Self {
         let prefixes = vec![Vec::new(); addresses.len()];
         Self { addresses: addresses.to_vec(), prefixes, timing: TIMING, failback: "never" }
     }
 
-    /// For each node, the program that starts its commands, such as nsenter.
+    /// Sets a wrapper command for each node, such as `nsenter`, through which all of the node's
+    /// commands run.
     pub(crate) fn prefixes(self, prefixes: &[Vec<String>]) -> Self {
         Self { prefixes: prefixes.to_vec(), ..self }
     }
 
+    /// Sets the value of `timing` in cluster.yaml.
     pub(crate) fn timing(self, timing: &'a str) -> Self {
         Self { timing, ..self }
     }
 
+    /// Sets the value of `election.failback` in cluster.yaml.
     pub(crate) fn failback(self, failback: &'a str) -> Self {
         Self { failback, ..self }
     }
 
-    /// Founds the cluster and starts all daemons.
+    /// Initializes the cluster and starts all daemons.
     pub(crate) fn start(self) -> Cluster {
         let mut cluster = self.found();
         cluster.start();
         cluster
     }
 
-    /// Founds the cluster; nothing is started yet.
+    /// Initializes the cluster with `quorate init`, without starting the daemons.
     pub(crate) fn found(self) -> Cluster {
         self.found_after(|_| {})
     }
 
-    /// The same; `prepare` gets the nodes first, while their homes are empty.
+    /// Initializes the cluster without starting the daemons. `prepare` can modify the nodes first,
+    /// while their home directories are still empty.
     pub(crate) fn found_after(self, prepare: impl FnOnce(&mut [Node])) -> Cluster {
         let mut cluster = self.machines();
         prepare(&mut cluster.nodes);
@@ -66,10 +72,12 @@ impl<'a> ClusterBuilder<'a> {
         cluster
     }
 
-    /// Founds each node from its own copy of cluster.yaml, whose bytes its function returns.
+    /// Initializes each node from its own copy of cluster.yaml. `copies` has one function per node,
+    /// which turns the original text into the bytes of that node's copy.
     pub(crate) fn found_from_copies(self, copies: &[fn(&str) -> Vec<u8>]) -> Cluster {
         let cluster = self.machines();
         let text = fs::read_to_string(self.write_cluster_yaml(&cluster)).unwrap();
+
         for (node, copy) in cluster.nodes.iter().zip(copies) {
             let own = cluster.place().join(format!("{}.cluster.yaml", node.name));
             fs::write(&own, copy(&text)).expect("the folder has room");
@@ -78,32 +86,37 @@ impl<'a> ClusterBuilder<'a> {
         cluster
     }
 
-    /// A machine at each address, with an empty home.
+    /// Creates a node with an empty home directory for each address. First waits until the load of
+    /// the machine allows another test to run.
     pub(super) fn machines(&self) -> Cluster {
         await_room();
         let place = tempfile::tempdir().expect("a temporary directory can be made");
-        let machines = self.addresses.iter().zip(&self.prefixes).zip(NAMES);
-        let nodes = machines.map(|((address, prefix), name)| {
+
+        let mut nodes = Vec::new();
+        for ((address, prefix), name) in self.addresses.iter().zip(&self.prefixes).zip(NAMES) {
             let home = place.path().join(name);
-            fs::create_dir(&home).expect("the place is new");
-            Node::new(name, address, &home, prefix)
-        });
-        let nodes = nodes.collect();
+            fs::create_dir(&home).expect("the directory is new");
+            nodes.push(Node::new(name, address, &home, prefix));
+        }
         Cluster::new(place, nodes)
     }
 
-    /// Puts cluster.yaml together as an operator would: the first node prints it whole, and each
-    /// other node prints its line.
+    /// Assembles cluster.yaml as an operator would, and returns its path. `quorate init` prints a
+    /// complete file on the first node, and one more entry for `nodes` on each other node.
     fn write_cluster_yaml(&self, cluster: &Cluster) -> PathBuf {
         let Self { timing, failback, .. } = self;
         let (first, others) = cluster.nodes.split_first().expect("a cluster has a node");
-        let choices = format!(
+        let settings = format!(
             "timing: {timing}\nelection: {{policy: lowest-id, failback: {failback}}}\nnodes:\n"
         );
-        let mut text = first.identify(&["--cluster", "shop"]).replace("nodes:\n", &choices);
+
+        // Insert the settings before `nodes`. That list must stay at the end of the file, because
+        // the entries of the other nodes are appended below.
+        let mut text = first.identify(&["--cluster", "shop"]).replace("nodes:\n", &settings);
         others.iter().for_each(|node| text.push_str(&node.identify(&[])));
+
         let path = cluster.place().join("cluster.yaml");
-        fs::write(&path, text).expect("the place can be written");
+        fs::write(&path, text).expect("the directory can be written");
         path
     }
 }

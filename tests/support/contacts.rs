@@ -1,4 +1,7 @@
-//! Sends notices to a contact without a daemon.
+//! Helpers for testing alert delivery without a daemon: a sender, and sample notices.
+//!
+//! A contact is a recipient of alerts, such as a webhook. A notice is what a contact is told about
+//! one incident.
 
 use std::cell::Cell;
 use std::fs;
@@ -18,52 +21,62 @@ use quorate_protocol::time::WallTime;
 use quorate_supervisor::child_limits::ChildLimits;
 use tempfile::TempDir;
 
-/// 2026-01-01T00:00:00Z.
+/// The start time of the sample incidents, 2026-01-01T00:00:00Z, in milliseconds since the epoch.
 pub(crate) const BEGAN: u64 = 1_767_225_600_000;
 
-/// The line that enables the web interface.
+/// The line of cluster.yaml that enables the web interface.
 pub(crate) const WEB: &str = "web: {url: \"https://status.example.net\"}";
 
-/// A whole cluster.yaml with these lines.
+/// Returns a minimal cluster.yaml with one node, followed by `lines`.
 pub(crate) fn document(lines: &str) -> String {
     let id = "a".repeat(32);
     let node = format!("{{id: alpha, address: \"a:1\", key: \"SHA256:{id}{id}\", storage: {id}}}");
     format!("cluster: prod\nid: {id}\nnodes: [{node}]\n{lines}\n")
 }
 
-/// A node that sends to the first contact of a document.
+/// Sends messages to the first contact in a cluster.yaml, as the node alpha would.
 pub(crate) struct Sender {
     pub(crate) settings: Monitoring,
     pub(crate) probes: ProbeContext,
     pub(crate) purpose: SendPurpose,
-    /// How often the lease is still found to hold.
+    /// The number of lease checks that will still succeed. The sender checks the master's lease
+    /// before each send, so a low number simulates losing the lease during a delivery.
     pub(crate) lease: Cell<usize>,
+    /// An optional timeout for connecting to the contact's server. It applies in addition to the
+    /// contact's own timeout.
     pub(crate) reach_within: Option<Duration>,
+    /// The current state of the services, for notices about the cluster.
     pub(crate) impact: Option<Impact>,
+    /// The directory of node.yaml. It contains the `secrets` directory.
     pub(crate) home: TempDir,
 }
 
 impl Sender {
-    /// To the contact `ops` with these keys.
+    /// Creates a sender for a contact named `ops`. `keys` are the contact's other YAML keys.
     pub(crate) fn to(keys: &str) -> Self {
         Self::of(&format!("contacts: [{{name: ops, {keys}}}]"), "")
     }
 
-    /// With these lines in cluster.yaml and node.yaml. `HOME` is the directory of node.yaml.
-    pub(crate) fn of(lines: &str, own: &str) -> Self {
+    /// Creates a sender with `lines` added to cluster.yaml and `node_lines` added to node.yaml.
+    /// `HOME` in `lines` is replaced by the directory of node.yaml.
+    pub(crate) fn of(lines: &str, node_lines: &str) -> Self {
         let home = TempDir::new().unwrap();
         fs::create_dir(home.path().join("secrets")).unwrap();
+
+        // The sample notices are about these two checks. The name of the second needs escaping.
         let checks = "checks: [{name: shop, http: \"http://127.0.0.1:1/health\", group: web}, \
                       {name: \"ann's db/ü\", tcp: \"127.0.0.1:1\", description: Orders stop., \
                       runbook: \"https://wiki.example.net/@ops/db#a\"}]";
         let text = document(&format!("{checks}\n{lines}\ntime_zone: UTC"));
         let text = text.replace("HOME", home.path().to_str().unwrap());
         let text = cluster::usual_spelling(&text, "cluster.yaml").unwrap();
-        let own = node::parse(&format!("id: alpha\n{own}"), "node.yaml").unwrap();
-        let own = own.located_at(&home.path().join("node.yaml"));
+
+        let node_settings = node::parse(&format!("id: alpha\n{node_lines}"), "node.yaml").unwrap();
+        let node_settings = node_settings.located_at(&home.path().join("node.yaml"));
+
         Self {
             settings: settings::parse(&text).unwrap().unwrap(),
-            probes: ProbeContext::new(&own, ChildLimits::default()),
+            probes: ProbeContext::new(&node_settings, ChildLimits::default()),
             purpose: SendPurpose::Alert,
             lease: Cell::new(usize::MAX),
             reach_within: None,
@@ -72,9 +85,15 @@ impl Sender {
         }
     }
 
+    /// Calls `act` with the `SendContext` that a daemon would provide.
     pub(crate) fn with_context<T>(&self, act: impl FnOnce(&SendContext<'_>) -> T) -> T {
         let Self { settings, probes, purpose, lease, .. } = self;
-        let may_send = &|| lease.replace(lease.get().saturating_sub(1)) > 0;
+        let may_send = &|| {
+            let checks_left = lease.get();
+            lease.set(checks_left.saturating_sub(1));
+            checks_left > 0
+        };
+
         act(&SendContext {
             settings,
             node: "alpha",
@@ -90,16 +109,20 @@ impl Sender {
         self.with_context(|context| contact::send(&self.settings.contacts[0], message, context))
     }
 
+    /// Sends one ping to the `heartbeat` URL of cluster.yaml.
     pub(crate) fn heartbeat(&self) -> Result<(), String> {
         self.with_context(|it| contact::heartbeat(self.settings.heartbeat.as_ref().unwrap(), it))
     }
 
+    /// Sends `notices` in one message, and asserts that all of them were delivered.
     #[track_caller]
-    pub(crate) fn delivers(&self, notices: &[Notice]) {
-        let (outcome, kind) = (self.send(&message(notices)), self.settings.contacts[0].kind());
+    pub(crate) fn assert_delivers(&self, notices: &[Notice]) {
+        let outcome = self.send(&message(notices));
+        let kind = self.settings.contacts[0].kind();
         assert_eq!(outcome.delivered(notices.len()), notices.len(), "{kind}: {outcome:?}");
     }
 
+    /// Sends one notice, asserts that it was not delivered, and returns the failure.
     #[track_caller]
     pub(crate) fn failure(&self) -> SendFailure {
         let outcome = self.send(&message(&[down(1)]));
@@ -108,10 +131,12 @@ impl Sender {
     }
 }
 
+/// Returns a message with `notices` for the contact `ops`.
 pub(crate) fn message(notices: &[Notice]) -> ContactMessage {
     ContactMessage::new("ops".into(), notices.to_vec())
 }
 
+/// Returns the notice that `check` is down for `reason`. `number` is the number of the incident.
 pub(crate) fn about(number: u64, check: &str, reason: &str) -> Notice {
     let incident = Incident {
         seen_by: vec!["alpha".into(), "bravo".into()],
@@ -121,38 +146,44 @@ pub(crate) fn about(number: u64, check: &str, reason: &str) -> Notice {
     Notice { kind: NoticeKind::Down, reminders: 0, incident }
 }
 
+/// Returns the notice that the check `shop` is down. `number` is the number of the incident.
 pub(crate) fn down(number: u64) -> Notice {
     about(number, "shop", "status 503")
 }
 
-/// The end of an incident, after 5m 12s.
+/// Returns the notice that incident `number` has ended, 5m 12s after it began.
 pub(crate) fn up(number: u64) -> Notice {
     let incident = Incident { ended: Some(WallTime(BEGAN + 312_000)), ..down(number).incident };
     Notice { kind: NoticeKind::Up, reminders: 0, incident }
 }
 
+/// Returns the notice that the check `shop` has a warning. `number` is the number of the incident.
 pub(crate) fn warning(number: u64) -> Notice {
     let mut notice = about(number, "shop", "the certificate expires in 3d");
-    (notice.incident.is_warning, notice.incident.severity) = (true, Severity::Warning);
+    notice.incident.is_warning = true;
+    notice.incident.severity = Severity::Warning;
     notice
 }
 
-/// By ann, after a minute.
+/// Returns the notice that the user ann acknowledged incident `number`, one minute after it began.
 pub(crate) fn acknowledged(number: u64) -> Notice {
     let mut notice = Notice { kind: NoticeKind::Acknowledged, ..down(number) };
     notice.incident.acknowledged = Some(("ann".into(), WallTime(BEGAN + 60_000)));
     notice
 }
 
+/// Returns a notice about an incident whose subject is the contact `chat` instead of a check.
 pub(crate) fn about_contact(number: u64) -> Notice {
     let incident = Incident { subject: Subject::Contact("chat".into()), ..down(number).incident };
     Notice { incident, ..down(number) }
 }
 
+/// Returns `count` long notices, with multi-byte characters and characters that need escaping.
 pub(crate) fn many(count: u64) -> Vec<Notice> {
     (1..=count).map(|number| about(number, &format!("𝕏_<{number}>"), &"ü&".repeat(60))).collect()
 }
 
+/// Asserts that `text` contains each of `parts`.
 #[track_caller]
 pub(crate) fn assert_has(text: &str, parts: &[&str]) {
     for part in parts {
@@ -160,9 +191,10 @@ pub(crate) fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
-/// Whether `scene` fails without `rule`. Only a debug build has the switch.
+/// Disables `rule`, runs the test function `scene`, and returns whether it panics. A panic proves
+/// that the test depends on the rule. Rules can be disabled only in debug builds.
 #[cfg(debug_assertions)]
-pub(crate) fn misses(rule: quorate_alerting::mutant::MonitorRule, scene: fn()) -> bool {
+pub(crate) fn fails_without_rule(rule: quorate_alerting::mutant::MonitorRule, scene: fn()) -> bool {
     use quorate_alerting::mutant::DISABLED;
     DISABLED.set(Some(rule));
     let outcome = std::panic::catch_unwind(scene);
@@ -170,8 +202,10 @@ pub(crate) fn misses(rule: quorate_alerting::mutant::MonitorRule, scene: fn()) -
     outcome.is_err()
 }
 
+/// Sends an HTTP GET request, and returns the body of the response. Returns `None` on any error.
 pub(crate) fn get(address: &str, path: &str) -> Option<String> {
-    let (mut stream, mut answer) = (TcpStream::connect(address).ok()?, String::new());
+    let mut stream = TcpStream::connect(address).ok()?;
+    let mut answer = String::new();
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
     stream.read_to_string(&mut answer).ok()?;
     Some(answer.split_once("\r\n\r\n")?.1.to_owned())

@@ -1,3 +1,4 @@
-//! Makes the process of the tests the full build, as `main` does for the program.
+//! Registers the optional parts of the program in the test process before any test runs, as `main`
+//! does in the real program.
 
 test_common::before_tests!({ quorate::assemble() });

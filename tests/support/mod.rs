@@ -1,4 +1,5 @@
-//! What both tiers share: clusters, nodes, servers, fault injection, and readers of the repository.
+//! Helpers shared by the integration tests: test clusters and nodes, stub servers, fault injection,
+//! and parsers for the repository's own files.
 
 pub(crate) mod acting_logs;
 pub(crate) mod cloning;

@@ -1,4 +1,5 @@
-//! One node as its operator sees it: a directory, the commands, and perhaps a running daemon.
+//! A test node as its operator sees it: a home directory, the `quorate` commands, and optionally a
+//! running daemon.
 
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
@@ -13,29 +14,31 @@ use super::master_poller::ask;
 use super::polling::eventually;
 use super::schema::assert_described;
 
-/// One node.
+/// One node of a test cluster.
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) name: String,
-    /// Where the others reach it.
+    /// The address at which the other nodes reach this node.
     pub(crate) address: String,
-    /// Where it listens, which is the same unless something stands in between.
+    /// The address on which the daemon listens. It equals `address` unless a proxy or NAT is in
+    /// between.
     pub(crate) listen: String,
-    /// What its node.yaml says about HTTP.
+    /// The value of `http` in node.yaml: an address, or `off`.
     pub(crate) http: String,
-    /// More lines of its node.yaml.
+    /// Extra lines that are appended to node.yaml.
     pub(crate) more: String,
-    /// Holds node.yaml, the state directory, the socket and the log.
+    /// The directory that contains node.yaml, the state directory, the control socket and the log.
     pub(crate) home: PathBuf,
-    /// Programs of this node start through this one, such as nsenter; none if empty.
+    /// The wrapper command, such as `nsenter`, through which this node's programs run. It may be
+    /// empty.
     pub(crate) prefix: Vec<String>,
-    /// Which build it runs.
+    /// The path of the `quorate` binary that this node runs.
     pub(crate) program: PathBuf,
     daemon: Option<Running>,
 }
 
 impl Node {
-    /// A node that lives in `home`, which must be there.
+    /// Creates a node whose files are in the existing directory `home`.
     pub(crate) fn new(name: &str, address: &str, home: &Path, prefix: &[String]) -> Self {
         Self {
             name: name.to_owned(),
@@ -50,33 +53,46 @@ impl Node {
         }
     }
 
+    /// Returns the path of the control socket.
     pub(crate) fn socket(&self) -> PathBuf {
         self.home.join("sock")
     }
 
+    /// Returns the path of the log in which the daemon records when it acts as master.
     pub(crate) fn acting_log(&self) -> PathBuf {
         self.home.join("acting.log")
     }
 
+    /// Returns the path of the state directory.
     pub(crate) fn state(&self) -> PathBuf {
         self.home.join("state")
     }
 
-    /// Runs one of its commands to its end; what it says as JSON is what the schema describes.
+    /// Runs the `quorate` command `words` on this node to completion. With `--json`, the output is
+    /// validated against the schema.
     pub(crate) fn ask(&self, words: &[&str]) -> Outcome {
         let mut line = self.line(words);
-        let link = (self.is_this_build() && words.first() == Some(&"doctor")).then(link_to_program);
-        if let Some(directory) = &link {
+
+        // `doctor` inspects all daemons that were started from the same path as itself. Run it
+        // through a hard link at a unique path, so that it ignores those of other test runs.
+        // `link_directory` must live until the command has ended.
+        let is_doctor = self.is_this_build() && words.first() == Some(&"doctor");
+        let link_directory = is_doctor.then(link_to_program);
+        if let Some(directory) = &link_directory {
             line[0] = directory.path().join("quorate").into();
         }
+
         let outcome = run(&self.prefix, line);
-        // Another release may say more.
+        // Only this build's output is validated, because another release may print fields that the
+        // schema lacks.
         if words.contains(&"--json") && self.is_this_build() {
             assert_described(words, &outcome.stdout);
         }
         outcome
     }
 
+    /// Returns the full command line for the `quorate` command `words`, with the flags for this
+    /// node's paths.
     pub(crate) fn line(&self, words: &[&str]) -> Vec<OsString> {
         let mut line: Vec<OsString> = vec![self.program.clone().into()];
         line.extend(words.iter().map(OsString::from));
@@ -86,115 +102,131 @@ impl Node {
         line
     }
 
-    /// Writes its node.yaml, since here many nodes share one machine's addresses.
-    pub(crate) fn settle(&self) {
+    /// Writes node.yaml. The addresses are set explicitly, because many test nodes share one
+    /// machine.
+    pub(crate) fn write_node_yaml(&self) {
         let Self { name, address, listen, http, more: lines, .. } = self;
         let acting_log = self.acting_log();
         let text = format!(
             "id: {name}\nlisten: \"{listen}\"\nadvertise: \"{address}\"\n\
              http: \"{http}\"\nacting_log: {acting_log:?}\n{lines}"
         );
-        std::fs::write(self.home.join("node.yaml"), text).expect("the home is there");
+        std::fs::write(self.home.join("node.yaml"), text).expect("the home directory exists");
     }
 
-    /// Writes its node.yaml and makes its identity; gives what that printed.
+    /// Writes node.yaml, and creates the node's identity by running `quorate init` with the extra
+    /// arguments `more`. Returns the command's output.
     pub(crate) fn identify(&self, more: &[&str]) -> String {
-        self.settle();
+        self.write_node_yaml();
         let Self { name, address, .. } = self;
         let words = ["init", "--name", name, "--advertise", address];
         self.ask(&[&words, more].concat()).printed()
     }
 
-    /// Becomes one of the nodes of that file.
+    /// Makes this node a member of the cluster that the file `cluster_yaml` describes, with
+    /// `quorate init --from`.
     pub(crate) fn found(&self, cluster_yaml: &Path) {
         let path = cluster_yaml.to_str().expect("temporary paths are text");
         self.ask(&["init", "--from", path]).printed();
     }
 
+    /// Returns whether this node runs the binary under test, as opposed to another release.
     pub(crate) fn is_this_build(&self) -> bool {
         self.program.as_os_str() == QUORATE
     }
 
-    /// Starts its daemon.
+    /// Starts the node's daemon.
     pub(crate) fn start(&mut self) {
         assert!(self.daemon.is_none(), "{} runs already", self.name);
         self.daemon = Some(self.start_another(&self.home.join("log")));
     }
 
-    /// Waits until its daemon answers or has ended, as a service manager does.
+    /// Waits until the daemon responds to a status request or has exited, as a service manager
+    /// does.
     pub(crate) fn await_start(&mut self) {
         let socket = self.socket();
         let daemon = self.daemon.as_mut().expect("its daemon was started");
-        eventually("it starts", || (daemon.has_ended() || ask(&socket).is_some()).then_some(()));
+        eventually("the daemon starts", || {
+            (daemon.has_ended() || ask(&socket).is_some()).then_some(())
+        });
     }
 
-    /// Starts a daemon that is nobody's, logging there.
+    /// Starts a daemon that appends to `log`. The caller owns the process, and this `Node` does not
+    /// track it.
     pub(crate) fn start_another(&self, log: &Path) -> Running {
         self.start_into(append(log))
     }
 
-    /// Starts a daemon that is nobody's, whose standard error goes there.
+    /// Starts a daemon whose standard error goes to `stderr`. The caller owns the process, and this
+    /// `Node` does not track it.
     pub(crate) fn start_into(&self, stderr: File) -> Running {
         self.start_words(&["serve"], stderr)
     }
 
-    /// Starts one of its commands, whose standard error goes there.
+    /// Starts the `quorate` command `words` in the background. Its standard error goes to `stderr`.
     pub(crate) fn start_words(&self, words: &[&str], stderr: File) -> Running {
         Running::start(&self.prefix, self.line(words), stderr)
     }
 
-    /// Tries to start its daemon, which must end by itself; gives how it ended.
+    /// Starts a daemon that is expected to exit by itself, and returns its exit code and standard
+    /// error.
     pub(crate) fn fail_to_start(&self) -> Outcome {
         let log = self.home.join("refused");
         let code = self.start_another(&log).wait();
-        let stderr = std::fs::read_to_string(&log).expect("it was made for this");
+        let stderr = std::fs::read_to_string(&log).expect("the log exists");
         Outcome { code, stdout: String::new(), stderr }
     }
 
-    /// Its daemon's process.
+    /// Returns the process id of the daemon.
     pub(crate) fn pid(&self) -> Pid {
         self.daemon.as_ref().expect("its daemon runs").pid()
     }
 
-    /// Sends its daemon a signal and leaves it at that; one that is stopped stands still then, and
-    /// none of its threads answers any more.
+    /// Sends `signal` to the daemon. For SIGSTOP, also waits until all of the daemon's threads have
+    /// stopped, so that none of them can still respond.
     pub(crate) fn signal(&self, signal: Signal) {
         self.daemon.as_ref().expect("its daemon runs").signal(signal);
         if signal == Signal::STOP {
-            eventually("it stands still", || self.stands_still().then_some(()));
+            eventually("the daemon is stopped", || self.are_all_threads_stopped().then_some(()));
         }
     }
 
-    fn stands_still(&self) -> bool {
+    fn are_all_threads_stopped(&self) -> bool {
         let threads = format!("/proc/{}/task", self.pid().as_raw_pid());
         let is_stopped = |thread: PathBuf| {
             let stat = std::fs::read_to_string(thread.join("stat")).unwrap_or_default();
+            // The state follows the command name, which is in parentheses. `T` means stopped (see
+            // proc(5)).
             stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
         };
         let mut all = std::fs::read_dir(threads).unwrap().map(|thread| thread.unwrap().path());
         all.all(is_stopped)
     }
 
-    /// Sends its daemon a signal that ends it; gives its exit code.
+    /// Sends `signal` to the daemon, waits for it to exit, and returns its exit code.
     pub(crate) fn end(&mut self, signal: Signal) -> i32 {
         self.signal(signal);
         self.daemon.take().expect("its daemon runs").wait()
     }
 
-    /// What its daemon said so far.
+    /// Returns the daemon's log so far.
     pub(crate) fn log(&self) -> String {
         whole_lines(self.home.join("log")).unwrap_or_default()
     }
 }
 
-/// A new directory with a hard link to the program. `doctor` reports every process of the host that
-/// runs a replaced file at the doctor's own path, such as a daemon left from an earlier build.
+/// Creates a temporary directory with a hard link to the program, so that `quorate doctor` can run
+/// from a unique path.
+///
+/// `doctor` warns about processes that run an older binary from the same path as its own. At the
+/// usual path, it would find daemons that earlier test runs have left behind.
 fn link_to_program() -> TempDir {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     std::fs::hard_link(QUORATE, directory.path().join("quorate")).unwrap();
     directory
 }
 
+/// Opens `log` for appending, and creates it if necessary.
 fn append(log: &Path) -> File {
-    OpenOptions::new().create(true).append(true).open(log).expect("the home is there")
+    OpenOptions::new().create(true).append(true).open(log).expect("the home directory exists")
 }

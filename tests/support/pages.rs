@@ -1,34 +1,35 @@
-//! Parses the documents of the repository: paragraphs, code blocks and hidden lines, in order.
+//! Splits the repository's Markdown files into paragraphs, code blocks and HTML comments, and
+//! extracts the shell commands from code blocks.
 
 use std::fs;
 
 use super::source::{all_files, root};
 
-/// What makes lines code without fences.
+/// The indentation that makes lines a Markdown code block without fences.
 const INDENT: &str = "    ";
-/// The language of such a block.
+/// The language name that `Piece::Block` has for an indented code block.
 pub(crate) const INDENTED: &str = "indented";
 
-/// One document.
+/// One Markdown file.
 pub(crate) struct Page {
-    /// Relative to the repository.
+    /// The path of the file, relative to the root of the repository.
     pub(crate) path: String,
-    /// Its text.
     pub(crate) text: String,
 }
 
-/// A piece of a document, with the number of its first line.
+/// A part of a Markdown file. The first field of each variant is the number of the part's first
+/// line.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Piece<'a> {
-    /// Lines up to the next blank one: prose, a heading, a list, a table.
+    /// Consecutive non-blank lines of text: a paragraph, a heading, a list or a table.
     Prose(usize, &'a str),
-    /// What stands between two fences, and the word after the first; or what is indented.
+    /// A fenced or indented code block, with its language and its lines.
     Block(usize, &'a str, Vec<&'a str>),
-    /// A comment of one line, which readers do not see.
+    /// The text of a one-line HTML comment, which is invisible in the rendered page.
     Hidden(usize, &'a str),
 }
 
-/// The README and everything in contrib/doc.
+/// Returns README.md and all Markdown files in contrib/doc, sorted by path.
 pub(crate) fn all() -> Vec<Page> {
     let files = all_files("contrib/doc").into_iter().map(|file| file.path);
     let mut paths: Vec<String> = files.filter(|path| path.ends_with(".md")).collect();
@@ -37,44 +38,56 @@ pub(crate) fn all() -> Vec<Page> {
     paths.iter().map(|path| page(path)).collect()
 }
 
-/// The document at that path.
+/// Reads the Markdown file at `path`, which is relative to the root of the repository.
 pub(crate) fn page(path: &str) -> Page {
     let text = fs::read_to_string(root().join(path)).expect("the document is there");
     Page { path: path.to_owned(), text }
 }
 
-/// The pieces of a document.
+/// Splits Markdown `text` into paragraphs, code blocks and HTML comments, in their original order.
 pub(crate) fn pieces(text: &str) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();
     let mut lines = (1..).zip(text.split_inclusive('\n'));
-    let mut prose: Option<(usize, usize)> = None;
-    let mut end = 0;
+    // The line number and the byte offset at which the current paragraph began.
+    let mut paragraph: Option<(usize, usize)> = None;
+    // The byte offset of the first line that has not been read.
+    let mut offset = 0;
+
     while let Some((number, line)) = lines.next() {
-        let start = end;
-        end += line.len();
+        let line_start = offset;
+        offset += line.len();
         let line = line.trim_end();
-        let hidden = line.strip_prefix("<!-- ").and_then(|line| line.strip_suffix(" -->"));
+        let html_comment = line.strip_prefix("<!-- ").and_then(|line| line.strip_suffix(" -->"));
         let fence = line.trim_start().strip_prefix("```");
-        let indented = line.strip_prefix(INDENT).filter(|_| prose.is_none() && fence.is_none());
-        if let Some(line) = indented {
-            match pieces.last_mut() {
-                Some(Piece::Block(from, INDENTED, block)) if *from + block.len() == number => {
-                    block.push(line);
-                }
-                _ => pieces.push(Piece::Block(number, INDENTED, vec![line])),
-            }
+
+        // An indented line is code, unless it continues a paragraph or is a fence.
+        if paragraph.is_none()
+            && fence.is_none()
+            && let Some(code) = line.strip_prefix(INDENT)
+        {
+            push_indented_line(&mut pieces, number, code);
             continue;
         }
-        if hidden.is_none() && fence.is_none() && !line.is_empty() {
-            prose.get_or_insert((number, start));
+
+        // An ordinary line begins or continues a paragraph.
+        if html_comment.is_none() && fence.is_none() && !line.is_empty() {
+            paragraph.get_or_insert((number, line_start));
             continue;
         }
-        pieces.extend(prose.take().map(|(number, from)| Piece::Prose(number, &text[from..start])));
-        pieces.extend(hidden.map(|words| Piece::Hidden(number, words)));
+
+        // A blank line, an HTML comment or a fence ends the current paragraph.
+        if let Some((first_number, from)) = paragraph.take() {
+            pieces.push(Piece::Prose(first_number, &text[from..line_start]));
+        }
+        if let Some(comment) = html_comment {
+            pieces.push(Piece::Hidden(number, comment));
+        }
+
+        // After an opening fence, consume the lines up to the closing fence.
         let Some(language) = fence else { continue };
         let mut block = Vec::new();
         for (_, line) in lines.by_ref() {
-            end += line.len();
+            offset += line.len();
             let line = line.trim_end();
             if line.trim_start().starts_with("```") {
                 break;
@@ -83,48 +96,73 @@ pub(crate) fn pieces(text: &str) -> Vec<Piece<'_>> {
         }
         pieces.push(Piece::Block(number + 1, language, block));
     }
-    pieces.extend(prose.map(|(number, from)| Piece::Prose(number, &text[from..])));
+
+    if let Some((first_number, from)) = paragraph {
+        pieces.push(Piece::Prose(first_number, &text[from..]));
+    }
     pieces
 }
 
-/// What stands between backticks in prose, each on one line.
-pub(crate) fn code_in(prose: &str) -> impl Iterator<Item = String> {
-    let odd = prose.split('`').skip(1).step_by(2);
-    odd.map(|code| code.split_whitespace().collect::<Vec<_>>().join(" "))
+/// Adds one line of an indented code block to `pieces`. `code` is its text, and `number` its line
+/// number. If the line directly follows the last block, it extends that block. Otherwise it begins
+/// a new one.
+fn push_indented_line<'a>(pieces: &mut Vec<Piece<'a>>, number: usize, code: &'a str) {
+    match pieces.last_mut() {
+        Some(Piece::Block(from, INDENTED, block)) if *from + block.len() == number => {
+            block.push(code);
+        }
+        _ => pieces.push(Piece::Block(number, INDENTED, vec![code])),
+    }
 }
 
-/// Where the links in prose lead.
+/// Returns the inline code spans of `prose`. Whitespace within a span, including line breaks, is
+/// collapsed to single spaces.
+pub(crate) fn code_in(prose: &str) -> impl Iterator<Item = String> {
+    let spans = prose.split('`').skip(1).step_by(2);
+    spans.map(|code| code.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// Returns the targets of the Markdown links in `prose`.
 pub(crate) fn links_in(prose: &str) -> impl Iterator<Item = &str> {
     prose.split("](").skip(1).filter_map(|rest| rest.split(')').next())
 }
 
-/// The lines of a block that a person types, each with the machine that its prompt names, and what
-/// stands below it until the next. A block without prompts is typed as it stands.
+/// Splits the lines of a code block into shell commands.
+///
+/// In a block with prompts such as `alpha# `, each prompt starts a command, and the lines up to the
+/// next prompt are that command's output. In a block without prompts, all lines are commands.
 pub(crate) fn typed<'a>(block: &[&'a str]) -> Vec<Typed<'a>> {
     let mut typed: Vec<Typed<'a>> = Vec::new();
     let has_prompts = block.iter().any(|line| prompt(line).is_some());
+
     for line in block {
-        let is_open = typed.last().is_some_and(|last| last.answer.is_empty() && last.is_open());
+        let continues_command =
+            typed.last().is_some_and(|last| last.answer.is_empty() && last.is_incomplete());
         match (prompt(line), typed.last_mut()) {
             (Some((machine, line)), _) => typed.push(Typed::on(Some(machine), line)),
-            (None, Some(last)) if is_open => last.lines.push(line),
+            (None, Some(last)) if continues_command => last.lines.push(line),
             (None, _) if !has_prompts => typed.push(Typed::on(None, line)),
+            // In a block with prompts, any other line is output of the last command.
             (None, Some(last)) => last.answer.push(line),
+            // Text before the first prompt is ignored.
             (None, None) => {}
         }
     }
+
+    // Drop the empty commands. They come from the blank lines of a block without prompts.
     typed.retain(|typed| !typed.lines[0].trim().is_empty());
     typed
 }
 
-/// What a person types at once, and what is answered.
+/// A shell command from a code block, and the output that the block shows for it.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Typed<'a> {
-    /// Where, if the line says so.
+    /// The host name in the prompt, if the command has a prompt.
     pub(crate) machine: Option<&'a str>,
-    /// One line, or several that belong together.
+    /// The lines of the command. There are several if it continues after a backslash or within
+    /// quotes.
     pub(crate) lines: Vec<&'a str>,
-    /// What should be answered.
+    /// The lines of expected output.
     pub(crate) answer: Vec<&'a str>,
 }
 
@@ -133,20 +171,21 @@ impl<'a> Typed<'a> {
         Self { machine, lines: vec![line], answer: Vec::new() }
     }
 
-    /// Whether the next line belongs to it.
-    fn is_open(&self) -> bool {
+    /// Returns whether the command continues on the next line, because it ends with a backslash or
+    /// has an unclosed quote.
+    fn is_incomplete(&self) -> bool {
         let text = self.text();
-        let quotes = |quote: char| text.matches(quote).count() % 2 == 1;
-        text.ends_with('\\') || quotes('\'') || quotes('"')
+        let is_unclosed = |quote: char| text.matches(quote).count() % 2 == 1;
+        text.ends_with('\\') || is_unclosed('\'') || is_unclosed('"')
     }
 
-    /// All of it.
+    /// Returns the whole command, with its lines joined by newlines.
     pub(crate) fn text(&self) -> String {
         self.lines.join("\n")
     }
 }
 
-/// The machine that a prompt such as `alpha# ` names, and what is typed after it.
+/// Splits a line with a prompt, such as `alpha# ls`, into the host name and the command.
 fn prompt(line: &str) -> Option<(&str, &str)> {
     let (machine, typed) = line.split_once("# ")?;
     let is_name = !machine.is_empty() && machine.bytes().all(|byte| byte.is_ascii_lowercase());

@@ -1,4 +1,5 @@
-//! The way back into a cluster, by the commands that the messages and the manual name.
+//! Helpers that bring a node back into a cluster, with the commands that the error messages and the
+//! manual recommend.
 
 use std::fs;
 
@@ -11,69 +12,84 @@ use super::cluster::Cluster;
 use super::node::Node;
 use super::polling::eventually;
 
-/// What that node says of itself, if it is up.
-pub(crate) fn told(node: &Node) -> Option<StatusReport> {
+/// Returns the status report of `node`, or `None` if its daemon is not running.
+pub(crate) fn try_status(node: &Node) -> Option<StatusReport> {
     serde_json::from_str(&node.ask(&["status", "--json"]).stdout).ok()
 }
 
-/// What is in that node's state file, unless it is being replaced.
+/// Returns the decoded state file of `node`, or `None` if it cannot be read, for example while it
+/// is being replaced.
 pub(crate) fn stored(node: &Node) -> Option<Durable> {
     let parse = |body: &str| parse_agreed(body, "state").map_err(|error| error.to_string());
     record::decode(&fs::read(node.state().join("state")).ok()?, &parse).ok()
 }
 
-/// Makes `line` the node's line, at a node that runs.
+/// Replaces the entry of the node `name` in cluster.yaml by `line`, or adds the entry if there is
+/// none. The change is made with `quorate apply` on the running node `at`.
 pub(crate) fn enter(cluster: &mut Cluster, at: &str, name: &str, line: &str) {
     let body = cluster.node(at).ask(&["show"]).printed();
-    let others = body.lines().filter(|known| !known.contains(&format!("{{id: \"{name}\"")));
-    let text: String = others.map(|known| format!("{known}\n")).collect();
+    let kept_lines =
+        body.lines().filter(|existing| !existing.contains(&format!("{{id: \"{name}\"")));
+    let text: String = kept_lines.map(|existing| format!("{existing}\n")).collect();
+
     let file = cluster.place().join("next.yaml");
-    // Other lists may follow that of the nodes.
-    let first = format!("\nnodes:\n{}\n", line.trim_end());
-    fs::write(&file, text.replacen("\nnodes:\n", &first, 1)).unwrap();
+    // Insert the entry at the start of `nodes`. Appending it to the file would not work, because
+    // other lists may follow `nodes`.
+    let heading_and_entry = format!("\nnodes:\n{}\n", line.trim_end());
+    fs::write(&file, text.replacen("\nnodes:\n", &heading_and_entry, 1)).unwrap();
     cluster.node(at).ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
 }
 
-/// The line with the role of an observer in it.
+/// Adds `role: observer` to `line`, which is an entry of `nodes` in cluster.yaml.
 pub(crate) fn observing(line: &str) -> String {
     line.replace(", key:", ", role: observer, key:")
 }
 
-/// What `quorate init` and its `--renew` say has to be done, from the printed line on: observer,
-/// the committed document, the daemon, voter.
+/// Brings the node `name` back into the cluster, as the output of `quorate init` or `quorate init
+/// --renew` advises. `line` is the node's entry for cluster.yaml from that output. The changes to
+/// cluster.yaml are applied on the running node `at`.
 pub(crate) fn comes_back(cluster: &mut Cluster, at: &str, name: &str, line: &str) {
-    eventually("it may be asked", || told(cluster.node(at)));
+    eventually("the running node responds", || try_status(cluster.node(at)));
+
+    // Add the node as an observer.
     enter(cluster, at, name, &observing(line));
+
+    // Initialize the node from the committed cluster.yaml, and start its daemon.
     let body = cluster.node(at).ask(&["show"]).printed();
     let file = cluster.place().join("cluster.yaml");
     fs::write(&file, body).unwrap();
     let node = cluster.node(name);
     node.found(&file);
     node.start();
-    follows(node);
+    await_following(node);
+
+    // Promote the node to a voter.
     enter(cluster, at, name, line);
-    eventually("it is counted again", || {
-        let report = told(cluster.node(at))?;
+    eventually("the node can vote again", || {
+        let report = try_status(cluster.node(at))?;
         let peer = report.peers.into_iter().find(|peer| peer.id == name)?;
         (peer.role.as_str() == "voter" && peer.vote_ready == Some(true)).then_some(())
     });
 }
 
-/// Waits until that node follows some master.
-pub(crate) fn follows(node: &Node) {
+/// Waits until `node` follows a master.
+pub(crate) fn await_following(node: &Node) {
     eventually(&format!("{} follows a master", node.name), || {
-        let report = told(node)?;
+        let report = try_status(node)?;
         (report.role.as_str() == "follower" && report.master.is_some()).then_some(())
     });
 }
 
-/// Stops all, and starts them at other addresses, which nobody knows.
+/// Stops all daemons, and restarts them at `addresses`. cluster.yaml keeps the old addresses, so no
+/// node knows where its peers are.
 pub(crate) fn move_all(cluster: &mut Cluster, addresses: &[String]) {
     let names: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
     names.iter().for_each(|name| cluster.stop(name));
+
     for (node, address) in cluster.nodes.iter_mut().zip(addresses) {
-        (node.address, node.listen) = (address.clone(), address.clone());
-        node.settle();
+        node.address.clone_from(address);
+        node.listen.clone_from(address);
+        node.write_node_yaml();
         node.start();
     }
 }

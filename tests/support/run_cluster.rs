@@ -1,6 +1,8 @@
-//! A cluster whose nodes run programs under mastership, with methods for operations and faults.
+//! A test cluster whose nodes run programs with `quorate run`, which runs a program only while its
+//! node is master.
 //!
-//! Each program appends its term to one shared file, which shows what really happened.
+//! Each program repeatedly appends its term to one shared file. The file shows which programs
+//! really ran, and in what order.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -13,9 +15,19 @@ use super::command::{Outcome, QUORATE, Running, run};
 use super::growing_file::whole_lines;
 use super::polling::{child_of, eventually, mentions, pids};
 
-/// What runs under mastership: `plain` ends when asked, `stubborn` ignores it, with a copy that
-/// forked twice into a session of its own, `hopping` forks on and on, with two hundred sleepers,
-/// `scattered` leaves two hundred behind that ignore it, each in a session of its own.
+/// The test program, a shell script that keeps appending its term to the file `$1`. `$2` selects
+/// how hard it is to stop.
+///
+/// `plain` exits on SIGTERM. All other modes ignore SIGTERM.
+///
+/// `stubborn` also starts a copy of itself that double-forks into its own session.
+///
+/// `hopping` starts 200 sleeping children, and a chain of processes that each fork the next one and
+/// exit.
+///
+/// `scattered` starts 200 sleeping processes that ignore SIGTERM, each in its own session.
+///
+/// `loop` and `hop` are the modes of the processes that `stubborn` and `hopping` start.
 const ACTS: &str = r#"
 log=$1
 act() { while :; do echo "$QUORATE_TERM" >> "$log"; sleep 0.02; done; }
@@ -40,29 +52,32 @@ scattered)
 esac
 "#;
 
-/// A cluster whose nodes can run programs under mastership.
+/// A cluster whose nodes can run the test program with `quorate run`.
 pub(crate) struct RunCluster {
     pub(crate) cluster: Cluster,
 }
 
 impl RunCluster {
-    /// That many nodes, one of which acts.
+    /// Starts a cluster of `count` nodes, and waits until one of them is master.
     pub(crate) fn of(count: usize) -> Self {
-        let stage = Self::over(Cluster::of(count));
-        stage.cluster.settles();
-        stage
+        let run_cluster = Self::over(Cluster::of(count));
+        run_cluster.cluster.await_settled();
+        run_cluster
     }
 
+    /// Wraps `cluster`, and writes the test program to its directory.
     pub(crate) fn over(cluster: Cluster) -> Self {
         fs::write(cluster.place().join("acts.sh"), ACTS).unwrap();
         Self { cluster }
     }
 
+    /// Returns the path of the file to which the programs append their terms.
     pub(crate) fn shared(&self) -> PathBuf {
         self.cluster.place().join("shared")
     }
 
-    /// The line that runs `cmd` on that node.
+    /// Returns the wrapper command of `node`, and the command line `quorate run FLAGS -- CMD` for
+    /// that node.
     pub(crate) fn line(
         &self,
         node: &str,
@@ -71,6 +86,7 @@ impl RunCluster {
     ) -> (Vec<String>, Vec<String>) {
         let node = self.cluster.nodes.iter().find(|one| one.name == node).unwrap();
         let text = |path: PathBuf| path.to_str().unwrap().to_owned();
+
         let mut line = vec![QUORATE.to_owned(), "run".to_owned()];
         line.extend(["--config".to_owned(), text(node.home.join("node.yaml"))]);
         line.extend(["--socket".to_owned(), text(node.socket())]);
@@ -80,44 +96,52 @@ impl RunCluster {
         (node.prefix.clone(), line)
     }
 
-    /// Runs to its end.
+    /// Runs `quorate run FLAGS -- CMD` on `node` to completion.
     pub(crate) fn run(&self, node: &str, flags: &[&str], cmd: &[&str]) -> Outcome {
         let (prefix, line) = self.line(node, flags, cmd);
         run(&prefix, line)
     }
 
-    /// Starts `acts.sh MODE` under that node's mastership.
+    /// Starts the test program in `mode` on `node`, with `quorate run` and `flags`.
     pub(crate) fn start(&self, node: &str, flags: &[&str], mode: &str) -> Running {
         let script = self.cluster.place().join("acts.sh");
-        let (script, shared) = (script.to_str().unwrap(), self.shared());
+        let script = script.to_str().unwrap();
+        let shared = self.shared();
         let cmd = ["sh", script, shared.to_str().unwrap(), mode];
+
         let (prefix, line) = self.line(node, flags, &cmd);
         let log = File::create(self.cluster.place().join(format!("{node}.run"))).unwrap();
         Running::start(&prefix, line, log)
     }
 
-    /// The terms in which something acted, in the order in which it did.
+    /// Returns the terms that the programs have written to the shared file, in the order of
+    /// writing.
     pub(crate) fn terms(&self) -> Vec<u64> {
         let text = whole_lines(self.shared()).unwrap_or_default();
         text.lines().filter_map(|line| line.parse().ok()).collect()
     }
 
-    /// Waits until something acts in a term after `term`; gives that term.
-    pub(crate) fn acts_after(&self, term: u64) -> u64 {
-        eventually("something acts in a later term", || {
+    /// Waits until a program runs in a term later than `term`, and returns that term.
+    pub(crate) fn await_term_after(&self, term: u64) -> u64 {
+        eventually("a program runs in a later term", || {
             self.terms().last().copied().filter(|last| *last > term)
         })
     }
 
-    /// That once anybody acted in a term, nobody acted in an earlier one.
-    pub(crate) fn never_overlapped(&self) {
+    /// Asserts that no program of an earlier term wrote to the shared file after a program of a
+    /// later term.
+    pub(crate) fn assert_no_overlap(&self) {
         let terms = self.terms();
-        let back = terms.windows(2).find(|pair| pair[0] > pair[1]);
-        assert!(back.is_none(), "an earlier term acted after a later one: {back:?} in {terms:?}");
+        let inversion = terms.windows(2).find(|pair| pair[0] > pair[1]);
+        assert!(
+            inversion.is_none(),
+            "an earlier term acted after a later one: {inversion:?} in {terms:?}"
+        );
     }
 
-    /// The processes of CMD that live, by the environment they were given.
-    pub(crate) fn living(&self) -> BTreeSet<i32> {
+    /// Returns the ids of the running programs and their descendants, without their supervisors.
+    /// They are recognized by `QUORATE_SOCKET` in their environment.
+    pub(crate) fn running_pids(&self) -> BTreeSet<i32> {
         let mark = format!("QUORATE_SOCKET={}", self.cluster.place().display());
         let ours = |pid: &i32| {
             mentions(*pid, "environ", &mark) && !mentions(*pid, "cmdline", "run-keeper")
@@ -125,24 +149,32 @@ impl RunCluster {
         pids().filter(ours).collect()
     }
 
-    pub(crate) fn all_die(&self) {
-        eventually("nothing of it lives", || self.living().is_empty().then_some(()));
+    /// Waits until all programs and their descendants have exited.
+    pub(crate) fn await_all_exited(&self) {
+        eventually("all program processes have exited", || {
+            self.running_pids().is_empty().then_some(())
+        });
     }
 
-    /// Runs a stubborn program on every node, breaks mastership, and sees it succeeded.
-    pub(crate) fn succeeds_after(mut self, breaks: impl FnOnce(&mut Cluster, &str)) {
+    /// Runs the `stubborn` test program on every node, and calls `breaks` with the master's name to
+    /// inject a fault. Asserts that a program then runs in a later term, without overlapping the
+    /// old one.
+    pub(crate) fn assert_fails_over_after(mut self, breaks: impl FnOnce(&mut Cluster, &str)) {
         let names: Vec<_> = self.cluster.nodes.iter().map(|node| node.name.clone()).collect();
-        let (master, _) = self.cluster.settles();
+        let (master, _) = self.cluster.await_settled();
         let _runs: Vec<_> =
             names.iter().map(|name| self.start(name, &["--restart"], "stubborn")).collect();
-        let term = self.acts_after(0);
+        let term = self.await_term_after(0);
+
         breaks(&mut self.cluster, &master);
-        assert!(self.acts_after(term) > term);
-        self.never_overlapped();
+
+        assert!(self.await_term_after(term) > term);
+        self.assert_no_overlap();
     }
 }
 
-/// The keepers whose parent is that process.
-pub(crate) fn keeper_of(front: Pid) -> Pid {
-    child_of(front, "run-keeper")
+/// Returns the id of the supervisor process (`run-keeper`) that is a child of the `quorate run`
+/// process `client`.
+pub(crate) fn keeper_of(client: Pid) -> Pid {
+    child_of(client, "run-keeper")
 }

@@ -5,10 +5,11 @@ use std::sync::OnceLock;
 
 pub(crate) use test_common::schema::{Validator, schema};
 
-/// The page that says which output is which definition.
+/// The manual page with the table that maps each JSON output to its schema definition.
 pub(crate) const PAGE: &str = "contrib/doc/http.md";
 
-/// What is asked, in words, and the definition of what comes: the rows under "JSON outputs".
+/// Returns the rows of the table "JSON outputs" in `PAGE`. Each row has the words of a command or
+/// HTTP request, and the name of the schema definition of its output.
 pub(crate) fn rows() -> &'static [(Vec<String>, String)] {
     static ROWS: OnceLock<Vec<(Vec<String>, String)>> = OnceLock::new();
     ROWS.get_or_init(|| {
@@ -16,63 +17,84 @@ pub(crate) fn rows() -> &'static [(Vec<String>, String)] {
         let page = std::fs::read_to_string(page).expect("the page is there");
         let (_, rest) = page.split_once("\n### JSON outputs\n").expect("the section is there");
         let section = rest.lines().take_while(|line| !line.starts_with('#'));
-        let row = |line: &str| {
-            let (asked, told) = line.strip_prefix("| `")?.split_once("` | ")?;
-            let definition = told.split('`').nth(1)?.to_owned();
-            let asked = asked.strip_prefix("quorate ").unwrap_or(asked);
-            let words = asked.split(' ').filter(|word| !["--json", "…"].contains(word));
-            Some((regular(&words.collect::<Vec<_>>()), definition))
-        };
-        section.filter_map(row).collect()
+
+        section.filter_map(parse_row).collect()
     })
 }
 
-/// `words` with the regular name of their command. `NOUN show` has the JSON of `NOUN list`.
+/// Parses a line of the table "JSON outputs". The first cell has the command or request, and the
+/// first code span after it names the definition. Returns `None` for any other line.
+fn parse_row(line: &str) -> Option<(Vec<String>, String)> {
+    let (request, description) = line.strip_prefix("| `")?.split_once("` | ")?;
+    let definition = description.split('`').nth(1)?.to_owned();
+
+    let request = request.strip_prefix("quorate ").unwrap_or(request);
+    let words = request.split(' ').filter(|word| !["--json", "…"].contains(word));
+    Some((regular(&words.collect::<Vec<_>>()), definition))
+}
+
+/// Returns the canonical form of the command line `words`. An alias is replaced by the command's
+/// regular name, and `--now` is dropped. A `show` command, such as `node show`, becomes the
+/// matching `list` command, because both print the same JSON.
 pub(crate) fn regular(words: &[&str]) -> Vec<String> {
     use quorate_cli::alias::{NOUNS, resolve};
 
     let arguments: Vec<_> = words.iter().map(std::ffi::OsString::from).collect();
-    let (name, count) = resolve(&arguments).map(|it| (it.name, it.words)).unwrap_or_default();
-    let noun = name.strip_suffix(" show").filter(|noun| NOUNS.contains(noun));
-    let name = noun.map_or(name.clone(), |noun| format!("{noun} list"));
-    let rest = words[count..].iter().copied().filter(|word| *word != "--now");
+    // Resolve aliases. `name` is the command's canonical name, and `name_len` is the number of
+    // words that the input uses for it. `name` is empty if the input has only flags.
+    let (name, name_len) = resolve(&arguments).map(|it| (it.name, it.words)).unwrap_or_default();
+    let name = match name.strip_suffix(" show") {
+        Some(noun) if NOUNS.contains(&noun) => format!("{noun} list"),
+        _ => name.clone(),
+    };
+
+    let rest = words[name_len..].iter().copied().filter(|word| *word != "--now");
     name.split_whitespace().chain(rest).map(str::to_owned).collect()
 }
 
-/// The definition of what comes for `asked`: that of the row with the most words of it.
+/// Returns the name of the schema definition for the output of the command or request `asked`. If
+/// several rows of the table match, the row with the most words wins.
 pub(crate) fn definition(asked: &[&str]) -> Option<&'static str> {
     let asked = regular(asked);
-    let asked: Vec<&str> = asked.iter().map(String::as_str).collect();
-    let is_flag = |word: &&&str| word.starts_with("--");
-    let given: Vec<&str> = asked.iter().filter(|word| !is_flag(word)).copied().collect();
-    let stands_for_any = |word: &str| word.chars().all(|letter| letter.is_ascii_uppercase());
-    let fits = |words: &[String]| {
-        let (flags, plain): (Vec<&str>, Vec<&str>) =
-            words.iter().map(String::as_str).partition(|word| word.starts_with("--"));
-        let is_same = |(word, given): (&&str, &&str)| {
-            word == given || (stands_for_any(word) && *word != "GET")
-        };
-        plain.len() <= given.len()
-            && plain.iter().zip(&given).all(is_same)
-            && flags.iter().all(|flag| asked.contains(flag))
-    };
-    let fitting = rows().iter().filter(|(words, _)| fits(words));
+    let fitting = rows().iter().filter(|(words, _)| row_matches(words, &asked));
     fitting.max_by_key(|(words, _)| words.len()).map(|(_, definition)| definition.as_str())
 }
 
-/// Validates the output for `asked`, one value a line.
-pub(crate) fn validate_lines(validator: &mut Validator<'_>, asked: &[&str], told: &str) {
+/// Returns whether a row of the manual's table of JSON outputs describes the command or request
+/// `asked`. `row` holds the words of the row's command.
+///
+/// Each flag in `row` must occur somewhere in `asked`. Apart from flags, `asked` must begin with
+/// the words in `row`.
+fn row_matches(row: &[String], asked: &[String]) -> bool {
+    let is_flag = |word: &&String| word.starts_with("--");
+    let (row_flags, row_words): (Vec<&String>, Vec<&String>) = row.iter().partition(is_flag);
+    let asked_words: Vec<&String> = asked.iter().filter(|word| !is_flag(word)).collect();
+
+    row_words.len() <= asked_words.len()
+        && row_words.iter().zip(&asked_words).all(|(own, word)| own == word || is_placeholder(own))
+        && row_flags.into_iter().all(|flag| asked.contains(flag))
+}
+
+/// Returns whether `word` in a table row is a placeholder that matches any argument. Placeholders
+/// are in upper case, like `FILE`. The HTTP method `GET` is not one.
+fn is_placeholder(word: &str) -> bool {
+    word != "GET" && word.chars().all(|letter| letter.is_ascii_uppercase())
+}
+
+/// Validates `output`, which has one JSON value per line, against the schema definition for the
+/// command or request `asked`.
+pub(crate) fn validate_lines(validator: &mut Validator<'_>, asked: &[&str], output: &str) {
     let definition = definition(asked).unwrap_or_else(|| panic!("{PAGE} has no row of {asked:?}"));
-    for line in told.lines() {
+    for line in output.lines() {
         let value = serde_json::from_str(line).unwrap_or_else(|why| panic!("{why}: {line}"));
         validator.validate(definition, &value);
     }
 }
 
-/// That what came for `asked` is what the schema describes.
+/// Asserts that `output` matches the schema definition for the command or request `asked`.
 #[track_caller]
-pub(crate) fn assert_described(asked: &[&str], told: &str) {
+pub(crate) fn assert_described(asked: &[&str], output: &str) {
     let mut validator = Validator::by(schema());
-    validate_lines(&mut validator, asked, told);
-    assert!(validator.wrong.is_empty(), "{asked:?}: {:#?}\n{told}", validator.wrong);
+    validate_lines(&mut validator, asked, output);
+    assert!(validator.wrong.is_empty(), "{asked:?}: {:#?}\n{output}", validator.wrong);
 }

@@ -1,4 +1,5 @@
-//! A cluster with services, whose steps note what they do.
+//! A test cluster with services. The start and stop commands of the services log their runs to one
+//! shared file.
 
 use std::fs;
 use std::path::PathBuf;
@@ -15,11 +16,21 @@ use super::growing_file::whole_lines;
 use super::node::Node;
 use super::polling::eventually;
 
-/// Long enough for the lifetime of an address, and for a busy machine.
+/// The `timing` of the cluster. The timeouts are long enough for a busy test machine. A service's
+/// IP address expires with the master's lease, so the lease must also be long enough for such an
+/// address.
 pub(crate) const TIMING: &str = "{heartbeat: 250ms, dead_after: 6s, stop: 2s}";
 
-/// Every step: `step NAME` notes its event, and fails while the file `fail-NODE-NAME-EVENT` exists.
-/// With `stay` it is a command.
+/// The script behind every step of the test services.
+///
+/// `step NAME` appends the line `NODE NAME EVENT [KIND]` to the file `steps`. `KIND` is the kind of
+/// stop, such as `planned`, and is empty for other events. Health checks and position queries are
+/// not logged.
+///
+/// The script fails while the file `fail-NODE-NAME-EVENT` exists, and hangs while the file
+/// `slow-NAME-KIND` exists.
+///
+/// `step NAME stay` keeps running until SIGTERM, so it can serve as a long-running `command`.
 pub(crate) const STEP: &str = r#"#!/bin/sh
 cd PLACE
 note() { echo "$QUORATE_NODE $1" >> steps; }
@@ -34,57 +45,67 @@ note "$1 $QUORATE_EVENT${QUORATE_STOP:+ $QUORATE_STOP}"
 while [ "${2:-}" = stay ] || [ -e "slow-$1-${QUORATE_STOP:-}" ]; do sleep 0.05; done
 "#;
 
-/// A service with one step.
+/// The definition of a service with a single step, named `a`.
 pub(crate) const ONE: &str = "run: {start: [STEP, a], stop: [STEP, a], check: [STEP, a]}\n";
 
-/// What the nodes report against a service.
+/// Returns the problems that the nodes report for `service`, at most one per node. `NeverLeads`,
+/// which means that a node can never become master, is not counted as a problem.
 pub(crate) fn problems(service: &ServiceReport) -> Vec<String> {
-    let of_node = |node: &ServiceNodeReport| {
-        let obstacle =
-            node.obstacle.as_ref().filter(|_| node.problem != Some(ServiceProblem::NeverLeads));
+    let problem_of = |node: &ServiceNodeReport| {
+        let never_leads = node.problem == Some(ServiceProblem::NeverLeads);
+        let obstacle = if never_leads { None } else { node.obstacle.as_ref() };
         let differs = node.differs.then(|| "its definition differs".to_owned());
+        // If the node has several problems, report only the first in this order.
         node.mistake.as_ref().or(obstacle).or(node.failure.as_ref()).cloned().or(differs)
     };
-    service.nodes.iter().filter_map(of_node).collect()
+    service.nodes.iter().filter_map(problem_of).collect()
 }
 
+/// Returns whether `service` is running, and no node reports a problem with it.
 fn is_ready(service: &ServiceReport) -> bool {
     service.state == ServiceState::Running && problems(service).is_empty()
 }
 
-/// Three nodes, and a script for their steps.
+/// A cluster of three nodes, together with the script that serves as the start, stop and check
+/// command of its services.
 pub(crate) struct ServiceCluster {
     pub(crate) cluster: Cluster,
 }
 
 impl ServiceCluster {
+    /// Initializes three nodes and writes the step script, without starting the daemons.
     pub(crate) fn new() -> Self {
         Self::of(Cluster::timed(3, TIMING))
     }
 
+    /// Wraps `cluster`, and writes the step script to its directory.
     pub(crate) fn of(cluster: Cluster) -> Self {
-        let scene = Self { cluster };
+        let services = Self { cluster };
         fs::write(
-            scene.file("step"),
-            STEP.replace("PLACE", scene.cluster.place().to_str().unwrap()),
+            services.file("step"),
+            STEP.replace("PLACE", services.cluster.place().to_str().unwrap()),
         )
         .unwrap();
-        make_executable(scene.file("step"));
-        scene
+        make_executable(services.file("step"));
+        services
     }
 
-    /// Gives every node the service `web`, starts them, and returns the one that runs it.
+    /// Defines the service `web` as `text` on every node, and starts the cluster. Waits until the
+    /// service runs, and returns the index of its node.
     pub(crate) fn start(&mut self, text: &str) -> usize {
         (0..3).for_each(|index| self.define(index, "web", text));
         self.cluster.start();
-        self.cluster.settles();
-        // A node may still have an earlier record, in which a service runner is starting.
+        self.cluster.await_settled();
+
+        // Wait until nodes 1 and 2 report that the service is ready. `await_ready` asks only node
+        // 0, and the reports of the others may lag behind.
         for index in 1..3 {
             self.until(index, "web runs, and every node is ready", is_ready);
         }
         self.await_ready()
     }
 
+    /// Returns the path of the file `name` in the cluster's directory.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.cluster.place().join(name)
     }
@@ -97,7 +118,8 @@ impl ServiceCluster {
         &self.node(index).name
     }
 
-    /// `STEP` in the text stands for the script.
+    /// Writes `text` as the definition of `service` on the node `index`. `STEP` in the text is
+    /// replaced by the path of the step script.
     pub(crate) fn define(&self, index: usize, service: &str, text: &str) {
         let directory = self.node(index).home.join("services");
         fs::create_dir_all(&directory).unwrap();
@@ -105,34 +127,42 @@ impl ServiceCluster {
         fs::write(directory.join(format!("{service}.yaml")), text).unwrap();
     }
 
+    /// Returns the status report of the node `index`, or `None` if its daemon is not running.
     pub(crate) fn status(&self, index: usize) -> Option<StatusReport> {
         serde_json::from_str(&self.node(index).ask(&["status", "--json"]).stdout).ok()
     }
 
-    /// Waits until that node reports `web` as `is_so` wants it.
+    /// Waits until the node `index` reports a state of the service `web` that satisfies
+    /// `condition`, and returns that report.
     pub(crate) fn until(
         &self,
         index: usize,
         what: &str,
-        is_so: impl Fn(&ServiceReport) -> bool,
+        condition: impl Fn(&ServiceReport) -> bool,
     ) -> ServiceReport {
         eventually(what, || {
-            self.status(index)?.services.into_iter().find(|it| it.name == "web" && is_so(it))
+            self.status(index)?.services.into_iter().find(|it| it.name == "web" && condition(it))
         })
     }
 
-    /// Waits until `web` runs and all nodes could take over. Returns where it runs.
+    /// Waits until `web` runs and all nodes could take it over. Returns the index of the node that
+    /// runs it.
     pub(crate) fn await_ready(&self) -> usize {
         let node = self.until(0, "web runs, and every node is ready", is_ready).node.unwrap();
         self.cluster.nodes.iter().position(|it| it.name == node).unwrap()
     }
 
-    /// What the steps have noted since the last call, with A for the node `a` and B for all others.
+    /// Waits until the steps have logged at least `count` lines since the last call, then returns
+    /// the lines and clears the log.
+    ///
+    /// The name of the node with the index `a` is replaced by `A`, and all other node names by `B`.
+    /// A test can thus expect the same lines whichever node is master.
     pub(crate) fn take_steps(&self, a: usize, count: usize) -> Vec<String> {
         let text = eventually("the steps have run", || {
             whole_lines(self.file("steps")).ok().filter(|text| text.lines().count() >= count)
         });
         fs::write(self.file("steps"), "").unwrap();
+
         let short = |line: &str| {
             let (node, rest) = line.split_once(' ').unwrap();
             format!("{} {rest}", if node == self.name(a) { "A" } else { "B" })
@@ -140,31 +170,44 @@ impl ServiceCluster {
         text.lines().map(short).collect()
     }
 
+    /// Creates the empty file `file`, which tells the services' test script how to behave. For
+    /// example, `fail-NODE-NAME-EVENT` makes it fail.
     pub(crate) fn order(&self, file: &str) {
         fs::write(self.file(file), "").unwrap();
     }
 
-    /// Kills the daemon and all its descendants at once.
+    /// Kills the daemon of the node `index` and all its descendants, without letting any of them
+    /// react.
     pub(crate) fn kill_everything(&mut self, index: usize) {
-        let (mut all, mut done) = (vec![self.node(index).pid()], 0);
-        while let Some(&pid) = all.get(done) {
+        // Walk the process tree. Each process is stopped first, so that it cannot fork.
+        let mut all = vec![self.node(index).pid()];
+        let mut visited = 0;
+        while let Some(&pid) = all.get(visited) {
             kill_process(pid, Signal::STOP).ok();
-            let tasks = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero()))
-                .into_iter()
-                .flatten()
-                .flatten();
-            let lists: Vec<_> = tasks
-                .filter_map(|task| fs::read_to_string(task.path().join("children")).ok())
-                .collect();
-            all.extend(
-                lists.join(" ").split_whitespace().filter_map(|it| Pid::from_raw(it.parse().ok()?)),
-            );
-            done += 1;
+            all.extend(children_of(pid));
+            visited += 1;
         }
+
+        // Kill the descendants first, deepest first. `all[0]` is the daemon itself, which `crash`
+        // kills.
         for pid in all[1..].iter().rev() {
             kill_process(*pid, Signal::KILL).ok();
         }
         let name = self.name(index).to_owned();
         self.cluster.crash(&name);
     }
+}
+
+/// Returns the child processes of all threads of `pid`. The list is empty if `pid` has exited.
+fn children_of(pid: Pid) -> Vec<Pid> {
+    let Ok(threads) = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero())) else {
+        return Vec::new();
+    };
+
+    let mut children = Vec::new();
+    for thread in threads.flatten() {
+        let list = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+        children.extend(list.split_whitespace().filter_map(|it| Pid::from_raw(it.parse().ok()?)));
+    }
+    children
 }

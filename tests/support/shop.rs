@@ -1,4 +1,5 @@
-//! A monitored web shop, and the webhook that gets the alerts about it.
+//! A stub server that plays both a monitored web shop and the webhook that receives the alerts
+//! about that shop.
 
 use std::fs;
 use std::sync::{Arc, Mutex};
@@ -11,7 +12,7 @@ use super::polling::eventually;
 use super::rejoining::stored;
 use super::stub_server::{Request, SILENCE, StubServer, response};
 
-/// A web shop, and the webhook that is told about it.
+/// A stub server that responds to health checks as a web shop, and records alerts as a webhook.
 pub(crate) struct Shop {
     pub(crate) url: String,
     pub(crate) state: Arc<Mutex<ShopState>>,
@@ -20,35 +21,43 @@ pub(crate) struct Shop {
 
 #[derive(Default)]
 pub(crate) struct ShopState {
+    /// Whether health checks get the status 503 instead of 200.
     pub(crate) is_down: bool,
-    /// Whether the next message stays unanswered.
+    /// If true, the webhook receives the next alert but sends no response.
     pub(crate) holds: bool,
-    /// Each with its `webhook-id`.
+    /// The alerts received so far, each as its `webhook-id` header and its JSON body.
     pub(crate) messages: Vec<(String, Value)>,
 }
 
 impl Shop {
-    /// Starts to serve, and adds check and contact to the cluster of `node`. Waits until every node
-    /// that can probe has reached the shop, since a node has no vote before that.
+    /// Starts the server, and adds a check of the shop and the webhook contact to the cluster of
+    /// `node`.
+    ///
+    /// Waits until every node that can probe the shop has reached it once, because a node cannot
+    /// vote on a check before that.
     pub(crate) fn watched_by(node: &Node) -> Self {
-        let shop = Self::told_by(node, |url| {
+        let shop = Self::with_webhook(node, |url| {
             format!("checks:\n  - {{name: läden, http: \"{url}/\", every: 1s, confirm: 200ms}}\n")
         });
+
         let probed = node.ask(&["check", "läden", "--now", "--json"]).stdout;
         let probed: Value = serde_json::from_str(&probed).unwrap();
         let probes = probed["probes"].as_array().unwrap();
-        let able = probes.iter().filter(|probe| probe["outcome"] == "up").count();
-        await_votes(node, able);
+        let successful = probes.iter().filter(|probe| probe["outcome"] == "up").count();
+        await_votes(node, successful);
         shop
     }
 
-    /// Starts to serve, and adds the contact and what `lines` makes of the shop's URL.
-    pub(crate) fn told_by(node: &Node, lines: impl FnOnce(&str) -> String) -> Self {
+    /// Starts the server, and adds the webhook contact to the cluster of `node`. `lines` takes the
+    /// shop's URL and returns further lines for cluster.yaml.
+    pub(crate) fn with_webhook(node: &Node, lines: impl FnOnce(&str) -> String) -> Self {
         let state = Arc::<Mutex<ShopState>>::default();
         let shared = Arc::clone(&state);
         let server = StubServer::http(move |request| shared.lock().unwrap().answer(request));
         let shop = Self { url: server.at("URL"), state, _server: server };
-        let (url, lines) = (&shop.url, lines(&shop.url));
+
+        let url = &shop.url;
+        let lines = lines(url);
         edit(node, |text| {
             format!(
                 "{text}{lines}contacts:\n  - {{name: hook, webhook: \"{url}/hook\"}}\n\
@@ -62,50 +71,64 @@ impl Shop {
         self.state.lock().unwrap().is_down = is_down;
     }
 
-    /// Waits for as many messages, which have to be these, about one incident.
-    pub(crate) fn is_told(&self, states: &[&str]) -> Vec<(String, Value)> {
-        let messages = eventually(&format!("the webhook is told {states:?}"), || {
+    /// Waits until the webhook has received as many alerts as `states` has entries, and returns
+    /// them. Asserts that the alerts have exactly these states, and all concern the same incident.
+    pub(crate) fn await_alerts(&self, states: &[&str]) -> Vec<(String, Value)> {
+        let messages = eventually(&format!("the webhook receives {states:?}"), || {
             let messages = self.state.lock().unwrap().messages.clone();
             (messages.len() >= states.len()).then_some(messages)
         });
-        let told: Vec<_> = messages.iter().map(|(_, it)| it["state"].as_str().unwrap()).collect();
-        assert_eq!(told, states);
-        assert!(messages.iter().all(|(_, it)| it["incident"] == messages[0].1["incident"]));
+
+        let bodies: Vec<&Value> = messages.iter().map(|(_, body)| body).collect();
+        let received: Vec<_> = bodies.iter().map(|body| body["state"].as_str().unwrap()).collect();
+        assert_eq!(received, states);
+        assert!(bodies.iter().all(|body| body["incident"] == bodies[0]["incident"]));
         messages
     }
 }
 
 impl ShopState {
+    /// Responds to `request`. A request with a `webhook-id` header is an alert, and any other is a
+    /// health check.
     fn answer(&mut self, request: &Request) -> String {
         let id = request.header("webhook-id");
         if id.is_empty() {
             return response(if self.is_down { 503 } else { 200 }, "", "");
         }
+
         self.messages.push((id.to_owned(), request.json()));
         if std::mem::take(&mut self.holds) { SILENCE.to_owned() } else { response(200, "", "") }
     }
 }
 
+/// Edits cluster.yaml with `change`, by running `quorate show` and `quorate apply` on `node`. Waits
+/// until the edit is committed.
 pub(crate) fn edit(node: &Node, change: impl FnOnce(&str) -> String) {
     let file = node.home.join("next.yaml");
     fs::write(&file, change(&node.ask(&["show"]).printed())).unwrap();
     node.ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
 }
 
-/// Waits until the state file of `node` says that `count` nodes have reached every target.
+/// Waits until the state file of `node` shows that each monitored target has been reached by at
+/// least `count` nodes. A node can vote on whether a target is down only after it has reached that
+/// target once.
 pub(crate) fn await_votes(node: &Node, count: usize) {
-    eventually("the nodes have their votes", || {
+    eventually("enough nodes have reached every target", || {
+        // The monitoring record is replicated as an attachment of the committed cluster.yaml.
         let record = decode_record(stored(node)?.committed.attached()).unwrap();
-        let targets = record.states.values().filter_map(|it| it.reach.as_ref());
-        (targets.map(|it| it.nodes.len()).min()? >= count).then_some(())
+        let reaches = record.states.values().filter_map(|state| state.reach.as_ref());
+        let fewest_nodes = reaches.map(|reach| reach.nodes.len()).min()?;
+        (fewest_nodes >= count).then_some(())
     });
 }
 
-/// Waits until the state file of `node` says that the beginning of an incident was delivered.
-pub(crate) fn has_recorded_delivery(node: &Node) {
-    eventually("the delivery is on that disk", || {
+/// Waits until the state file of `node` shows that the first incident's alert was delivered.
+pub(crate) fn await_recorded_delivery(node: &Node) {
+    eventually("the state file records the delivery", || {
         let state = stored(node)?;
         let record = decode_record(state.committed.attached()).unwrap();
+        // `told` is the last notice that was delivered to the contact. It is `None` until the first
+        // delivery, and `eventually` retries on `None`.
         record.incidents.first()?.recipients.first()?.told
     });
 }

@@ -1,4 +1,5 @@
-//! Finds the files to check, and separates code from comments and strings.
+//! Lists the repository's files for the tests that check them, and separates Rust code from its
+//! comments and strings.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,25 +8,24 @@ pub(crate) use test_common::root;
 
 /// One file of the repository.
 pub(crate) struct Source {
-    /// Relative to the repository, with forward slashes.
+    /// The path of the file, relative to the root of the repository, with forward slashes.
     pub(crate) path: String,
-    /// Its text.
     pub(crate) text: String,
 }
 
 impl Source {
-    /// The text with comments and the insides of strings blanked out, line by line as before.
+    /// Returns the text with comments and literals replaced by spaces. Line numbers are preserved.
     pub(crate) fn code(&self) -> String {
         code_of(&self.text)
     }
 }
 
-/// The Rust files of the program below `folder`, without its unit tests, ordered by path.
+/// Returns the Rust files below `folder`, except those of unit tests, sorted by path.
 pub(crate) fn program_files(folder: &str) -> Vec<Source> {
     rust_files(folder).into_iter().filter(|source| !source.path.contains("/tests/")).collect()
 }
 
-/// The Rust files of all tests: those in the crates, and those below `tests`.
+/// Returns the Rust files of all tests: the unit tests in the crates, and everything below `tests`.
 pub(crate) fn test_files() -> Vec<Source> {
     let in_crates = rust_files("src").into_iter().filter(|source| source.path.contains("/tests/"));
     in_crates.chain(rust_files("tests")).collect()
@@ -35,7 +35,8 @@ fn rust_files(folder: &str) -> Vec<Source> {
     all_files(folder).into_iter().filter(|source| source.path.ends_with(".rs")).collect()
 }
 
-/// Every text file below `folder` but what is built or belongs to git.
+/// Returns every text file below `folder`, sorted by path. The directories `target` and `.git` are
+/// skipped.
 pub(crate) fn all_files(folder: &str) -> Vec<Source> {
     let root = root();
     let mut found = Vec::new();
@@ -44,6 +45,7 @@ pub(crate) fn all_files(folder: &str) -> Vec<Source> {
     found.into_iter().filter_map(|path| read(&root, &path)).collect()
 }
 
+/// Appends the paths of all files below `folder` to `found`.
 fn visit(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("the folder is part of the repository") {
         let entry = entry.expect("a listed entry can be read");
@@ -51,6 +53,7 @@ fn visit(folder: &Path, found: &mut Vec<PathBuf>) {
         if name == "target" || name == ".git" {
             continue;
         }
+
         if entry.file_type().expect("a listed entry has a type").is_dir() {
             visit(&entry.path(), found);
         } else {
@@ -59,18 +62,21 @@ fn visit(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// A file that is not text is nobody's business here.
+/// Reads the file at `path`. Returns `None` if it is unreadable or not UTF-8, because only text
+/// files are checked.
 fn read(root: &Path, path: &Path) -> Option<Source> {
     let text = fs::read_to_string(path).ok()?;
     let path = path.strip_prefix(root).expect("it was found below the root");
     Some(Source { path: path.to_string_lossy().into_owned(), text })
 }
 
-/// The strings of Rust code as they are said: lines that are folded in the source are one.
+/// Returns the contents of the string literals in the Rust code `text`, except raw strings. Lines
+/// that are continued with a backslash are joined.
 pub(crate) fn strings_of(text: &str) -> Vec<String> {
     let mut strings = Vec::new();
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
+        // Advance over a whole comment or literal, or else over one character.
         let skipped = skipped_bytes(rest).max(first.len_utf8());
         if first == '"' {
             let inside = &rest[1..skipped];
@@ -81,14 +87,18 @@ pub(crate) fn strings_of(text: &str) -> Vec<String> {
     strings
 }
 
+/// Joins the continued lines in the content of a string literal, and resolves the escapes for
+/// newlines and double quotes.
 fn unfolded(string: &str) -> String {
+    // A backslash at the end of a line also removes the indentation of the next line.
     let mut pieces = string.split("\\\n").map(str::to_owned);
     let first = pieces.next().unwrap_or_default();
     let folded = pieces.fold(first, |text, piece| text + piece.trim_start());
     folded.replace("\\n", "\n").replace("\\\"", "\"")
 }
 
-/// Blanks comments, strings and character literals; every line keeps its number.
+/// Returns the Rust code `text` with comments, strings and character literals replaced by spaces.
+/// Line numbers are preserved.
 pub(crate) fn code_of(text: &str) -> String {
     let mut code = String::with_capacity(text.len());
     let mut rest = text;
@@ -105,7 +115,8 @@ pub(crate) fn code_of(text: &str) -> String {
     code
 }
 
-/// How many bytes at the start of `rest` are a comment, a string or a character literal.
+/// Returns the length in bytes of the comment, string or character literal at the start of `rest`,
+/// or 0 if `rest` starts with none of these.
 fn skipped_bytes(rest: &str) -> usize {
     if rest.starts_with("//") {
         return rest.find('\n').unwrap_or(rest.len());
@@ -113,14 +124,17 @@ fn skipped_bytes(rest: &str) -> usize {
     if rest.starts_with("/*") {
         return rest.find("*/").map_or(rest.len(), |end| end + 2);
     }
+
     if rest.starts_with("r\"") || rest.starts_with("r#") {
         return raw_string_bytes(rest);
     }
     if let Some(inside) = rest.strip_prefix('"') {
         return 1 + quoted_bytes(inside, '"');
     }
+
     match rest.strip_prefix('\'') {
-        // A lifetime has no closing quote right after its first character.
+        // Distinguish a character literal from a lifetime: a literal starts with an escape, or has
+        // a closing quote after one character.
         Some(inside) if inside.starts_with('\\') || inside.chars().nth(1) == Some('\'') => {
             1 + quoted_bytes(inside, '\'')
         }
@@ -128,7 +142,8 @@ fn skipped_bytes(rest: &str) -> usize {
     }
 }
 
-/// Bytes up to and with the closing `quote`, minding backslashes.
+/// Returns the number of bytes in `inside` up to and including the first `quote` that is not
+/// escaped by a backslash.
 fn quoted_bytes(inside: &str, quote: char) -> usize {
     let mut escaped = false;
     for (at, c) in inside.char_indices() {
@@ -140,12 +155,16 @@ fn quoted_bytes(inside: &str, quote: char) -> usize {
     inside.len()
 }
 
+/// Returns the length in bytes of the raw string at the start of `rest`, or 0 if `rest` starts with
+/// a raw identifier.
 fn raw_string_bytes(rest: &str) -> usize {
     let hashes = rest[1..].chars().take_while(|c| *c == '#').count();
     if !rest[1 + hashes..].starts_with('"') {
         return 0; // a raw identifier
     }
+
+    // The string opens with `r`, the hashes and a quote. It closes with a quote and as many hashes.
     let close = format!("\"{}", "#".repeat(hashes));
-    let body = 2 + hashes;
-    rest[body..].find(&close).map_or(rest.len(), |end| body + end + close.len())
+    let body_start = 2 + hashes;
+    rest[body_start..].find(&close).map_or(rest.len(), |end| body_start + end + close.len())
 }

@@ -1,4 +1,5 @@
-//! What the documents and the workflows say about building.
+//! Checks that the documentation, the CI workflows and Cargo.toml agree on the Rust versions and
+//! the build targets.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +8,8 @@ use regex_lite::Regex;
 
 use super::source::root;
 
-/// The values of the group of `pattern` in `files`. Each file must have one.
+/// Returns the distinct values of the first capture group of `pattern` in `files`. Asserts that
+/// each file has at least one match.
 fn values(pattern: &str, files: &[&str]) -> BTreeSet<String> {
     let pattern = Regex::new(pattern).unwrap();
     let mut values = BTreeSet::new();
@@ -20,7 +22,7 @@ fn values(pattern: &str, files: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_documents_name_the_oldest_rust_of_the_manifest() {
+fn the_documentation_names_the_minimum_rust_version_from_cargo_toml() {
     let pages = ["README.md", ".github/CONTRIBUTING.md", "contrib/doc/internals/build.md"];
     let named = values(r"Rust ([0-9.]+) or later", &pages);
     assert_eq!(Vec::from_iter(named), [env!("CARGO_PKG_RUST_VERSION")]);

@@ -1,4 +1,4 @@
-//! Checks every command line in the documents with the program's own parser.
+//! Checks every `quorate` command line in the documentation with the program's own parser.
 
 use std::ffi::OsString;
 
@@ -8,12 +8,13 @@ use quorate_cli::parse;
 use super::pages::{self, Page, Piece, code_in, typed};
 use super::shell::calls;
 
-/// What is left out of a line; what stands before it is looked at all the same.
+/// Marks the omitted rest of a command line in the documentation. The words before the mark are
+/// still checked.
 const ELISION: &str = "…";
 
-/// What stands for something that the parser looks at. Every other such word, as NODE or FILE, is
-/// good as it is.
-const STAND_INS: [(&str, &str); 9] = [
+/// Sample values for the placeholders whose values the parser validates. Other placeholders, such
+/// as NODE or FILE, are valid arguments as they are.
+const PLACEHOLDER_VALUES: [(&str, &str); 9] = [
     ("CODE", "alarm-stall"),
     ("COMMAND", "status"),
     ("INVITE", "0123abcd"),
@@ -28,77 +29,109 @@ const STAND_INS: [(&str, &str); 9] = [
     ("TIME", "1m"),
 ];
 
-/// Languages of blocks in which nobody types.
-const NOT_TYPED: [&str; 6] = ["log", "python", "rust", "sql", "text", "yaml"];
+/// The languages of code blocks that contain no shell commands.
+const NON_SHELL_LANGUAGES: [&str; 6] = ["log", "python", "rust", "sql", "text", "yaml"];
 
 #[test]
-fn every_command_in_the_documents_is_one_that_the_program_understands() {
-    let mut wrong = Vec::new();
+fn the_parser_accepts_every_command_in_the_documentation() {
+    let mut errors = Vec::new();
     let mut count = 0;
     for page in pages::all() {
-        for (line, words, is_name) in calls_of(&page) {
+        for Call { line, words, may_be_name } in calls_of(&page) {
             count += 1;
-            if let Err(why) = understood(&words, is_name) {
-                wrong.push(format!("{}:{line}: quorate {}: {why}", page.path, words.join(" ")));
+            if let Err(why) = check_command(&words, may_be_name) {
+                errors.push(format!("{}:{line}: quorate {}: {why}", page.path, words.join(" ")));
             }
         }
     }
+
     assert!(count > 300, "only {count} commands were found in the documents");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
-/// Every call in a document, with its line, and whether it may be just the name of a command.
-fn calls_of(page: &Page) -> Vec<(usize, Vec<String>, bool)> {
+/// A call of `quorate` in the documentation.
+struct Call {
+    /// The number of the first line of the paragraph or code block.
+    line: usize,
+    /// The arguments, without the program name.
+    words: Vec<String>,
+    /// Whether the call appears in prose rather than in a code block. Prose may name a command
+    /// without its arguments.
+    may_be_name: bool,
+}
+
+/// Returns every call of `quorate` in `page`.
+fn calls_of(page: &Page) -> Vec<Call> {
     let mut found = Vec::new();
     for piece in pages::pieces(&page.text) {
+        // In prose, each inline code span is a script of its own. A code block is one script,
+        // without its prompts and output.
         let (line, texts, may_be_name): (_, Vec<String>, _) = match &piece {
             Piece::Prose(line, prose) => (*line, code_in(prose).collect(), true),
-            Piece::Block(line, language, block) if !NOT_TYPED.contains(language) => {
+            Piece::Block(line, language, block) if !NON_SHELL_LANGUAGES.contains(language) => {
                 let lines: Vec<_> = typed(block).iter().map(pages::Typed::text).collect();
                 (*line, vec![lines.join("\n")], false)
             }
             Piece::Block(..) | Piece::Hidden(..) => continue,
         };
+
         let calls = texts.iter().flat_map(|text| calls(text));
-        found.extend(calls.map(|words| (line, words, may_be_name)));
+        found.extend(calls.map(|words| Call { line, words, may_be_name }));
     }
     found
 }
 
-fn understood(words: &[String], may_be_name: bool) -> Result<(), String> {
+/// Parses the documented arguments `words`, and returns the parser's error if they are invalid. If
+/// `may_be_name` is true, the bare name of a command is accepted too.
+fn check_command(words: &[String], may_be_name: bool) -> Result<(), String> {
     if words.is_empty() && may_be_name {
-        return Ok(()); // the program's own name
+        return Ok(()); // The text only mentions the program's name.
     }
+
     let is_elided = words.iter().any(|word| word.contains(ELISION));
-    let words = words.iter().take_while(|word| !word.contains(ELISION)).map(|word| {
-        let known = STAND_INS.iter().find(|(name, _)| name == word);
-        // What a variable holds is a number, wherever the parser looks at it.
-        let word = if word.contains('$') { "7" } else { word };
-        OsString::from(known.map_or(word, |(_, value)| value))
-    });
-    let mut words: Vec<OsString> = words.collect();
+    let words = words.iter().take_while(|word| !word.contains(ELISION));
+    let mut words: Vec<OsString> = words.map(|word| OsString::from(sample_value(word))).collect();
+
     if is_elided && words.last().is_some_and(|word| word.to_string_lossy().starts_with('-')) {
-        // What is left out is the value of this flag.
+        // The `…` directly follows a flag, so it may stand for that flag's value. Supply a dummy
+        // value.
         words.push("7".into());
     }
+
+    // Check whether the words are only the name of a command or of a group of commands, without
+    // arguments.
     let is_name = quorate_cli::alias::resolve_topic(&words)
-        .is_some_and(|it| it.words == words.len() && help::explain(&it.name).is_some());
+        .is_some_and(|topic| topic.words == words.len() && help::explain(&topic.name).is_some());
     if is_elided || (may_be_name && is_name) {
-        // Then nothing that is needed is missed, and nothing that is there may be wrong.
+        // The documentation has left out some arguments. Add `--help`, so that the parser does not
+        // insist on them. It still rejects invalid arguments.
         words.push("--help".into());
     }
     parse::parse(words).map(drop).map_err(|error| error.to_string().replace('\n', " "))
 }
 
+/// Returns a valid argument in place of `word` if it is a placeholder or a shell variable. Any
+/// other word is returned unchanged.
+fn sample_value(word: &str) -> &str {
+    if let Some((_, value)) = PLACEHOLDER_VALUES.into_iter().find(|(name, _)| *name == word) {
+        return value;
+    }
+
+    // Replace a shell variable by an arbitrary number. The documentation uses variables only where
+    // the parser expects a number or free text, and a number is valid as both.
+    if word.contains('$') { "7" } else { word }
+}
+
 #[test]
-fn what_is_no_command_is_not_understood() {
-    let said = |text: &str, may_be_name| {
+fn the_command_check_accepts_valid_commands_and_rejects_invalid_ones() {
+    let is_valid = |text: &str, may_be_name| {
         let words: Vec<String> = text.split(' ').map(str::to_owned).collect();
-        understood(&words, may_be_name).is_ok()
+        check_command(&words, may_be_name).is_ok()
     };
-    assert!(said("status --json", false) && said("transfer NODE", false));
-    assert!(said("node", true) && said("apply", true) && !said("apply", false));
-    assert!(said("wait --for …", false) && !said("wait --fro …", false));
-    assert!(!said("leader", true) && !said("status --follow", false));
-    assert!(!said("explain alarm-nothing", false) && !said("status x", false));
+
+    assert!(is_valid("status --json", false) && is_valid("transfer NODE", false));
+    assert!(is_valid("node", true) && is_valid("apply", true) && !is_valid("apply", false));
+    assert!(is_valid("wait --for …", false) && !is_valid("wait --fro …", false));
+    assert!(!is_valid("leader", true) && !is_valid("status --follow", false));
+    assert!(!is_valid("explain alarm-nothing", false) && !is_valid("status x", false));
 }

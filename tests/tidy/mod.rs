@@ -1,4 +1,5 @@
-//! Checks of the repository itself: documents, evidence, imports, layout and words.
+//! Tests of the repository itself: its documentation, the evidence for its rules, its imports, its
+//! layout, and forbidden words.
 
 mod building;
 mod commands;

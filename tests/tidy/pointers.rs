@@ -1,4 +1,5 @@
-//! Checks the references in the documents: links, files of the repository, codes.
+//! Checks that the references in the documentation are valid: links, paths in the repository,
+//! diagnostic codes and exit codes.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +9,8 @@ use quorate_config::wire::codes;
 use super::pages::{self, Page, Piece, code_in, links_in};
 use super::source::{program_files, root};
 
-/// Words of the documents that look like a code and are none: other programs' words, and this
-/// one's outside of the table of codes.
+/// Hyphenated words in the documentation that look like diagnostic codes, but are not. Most are
+/// names from other programs.
 const OTHER_WORDS: [&str; 17] = [
     "agent-check",
     "bind-dynamic",
@@ -30,84 +31,99 @@ const OTHER_WORDS: [&str; 17] = [
     "x-goog-if-generation-match",
 ];
 
-/// What may follow a number to say that it is an exit code, and what may stand before it.
+/// The phrases that mark the following number as an exit code.
 const BEFORE_EXIT_CODES: [&str; 5] =
     ["ends with ", "ended with ", "exits with ", "exit code ", "exit status "];
 
 #[test]
-fn every_link_of_the_documents_leads_somewhere() {
-    let mut wrong = Vec::new();
+fn every_relative_link_in_the_documentation_has_a_target() {
+    let mut problems = Vec::new();
     let mut count = 0;
+
     for page in pages::all() {
         for (line, prose) in prose_of(&page) {
             for target in links_in(prose).filter(|target| !target.contains("://")) {
                 count += 1;
-                if !leads_somewhere(&page, target) {
-                    wrong.push(format!("{}:{line}: {target}", page.path));
+                if !target_exists(&page, target) {
+                    problems.push(format!("{}:{line}: {target}", page.path));
                 }
             }
         }
     }
-    assert!(count > 50 && wrong.is_empty(), "{count} links\n{}", wrong.join("\n"));
+
+    assert!(count > 50 && problems.is_empty(), "{count} links\n{}", problems.join("\n"));
 }
 
-fn leads_somewhere(page: &Page, target: &str) -> bool {
+/// Returns whether the link `target` on `page` points to an existing file. If the link has an
+/// anchor, the file must also have that heading.
+fn target_exists(page: &Page, target: &str) -> bool {
+    // A link without a path points into its own page.
     let (path, anchor) = target.split_once('#').unwrap_or((target, ""));
     let folder = root().join(&page.path);
     let folder = folder.parent().expect("a file is in a folder");
     let file = if path.is_empty() { root().join(&page.path) } else { folder.join(path) };
-    let anchors = || std::fs::read_to_string(&file).is_ok_and(|text| has_anchor(&text, anchor));
-    file.exists() && (anchor.is_empty() || anchors())
+
+    let has_heading = || std::fs::read_to_string(&file).is_ok_and(|text| has_anchor(&text, anchor));
+    file.exists() && (anchor.is_empty() || has_heading())
 }
 
-/// The program names a page without a directory, which differs between installations.
+/// The program's messages must mention a manual page by its bare file name, because the manual's
+/// directory differs between installations. Each such name must be a file in contrib/doc.
 #[test]
-fn every_page_that_the_program_names_is_one_of_the_documentation() {
-    let mut wrong = Vec::new();
+fn every_manual_page_that_the_program_mentions_exists() {
+    let mut problems = Vec::new();
     let mut count = 0;
+
     for source in program_files("src") {
+        // Split the code, without its comments, into words that may be file names. The escape `\n`
+        // in a string separates words too.
         let lines = source.text.lines().filter(|line| !line.trim_start().starts_with("//"));
-        let is_gap = |c: char| !c.is_ascii_alphanumeric() && !"-./".contains(c);
-        let words = lines.flat_map(|line| line.split("\\n")).flat_map(|line| line.split(is_gap));
+        let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-./".contains(c);
+        let words =
+            lines.flat_map(|line| line.split("\\n")).flat_map(|line| line.split(is_separator));
         for name in words.map(|it| it.trim_end_matches('.')).filter(|it| is_page(it)) {
             count += 1;
             if name.contains('/') || !root().join("contrib/doc").join(name).is_file() {
-                wrong.push(format!("{}: {name}", source.path));
+                problems.push(format!("{}: {name}", source.path));
             }
         }
     }
-    assert!(count > 10 && wrong.is_empty(), "{count} pages\n{}", wrong.join("\n"));
+
+    assert!(count > 10 && problems.is_empty(), "{count} pages\n{}", problems.join("\n"));
 }
 
 fn is_page(word: &str) -> bool {
     std::path::Path::new(word).extension().is_some_and(|extension| extension == "md")
 }
 
-/// Whether a heading of that text is reached by that name.
+/// Returns whether the Markdown `text` has a heading whose link anchor is `anchor`.
 fn has_anchor(text: &str, anchor: &str) -> bool {
     let headings = text.lines().filter(|line| line.starts_with('#'));
     headings.map(|line| line.trim_start_matches('#').trim().to_lowercase()).any(|heading| {
+        // The anchor is the lower-case heading without punctuation, and with hyphens for spaces.
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
         kept.map(|c| if c == ' ' { '-' } else { c }).eq(anchor.chars())
     })
 }
 
 #[test]
-fn every_file_of_the_repository_that_a_document_names_is_there() {
-    let mut wrong = Vec::new();
+fn every_repository_path_in_the_documentation_exists() {
+    let mut problems = Vec::new();
     for page in pages::all() {
         for word in words_of(&page) {
             let word = word.trim_end_matches(['.', ',', ':', ';', ')']);
-            let is_ours = ["contrib/", "src/", "tests/"].iter().any(|room| word.starts_with(room));
-            if is_ours && !word.contains('*') && !root().join(word).exists() {
-                wrong.push(format!("{}: {word}", page.path));
+            let is_repository_path =
+                ["contrib/", "src/", "tests/"].iter().any(|folder| word.starts_with(folder));
+            if is_repository_path && !word.contains('*') && !root().join(word).exists() {
+                problems.push(format!("{}: {word}", page.path));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
-/// The words of all code of a page.
+/// Returns the words in all inline code and code blocks of `page`.
 fn words_of(page: &Page) -> Vec<String> {
     let mut words = Vec::new();
     for piece in pages::pieces(&page.text) {
@@ -117,60 +133,81 @@ fn words_of(page: &Page) -> Vec<String> {
             Piece::Hidden(..) => {}
         }
     }
+
     words.iter().flat_map(|code| code.split_whitespace()).map(str::to_owned).collect()
 }
 
 #[test]
-fn every_code_that_a_document_names_is_in_the_table() {
-    let ours = commands::all().flat_map(|topic| {
+fn every_diagnostic_code_in_the_documentation_is_in_the_table_of_codes() {
+    // A word in the documentation that looks like a diagnostic code is accepted if it is a real
+    // code, the name of a command or flag, or one of `OTHER_WORDS`.
+    let cli_names = commands::all().flat_map(|topic| {
         let flags = topic.every_flag().map(|flag| flag.long);
         flags.chain([topic.name])
     });
-    let known: BTreeSet<&str> = codes::names().chain(ours).chain(OTHER_WORDS).collect();
-    let mut wrong = Vec::new();
+    let valid_words: BTreeSet<&str> = codes::names().chain(cli_names).chain(OTHER_WORDS).collect();
+
+    let mut problems = Vec::new();
     let mut count = 0;
+
     for page in pages::all() {
         for (line, prose) in prose_of(&page) {
             for word in code_in(prose).filter(|word| looks_like_a_code(word)) {
                 count += 1;
-                if !known.contains(word.as_str()) {
-                    wrong.push(format!("{}:{line}: {word}", page.path));
+                if !valid_words.contains(word.as_str()) {
+                    problems.push(format!("{}:{line}: {word}", page.path));
                 }
             }
         }
     }
-    assert!(count > 50 && wrong.is_empty(), "{count} codes\n{}", wrong.join("\n"));
+
+    assert!(count > 50 && problems.is_empty(), "{count} codes\n{}", problems.join("\n"));
 }
 
-/// Words of small letters with dashes between them.
+/// Returns whether `word` has the form of a diagnostic code, which is lower-case words joined by
+/// hyphens.
 fn looks_like_a_code(word: &str) -> bool {
     let is_part = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_lowercase());
     word.contains('-') && word.split('-').all(is_part)
 }
 
 #[test]
-fn every_exit_code_that_a_document_names_is_in_the_table() {
-    let known: BTreeSet<&str> = codes::names().collect();
-    let mut wrong = Vec::new();
+fn every_exit_code_in_the_documentation_is_in_the_table_of_codes() {
+    let valid_codes: BTreeSet<&str> = codes::names().collect();
+    let mut problems = Vec::new();
     let mut count = 0;
+
     for page in pages::all() {
         for (line, prose) in prose_of(&page) {
             let prose = prose.replace('\n', " ");
-            for before in BEFORE_EXIT_CODES {
-                for (_, rest) in prose.match_indices(before).map(|(at, _)| prose.split_at(at)) {
-                    let rest = rest[before.len()..].trim_start_matches('`');
-                    let digits = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or("");
-                    count += usize::from(!digits.is_empty());
-                    if !digits.is_empty() && !known.contains(digits) {
-                        wrong.push(format!("{}:{line}: {before}{digits}", page.path));
+            for phrase in BEFORE_EXIT_CODES {
+                for digits in numbers_after(phrase, &prose) {
+                    count += 1;
+                    if !valid_codes.contains(digits) {
+                        problems.push(format!("{}:{line}: {phrase}{digits}", page.path));
                     }
                 }
             }
         }
     }
-    assert!(count > 5 && wrong.is_empty(), "{count} exit codes\n{}", wrong.join("\n"));
+
+    assert!(count > 5 && problems.is_empty(), "{count} exit codes\n{}", problems.join("\n"));
 }
 
+/// Returns the numbers that directly follow `phrase` in `prose`, with or without backticks.
+fn numbers_after<'a>(phrase: &str, prose: &'a str) -> Vec<&'a str> {
+    let mut numbers = Vec::new();
+    for (at, _) in prose.match_indices(phrase) {
+        let rest = prose[at + phrase.len()..].trim_start_matches('`');
+        let digits = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or("");
+        if !digits.is_empty() {
+            numbers.push(digits);
+        }
+    }
+    numbers
+}
+
+/// Returns the prose paragraphs of `page`, each with the number of its first line.
 fn prose_of(page: &Page) -> Vec<(usize, &str)> {
     let pieces = pages::pieces(&page.text).into_iter();
     pieces
@@ -182,7 +219,7 @@ fn prose_of(page: &Page) -> Vec<(usize, &str)> {
 }
 
 #[test]
-fn a_heading_is_reached_as_in_a_browser() {
+fn the_anchor_of_a_heading_is_derived_as_in_rendered_markdown() {
     assert!(has_anchor("# A\n## Who may ask?\n", "who-may-ask"));
     assert!(!has_anchor("## Who\nwho may ask", "who-may-ask"));
 }

@@ -1,38 +1,51 @@
-//! Checks that the log lines and messages quoted in the documents exist in the source.
+//! Checks that the log lines and messages that the documentation quotes exist in the source.
+//!
+//! A quotation is compared with the string literals of the program, in which `{…}` placeholders
+//! match any text.
 
 use super::pages::{self, Piece, code_in};
 use super::source::{program_files, strings_of};
 
-/// Fewer letters than these are in many lines.
+/// The minimum number of letters that must match between a quotation and the fixed text of a format
+/// string. With fewer, a short format string would match too many quotations.
 const LETTERS_MIN: usize = 6;
 
 #[test]
-fn every_quoted_line_in_the_documents_is_one_that_the_program_can_say() {
+fn every_message_quoted_in_the_documentation_exists_in_the_source() {
     let sources = program_files("src");
-    let sentences: Vec<Vec<String>> =
-        sources.iter().flat_map(|source| strings_of(&source.text)).map(|s| parts(&s)).collect();
-    let mut wrong = Vec::new();
+    // Split each string literal at its placeholders. A *template* is the resulting list of fixed
+    // parts.
+    let templates: Vec<Vec<String>> = sources
+        .iter()
+        .flat_map(|source| strings_of(&source.text))
+        .map(|s| fixed_parts(&s))
+        .collect();
+
+    let mut problems = Vec::new();
     let mut count = 0;
     for page in pages::all() {
         for piece in pages::pieces(&page.text) {
             for (quoted, line) in quotes(piece) {
                 count += 1;
-                if !sentences.iter().any(|sentence| is_said(sentence, &quoted)) {
-                    wrong.push(format!("{}:{line}: {quoted}", page.path));
+                if !templates.iter().any(|template| matches_template(template, &quoted)) {
+                    problems.push(format!("{}:{line}: {quoted}", page.path));
                 }
             }
         }
     }
-    assert!(count > 20 && wrong.is_empty(), "{count} lines\n{}", wrong.join("\n"));
+
+    assert!(count > 20 && problems.is_empty(), "{count} lines\n{}", problems.join("\n"));
 }
 
-/// Blocks of `log`, and the first column of tables about what something says.
+/// Returns the messages that `piece` quotes, with their line numbers. Quotations are the lines of a
+/// `log` code block, and the inline code in the first column of a table of messages.
 fn quotes(piece: Piece<'_>) -> Vec<(String, usize)> {
     match piece {
         Piece::Block(line, "log", lines) => {
             lines.into_iter().map(str::to_owned).zip(line..).collect()
         }
-        Piece::Prose(line, table) if table.lines().next().is_some_and(is_about_words) => {
+        Piece::Prose(line, table) if table.lines().next().is_some_and(is_table_of_messages) => {
+            // Take the first cell of each row, and skip the header and the separator row.
             let cells = table.lines().map(|row| row.split('|').nth(1).unwrap_or_default());
             let rows = cells.zip(line..).skip(2);
             rows.flat_map(|(cell, line)| code_in(cell).map(move |code| (code, line))).collect()
@@ -41,14 +54,18 @@ fn quotes(piece: Piece<'_>) -> Vec<(String, usize)> {
     }
 }
 
-fn is_about_words(heading: &str) -> bool {
+/// Returns whether `heading` is the header row of a table whose first column lists messages. The
+/// title of such a column ends with "says".
+fn is_table_of_messages(heading: &str) -> bool {
     heading.split('|').nth(1).is_some_and(|cell| cell.trim_end().ends_with("says"))
 }
 
-/// What stands between the places of a string at which something is filled in.
-fn parts(string: &str) -> Vec<String> {
+/// Splits a format string at its `{…}` placeholders, and returns the fixed text between them.
+fn fixed_parts(string: &str) -> Vec<String> {
     let mut parts = vec![String::new()];
+    // The number of open braces. Text within braces belongs to a placeholder.
     let mut depth = 0_usize;
+
     for c in string.chars() {
         match c {
             '{' => depth += 1,
@@ -60,34 +77,45 @@ fn parts(string: &str) -> Vec<String> {
             _ => {}
         }
     }
+
     parts
 }
 
-/// Whether the line is that sentence, or begins with it, with something filled in.
-fn is_said(sentence: &[String], quoted: &str) -> bool {
-    let letters = sentence.iter().flat_map(|part| part.chars()).filter(|c| c.is_alphabetic());
-    if letters.count() < LETTERS_MIN || !quoted.starts_with(&sentence[0]) {
+/// Returns whether a format string could produce the beginning of `quoted`. `template` holds the
+/// fixed parts of that format string, between its placeholders.
+fn matches_template(template: &[String], quoted: &str) -> bool {
+    let total_letters: usize = template.iter().map(|part| letter_count(part)).sum();
+    if total_letters < LETTERS_MIN || !quoted.starts_with(&template[0]) {
         return false;
     }
-    let (mut rest, is_cut) = quoted.strip_suffix('…').map_or((quoted, false), |rest| (rest, true));
-    let mut letters = 0;
-    for part in sentence {
+
+    // Find the fixed parts in order. The placeholders match any text between them.
+    let is_cut = quoted.ends_with('…');
+    let mut rest = quoted.strip_suffix('…').unwrap_or(quoted);
+    let mut matched_letters = 0;
+    for part in template {
         match rest.split_once(part.as_str()) {
             Some((_, after)) => rest = after,
-            // What is left out at the end need not be known; but some of it must be.
-            None => return is_cut && letters >= LETTERS_MIN,
+            // This part of the format string is missing from the quotation. Accept that if the
+            // quotation was cut short with `…`, and enough text has already matched.
+            None => return is_cut && matched_letters >= LETTERS_MIN,
         }
-        letters += part.chars().filter(|c| c.is_alphabetic()).count();
+        matched_letters += letter_count(part);
     }
+
     true
 }
 
+fn letter_count(text: &str) -> usize {
+    text.chars().filter(|c| c.is_alphabetic()).count()
+}
+
 #[test]
-fn a_line_is_known_by_what_is_always_in_it() {
-    let known = |string: &str, quoted| is_said(&parts(string), quoted);
-    assert!(known("cannot reach {peer}: {error}", "cannot reach bravo: refused"));
-    assert!(known("{peer} fell silent", "bravo fell silent"));
-    assert!(!known("{peer} fell silent", "bravo is silent"));
-    assert!(!known("cannot reach {peer}: {error}", "it cannot reach bravo: refused"));
-    assert!(!known("{}: {}", "cannot reach bravo: refused"));
+fn a_quotation_must_contain_the_fixed_parts_of_a_format_string() {
+    let is_match = |string: &str, quoted| matches_template(&fixed_parts(string), quoted);
+    assert!(is_match("cannot reach {peer}: {error}", "cannot reach bravo: refused"));
+    assert!(is_match("{peer} fell silent", "bravo fell silent"));
+    assert!(!is_match("{peer} fell silent", "bravo is silent"));
+    assert!(!is_match("cannot reach {peer}: {error}", "it cannot reach bravo: refused"));
+    assert!(!is_match("{}: {}", "cannot reach bravo: refused"));
 }

@@ -1,7 +1,13 @@
-//! Rejects a pinned seed of a simulator that is not also run under a mutant.
+//! Checks that every simulator test with a fixed seed also runs that seed under a *mutant*, which
+//! is the program with one rule disabled.
 //!
-//! Such a seed goes on passing when the draws change, although it no longer meets its case. The
-//! check knows the usual spellings only: it does not follow a seed through a constant.
+//! Such a test relies on its seed to produce a certain scenario. If the simulator's random draws
+//! change, the seed produces another scenario, and the test passes without testing anything. The
+//! mutant guards against that: it must fail in the intended scenario, so if it passes, the scenario
+//! is gone.
+//!
+//! The check recognizes only the usual ways to write a seed. It misses a seed that is defined as a
+//! constant.
 
 use regex_lite::Regex;
 
@@ -9,31 +15,36 @@ use super::source::test_files;
 
 /// The crates that have simulators.
 const FOLDERS: [&str; 2] = ["src/protocol/", "src/alerting/"];
-/// A literal seed, or a list of seeds.
+/// Regular expressions that match the use of a literal seed, or of a list of literal seeds.
 const PINS: [&str; 4] = [
     r"(run_seed|seed_verdict)\(\s*\d",
     r"World::new\([\d_]+, (true|false)\)",
     r"for seed in \[",
     r"\d\](\s*\.into_iter\(\))?\s*\.\w+\(\|seed\|",
 ];
-/// The ways to run something under a mutant.
+/// Code fragments which show that a function runs the simulator with a rule disabled.
 const MUTANTS: [&str; 4] = ["shows(", "misses(", "DISABLED.set(Some(", "Some(Missing::"];
 
 #[test]
 fn every_pinned_seed_is_also_run_under_a_mutant() {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for source in test_files() {
         if FOLDERS.iter().any(|folder| source.path.starts_with(folder)) {
             for name in functions_with_bare_seeds(&source.code()) {
-                wrong.push(format!("{}: {name}", source.path));
+                problems.push(format!("{}: {name}", source.path));
             }
         }
     }
-    assert!(wrong.is_empty(), "script the case, or add its mutant:\n{}", wrong.join("\n"));
+
+    assert!(
+        problems.is_empty(),
+        "replace the fixed seed by a script, or also run it under a mutant:\n{}",
+        problems.join("\n")
+    );
 }
 
 #[test]
-fn a_bare_seed_is_found_in_each_spelling() {
+fn a_fixed_seed_without_a_mutant_is_found_in_every_usual_form() {
     let code = "
         fn a() { law::run_seed(55); }
         fn b() { World::new(18_092, false).run(); }
@@ -42,11 +53,14 @@ fn a_bare_seed_is_found_in_each_spelling() {
         fn proven() { shows(&[MonitorRule::Retry], || _ = law::run_seed(55)); }
         fn sweep() { for seed in 1..9 { run_seed(seed); } }
     ";
+
     assert_eq!(functions_with_bare_seeds(code), ["a", "b", "c", "d"]);
 }
 
+/// Returns the names of the functions in `code` that use a literal seed, but no mutant.
 fn functions_with_bare_seeds(code: &str) -> Vec<&str> {
     let pin = Regex::new(&PINS.join("|")).expect("the patterns are valid");
+    // Splitting at `fn` gives one piece per function, which begins with its name.
     code.split("fn ")
         .filter(|function| pin.is_match(function))
         .filter(|function| !MUTANTS.iter().any(|mutant| function.contains(mutant)))

@@ -1,20 +1,55 @@
-//! Checks that wait for a sign of life, such as that of a cron job.
+//! Beat checks: checks that wait for a job, such as a cron job, to send a sign of life (a *beat*).
 //!
-//! A job that runs every few seconds must not cause a commit each time. So a master knows the last
-//! beat, the record only one of every ten minutes, and a new master assumes the latest time at
-//! which its predecessor could have had another one. From then on the wait is measured on the
-//! monotonic clock, so a time of day that jumps makes no beat late (M14). The master records
-//! its assumption, so that further changes of master do not postpone the alert again (M29).
+//! The master stores the state of each check in a replicated record. A job that runs every few
+//! seconds must not cause a commit each time. The master therefore keeps the last beat in memory,
+//! and records only one beat every ten minutes.
 //!
-//! With a schedule, a beat makes the next one due at the following time of that schedule. A beat
-//! that moves this time beyond those ten minutes is always recorded, or a new master could not tell
-//! a nightly job that has run from one that has not (M23).
+//! A new master cannot know about unrecorded beats, so it assumes that one arrived as late as
+//! possible. It records this assumed time. Later masters reuse that time, so repeated failovers
+//! cannot keep postponing an alert (M29). The rest of the wait is measured on the monotonic clock,
+//! so a jump of the wall clock cannot make a beat late (M14).
 //!
-//! A job may also report its start. It is then not late while it runs, but fails if it runs for too
-//! long. The record gets ten starts and log lines of a check in ten minutes, and then the latest (M24).
+//! A check may have a cron schedule, whose run times are called *slots*. After a beat, the next
+//! beat is due at the following slot. A beat is also recorded if that slot is more than ten minutes
+//! after the last recorded beat. Otherwise a new master could not know whether a nightly job has
+//! run (M23).
+//!
+//! A job may also report its start. The job is not late while it runs, but it fails if it runs for
+//! too long. At most ten starts and log lines per check are recorded in ten minutes. If more
+//! arrive, the latest of them is recorded when the ten minutes are over (M24).
+//!
+//! Begin reading at `Beats::verdict`. The wait for the next beat counts from the first of these
+//! that exists:
+//!
+//! 1. the last beat that this master has received (`NextBeat::after_arrival`);
+//! 2. the latest possible beat of an earlier master, if the record has a beat
+//!    (`Beats::track_recorded_beat`);
+//! 3. the time at which the check entered its current state (`Beats::track_first_beat`).
+//!
+//! This file maintains five fields of the recorded `SubjectState`:
+//!
+//! | field | meaning | set in | cleared by |
+//! |---|---|---|---|
+//! | `beat` | the last recorded beat | `receive_beat` | |
+//! | `beat_bound` | the latest unrecorded beat possible | `update_beat_bound` | a beat |
+//! | `beat_failure` | why the last run failed | `receive_beat`, `update_run` | a successful beat |
+//! | `beat_started` | when the current run began | `RunProgress::record` | a beat, or a timeout |
+//! | `beat_log` | the last log line | `RunProgress::record` | the next start |
+//!
+//! The last two are rate-limited copies of `RunProgress`, and may lag behind it. All five are also
+//! reset if the check is paused, or is changed to probe a target. `beat_bound` is also discarded
+//! if a voter runs a release that does not maintain it.
+//!
+//! `state.is_failing` and `state.state` are only read here. The module `incidents` sets them from
+//! the verdict, so they show the result of the previous evaluation.
+//!
+//! The child module `schedule` computes the slots.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
+
+mod schedule;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,227 +59,41 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use crate::checks::verdict::CheckVerdict;
 use crate::cluster::roster::Roster;
 use crate::cluster::voters::VACANCY_MIN;
-use crate::config::{CheckMode, CheckPolicy};
+use crate::config::CheckPolicy;
 use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::SILENT_AFTER;
 use crate::record::identity::{Renames, rename_keys};
 use crate::record::{CheckState, SubjectState};
 use crate::time::{Now, in_words};
 
-/// A beat that changes nothing is recorded if the recorded one is this much older.
+pub use schedule::{BeatPolicy, BeatSchedule, Calendar, JobScheduler, next_slot};
+use schedule::{counts_as_early, due_after};
+
+/// The minimum time between two beats that are written to the replicated record. A beat that
+/// changes the check's state is written regardless.
 const RECORD_INTERVAL: Duration = Duration::from_secs(600);
-/// Most starts and log lines of one check that are recorded within that time.
+/// The maximum number of a job's start reports and log lines that are written to the replicated
+/// record within one `RECORD_INTERVAL`.
 const PROGRESS_MAX: u8 = 10;
-/// A beat may be this early whatever its grace is: no two clocks are equal.
-const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
-/// What is expected of a job, beyond the period and the grace of its check.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct BeatPolicy {
-    /// When it runs, if it has no period.
-    pub schedule: Option<Box<BeatSchedule>>,
-    /// The longest time from a start to its result.
-    pub run_max: Duration,
-    /// Whether cluster.yaml states that time. It then also applies to the runs of
-    /// `quorate run --once`.
-    pub is_run_max_stated: bool,
-}
-
-impl Default for BeatPolicy {
-    fn default() -> Self {
-        Self { schedule: None, run_max: Duration::from_secs(3600), is_run_max_stated: false }
-    }
-}
-
-/// A cron schedule.
-#[derive(Clone, Debug)]
-pub struct BeatSchedule {
-    pub expression: String,
-    /// The name of its time zone.
-    pub zone: String,
-    pub scheduler: JobScheduler,
-    /// Its times, once the daemon has found that zone on this machine.
-    pub calendar: Option<Arc<dyn Calendar>>,
-}
-
-/// The program that starts a job. They differ when the clocks change.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum JobScheduler {
-    /// Debian's cron, or cronie.
-    Cron,
-    BusyBox,
-    Systemd,
-}
-
-/// The times of a schedule.
-pub trait Calendar: fmt::Debug + Send + Sync {
-    /// The first one that is later than `time`.
-    fn next_after(&self, time: WallTime) -> Option<WallTime>;
-}
-
-impl PartialEq for BeatSchedule {
-    fn eq(&self, other: &Self) -> bool {
-        self.expression == other.expression
-            && self.zone == other.zone
-            && self.scheduler == other.scheduler
-    }
-}
-
-impl Eq for BeatSchedule {}
-
-impl fmt::Display for BeatSchedule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.expression, self.zone)
-    }
-}
-
-/// The first slot of the schedule that is clearly after `time`. None without a schedule, or its zone.
-pub fn next_slot(check: &CheckPolicy, time: WallTime) -> Option<WallTime> {
-    let calendar = check.beat.schedule.as_ref()?.calendar.as_ref()?;
-    calendar.next_after(time.after(CLOCK_TOLERANCE.min(check.every / 4)))
-}
-
-/// The slot whose beat is due after a beat at `beat`. None without a schedule, or its zone.
-///
-/// The job's clock may be ahead. So a beat counts for a slot that follows within the grace, and
-/// within a quarter of the shortest time between two slots (M23).
-fn due_after(check: &CheckPolicy, beat: WallTime) -> Option<WallTime> {
-    let CheckMode::Beat(grace) = check.mode else { return None };
-    let slot = next_slot(check, beat)?;
-    let lead = slot.since(beat);
-    if lead > grace.min(check.every / 4) || !keeps(MonitorRule::EarlyBeat) {
-        return Some(slot);
-    }
-
-    // With a long grace, the same beat may be a late one of the slot before. It is taken as that if
-    // the next beat of an early job would be in time anyway, so that a skipped run is still told.
-    let following = next_slot(check, slot)?;
-    let may_be_late = following.before(lead) <= slot.after(grace);
-    Some(if may_be_late { slot } else { following })
-}
-
-/// Why a check is down whose job has reported no failure.
-pub(crate) fn reason(check: &CheckPolicy) -> String {
-    match check.beat.schedule.as_deref() {
-        None => format!("no beat for more than {}", humantime::format_duration(check.every)),
-        Some(BeatSchedule { zone, calendar: None, .. }) => format!(
-            "the master has no time zone {zone}; correct the name, or install tzdata and restart \
-             quorate"
-        ),
-        Some(schedule) => format!("no beat for a scheduled run ({schedule})"),
-    }
-}
-
-/// The beats that have arrived during this mastership.
+/// The state of all beat checks that the master keeps in memory. Each new master starts afresh.
 #[derive(Clone, Debug)]
 pub(crate) struct Beats {
+    /// When this node became master.
     took_over: Now,
+    /// The last beat that this master has received for each check.
     latest: BTreeMap<Name, Arrival>,
-    /// The waits of the checks that have had no beat during this mastership.
+    /// The wait for a beat, for each check whose job has not sent one to this master yet.
     waits: BTreeMap<Name, Wait>,
     /// The progress of the jobs that have reported a start or a log line.
     runs: BTreeMap<Name, RunProgress>,
-    /// Whether this node saw no master shortly before it took over, as after a restart of all nodes.
+    /// Whether this node saw no master for a while before it took over, for example after a restart
+    /// of all nodes.
     follows_vacancy: bool,
-    /// Whether all voters maintain [`SubjectState::beat_bound`], if that is known.
+    /// Whether all voters run a release that supports [`SubjectState::beat_bound`], the latest time
+    /// at which a job may have sent an unrecorded heartbeat. `None` if their releases are not
+    /// known.
     knows_bounds: Option<bool>,
-}
-
-/// The last beat of a check.
-#[derive(Clone, Copy, Debug)]
-struct Arrival {
-    seen: Now,
-    /// Whether it belongs to a missed run, however close the next slot is.
-    is_overdue: bool,
-}
-
-/// A wait that may have begun before this mastership.
-#[derive(Clone, Copy, Debug)]
-struct Wait {
-    from: WallTime,
-    /// When this master first saw that time.
-    seen: Now,
-}
-
-impl Wait {
-    fn length(self, now: Now) -> Duration {
-        self.seen.wall.since(self.from) + elapsed(self.seen, now)
-    }
-}
-
-/// The wait for the next beat of a check.
-struct NextBeat {
-    wait: Wait,
-    /// When the beat is due, if the check has a schedule.
-    due: Option<WallTime>,
-    last: LastBeat,
-}
-
-impl NextBeat {
-    fn is_late(&self, limit: Duration, now: Now) -> bool {
-        let until_due = self.due.map_or(Duration::ZERO, |due| due.since(self.wait.from));
-        self.wait.length(now) > until_due + limit
-    }
-}
-
-/// What this master knows of the last beat of a check.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum LastBeat {
-    /// The check has never had a beat.
-    Never,
-    /// The beat has arrived here, or the recorded one is recent enough.
-    Known,
-    /// The check is in time only if an earlier master had a beat that is not recorded (M29).
-    Assumed,
-}
-
-impl LastBeat {
-    fn verdict_if_in_time(self) -> CheckVerdict {
-        match self {
-            Self::Never => CheckVerdict::Unknown,
-            Self::Known | Self::Assumed => CheckVerdict::Up,
-        }
-    }
-}
-
-/// Whether the next beat of a check is late.
-#[derive(Clone, Copy)]
-enum Punctuality {
-    InTime,
-    /// The beat is late, but a node may still deliver one that it took while there was no master.
-    PerhapsLate,
-    Late,
-}
-
-#[derive(Clone, Debug)]
-struct RunProgress {
-    /// The start that has no result yet.
-    started: Option<Wait>,
-    log: Option<Arc<str>>,
-    /// How many more starts and log lines may be recorded before `allowance_ends`.
-    allowance: u8,
-    allowance_ends: LocalTime,
-}
-
-impl RunProgress {
-    /// Copies a new start or log line into `state`, as far as the allowance permits (M24).
-    fn record(&mut self, state: &mut SubjectState, now: Now) {
-        let started = self.started.map(|it| it.from);
-        let is_news =
-            started.is_some() != state.beat_started.is_some() || self.log != state.beat_log;
-        if !is_news {
-            return;
-        }
-        if now.local >= self.allowance_ends {
-            self.allowance = PROGRESS_MAX;
-            self.allowance_ends = now.local.after(RECORD_INTERVAL);
-        }
-        if self.allowance > 0 && keeps(MonitorRule::StartRecorded) {
-            state.beat_started = started;
-            state.beat_log = self.log.clone();
-            self.allowance -= 1;
-        }
-    }
 }
 
 impl Beats {
@@ -259,69 +108,25 @@ impl Beats {
         }
     }
 
-    /// Takes what this node knows of the voters and of the previous master.
+    /// Copies two facts from `roster`:
+    /// - `follows_vacancy`: whether the cluster had no master for a long time before this node took
+    ///   over.
+    /// - `knows_bounds`: whether all voters run a release that supports the record's `beat_bound`
+    ///   field.
     pub(crate) fn observe(&mut self, roster: &Roster) {
+        // Find out how long the cluster had no master before this takeover. If this process has
+        // seen no earlier master, the start of that gap is unknown, and the gap counts as long.
         let (from, until) = roster.vacancy(self.took_over.local);
-        self.follows_vacancy =
-            roster.has_lease_holder() && from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
+        let is_long_gap = from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
+        self.follows_vacancy = roster.has_lease_holder() && is_long_gap;
         self.knows_bounds = roster.knows_beat_bounds;
     }
 
-    /// A beat has arrived, possibly with a failure of the job.
-    pub(crate) fn arrive(
-        &mut self,
-        name: &Name,
-        state: &mut SubjectState,
-        check: &CheckPolicy,
-        failure: Option<Arc<str>>,
-        now: Now,
-    ) {
-        // After a missed run, only a job that was early before is taken to be early again (M23).
-        let was_early =
-            state.beat.is_some_and(|beat| due_after(check, beat) != next_slot(check, beat));
-        let is_overdue = state.is_failing && state.beat_failure.is_none() && !was_early;
-        self.latest.insert(name.clone(), Arrival { seen: now, is_overdue });
-
-        state.beat_started = None;
-        if let Some(run) = self.runs.get_mut(name) {
-            run.started = None;
-        }
-        if keeps(MonitorRule::BeatLiftsBound) {
-            state.beat_bound = None;
-        }
-        let is_covered = state.beat.is_some_and(|recorded| covers(check, recorded, now.wall));
-        if !is_covered || state.state != CheckState::Up || failure != state.beat_failure {
-            state.beat = Some(now.wall);
-            state.beat_failure = failure;
-        }
-    }
-
-    /// When the last beat of the check `name` has arrived during this mastership.
-    pub(crate) fn last_arrival(&self, name: &Name) -> Option<LocalTime> {
-        self.latest.get(name).map(|it| it.seen.local)
-    }
-
-    /// The job has started. Until its result, further starts gain no time: the job may be
-    /// crashing again and again.
-    pub(crate) fn start(&mut self, name: &Name, state: &mut SubjectState, now: Now) {
-        let run = self.run(name, state, now);
-        if run.started.is_none() || !keeps(MonitorRule::FirstStartCounts) {
-            run.started = Some(Wait { from: now.wall, seen: now });
-            run.log = None;
-            // The recorded start would limit this run after a failover.
-            state.beat_started = None;
-            run.record(state, now);
-        }
-    }
-
-    /// The job has sent a line, which changes no verdict.
-    pub(crate) fn log(&mut self, name: &Name, state: &mut SubjectState, line: Arc<str>, now: Now) {
-        let run = self.run(name, state, now);
-        run.log = Some(line);
-        run.record(state, now);
-    }
-
-    /// The verdict on a check whose beats may be `limit` apart, or so long after their schedule.
+    /// Returns the verdict on a beat check. Also updates the job's progress and `beat_bound` in
+    /// `state`, and fails a run that has exceeded its time limit.
+    ///
+    /// `limit` is the maximum time between two beats. For a check with a schedule, it is the
+    /// maximum delay after the scheduled time.
     pub(crate) fn verdict(
         &mut self,
         name: &Name,
@@ -330,43 +135,114 @@ impl Beats {
         limit: Duration,
         now: Now,
     ) -> CheckVerdict {
-        self.follow_run(name, state, check, now);
+        self.update_run(name, state, check, now);
+
+        // Without its time zone, a schedule cannot be evaluated. The check is then down, so that an
+        // operator learns of the problem.
         let lacks_zone = check.beat.schedule.as_ref().is_some_and(|it| it.calendar.is_none());
         if state.beat_failure.is_some() || lacks_zone {
             return CheckVerdict::Down;
         }
-        let Some(next) = self.next_beat(name, state, check, limit, now) else {
+
+        let Some(next) = self.track_next_beat(name, state, check, limit, now) else {
             return CheckVerdict::Down;
         };
+
+        // A job that is running does not count as late. However, a check that is already failing
+        // stays down until the job reports a result (M24).
         let is_unreachable = state.state == CheckState::Unreachable;
         if self.is_running(name) && !state.is_failing && !is_unreachable {
             return next.last.verdict_if_in_time();
         }
 
-        // An assumed beat does not end a failure behind a dependency.
+        // After a failover, the last beat may only be assumed: the previous master might have
+        // received one without recording it. An `Unreachable` check has failed while its dependency
+        // was down, and an assumed beat is not enough to clear that. It counts as late until a real
+        // beat arrives.
         let is_assumed = next.last == LastBeat::Assumed;
         let is_late = next.is_late(limit, now) || (is_assumed && is_unreachable);
-        let punctuality = if !is_late {
-            Punctuality::InTime
-        } else if self.is_settling(now) {
-            Punctuality::PerhapsLate
+
+        // Right after a takeover (`is_settling`), a late job is not declared down yet, because
+        // another node may still forward its beat.
+        if is_late && !self.is_settling(now) {
+            CheckVerdict::Down
+        } else if is_assumed && self.doubts_assumed_beat(state) {
+            CheckVerdict::Unknown
+        } else if is_late {
+            CheckVerdict::Undecided
         } else {
-            Punctuality::Late
-        };
-        match punctuality {
-            Punctuality::Late => CheckVerdict::Down,
-            Punctuality::InTime | Punctuality::PerhapsLate
-                if is_assumed && self.doubts_assumed_beat(state) =>
-            {
-                CheckVerdict::Unknown
-            }
-            Punctuality::PerhapsLate => CheckVerdict::Undecided,
-            Punctuality::InTime => next.last.verdict_if_in_time(),
+            next.last.verdict_if_in_time()
         }
     }
 
-    /// Whether an assumed beat makes the state unknown, because there may have been no master to
-    /// take that beat (M29). A check that is unreachable stays so.
+    /// Handles a beat. `failure` is the job's error message, if the job has failed.
+    pub(crate) fn receive_beat(
+        &mut self,
+        name: &Name,
+        state: &mut SubjectState,
+        check: &CheckPolicy,
+        failure: Option<Arc<str>>,
+        now: Now,
+    ) {
+        // Decide which scheduled run this beat belongs to. If the job has missed a run, treat the
+        // beat as the late result of that run (`is_overdue`). But if the job's previous beat came
+        // early, this one is probably early too, and belongs to the next run (M23).
+        let was_early = state.beat.is_some_and(|previous| counts_as_early(check, previous));
+        let has_missed_run = state.is_failing && state.beat_failure.is_none();
+        let is_overdue = has_missed_run && !was_early;
+        self.latest.insert(name.clone(), Arrival { seen: now, is_overdue });
+
+        // This beat ends the job's current run, so clear the run's start time. Also clear
+        // `beat_bound`, the estimated time of the last beat, because the exact time is known.
+        state.beat_started = None;
+        if let Some(run) = self.runs.get_mut(name) {
+            run.started = None;
+        }
+        if keeps(MonitorRule::BeatLiftsBound) {
+            state.beat_bound = None;
+        }
+
+        // Leave the record unchanged if possible, because each change costs a commit.
+        let is_covered =
+            state.beat.is_some_and(|recorded| is_covered_by_record(check, recorded, now.wall));
+        if !is_covered || state.state != CheckState::Up || failure != state.beat_failure {
+            state.beat = Some(now.wall);
+            state.beat_failure = failure;
+        }
+    }
+
+    /// Returns when this master last received a beat for the check `name`.
+    pub(crate) fn last_arrival(&self, name: &Name) -> Option<LocalTime> {
+        self.latest.get(name).map(|it| it.seen.local)
+    }
+
+    /// Handles the start of a job. Further starts are ignored until the job reports a result,
+    /// because a job that keeps crashing must not extend its own time limit.
+    pub(crate) fn start(&mut self, name: &Name, state: &mut SubjectState, now: Now) {
+        let run = self.progress_of(name, state, now);
+        if run.started.is_none() || !keeps(MonitorRule::FirstStartCounts) {
+            run.started = Some(Wait { from: now.wall, seen: now });
+            run.log = None;
+            // Clear any start time that is still recorded from an earlier run. If it stayed, a new
+            // master would count this run's time limit from that old start.
+            state.beat_started = None;
+            run.record(state, now);
+        }
+    }
+
+    /// Stores a log line from a job. Log lines do not affect whether the check is up or down.
+    pub(crate) fn log(&mut self, name: &Name, state: &mut SubjectState, line: Arc<str>, now: Now) {
+        let run = self.progress_of(name, state, now);
+        run.log = Some(line);
+        run.record(state, now);
+    }
+
+    /// Returns whether to show a job as unknown if its last recorded beat is overdue. Normally a
+    /// new master assumes that its predecessor received a later beat without recording it, and
+    /// shows the job as up (M29).
+    ///
+    /// That assumption is doubted if the cluster had no master for a long time, or if the job is
+    /// already shown as unknown. An `Unreachable` check always keeps its state.
     fn doubts_assumed_beat(&self, state: &SubjectState) -> bool {
         if state.state == CheckState::Unreachable {
             return false;
@@ -374,36 +250,43 @@ impl Beats {
         self.follows_vacancy || state.state == CheckState::Unknown
     }
 
-    /// Whether nodes may still deliver the beats that they took while there was no master.
+    /// Returns whether this master took over so recently that other nodes may still forward beats
+    /// that they received while there was no master.
     fn is_settling(&self, now: Now) -> bool {
         now.local < self.took_over.local.after(SILENT_AFTER)
     }
 
-    /// Whether the job has reported a start, and no result yet (M24).
+    /// Returns whether the job has reported a start but no result yet (M24).
     fn is_running(&self, name: &Name) -> bool {
         self.runs.get(name).is_some_and(|run| run.started.is_some())
             && keeps(MonitorRule::RunningIsNotLate)
     }
 
-    /// Fails a run that takes too long, and records the progress that had to wait (M24).
-    fn follow_run(&mut self, name: &Name, state: &mut SubjectState, check: &CheckPolicy, now: Now) {
+    /// Marks the job's current run as failed if it has exceeded its time limit. Also writes to
+    /// `state` any job start or log line that the rate limit has held back so far (M24).
+    fn update_run(&mut self, name: &Name, state: &mut SubjectState, check: &CheckPolicy, now: Now) {
         if state.beat_started.is_none() && !self.runs.contains_key(name) {
             return;
         }
+
+        // Right after a takeover, the job's result may still be on its way from another node.
         let is_settling = self.is_settling(now);
-        let run = self.run(name, state, now);
+        let run = self.progress_of(name, state, now);
         let is_too_long = run.started.is_some_and(|it| it.length(now) > check.beat.run_max);
         if is_too_long && !is_settling {
             run.started = None;
             state.beat_started = None;
-            state.beat_failure.get_or_insert_with(|| overrun(check, run.log.as_deref()));
+            state.beat_failure.get_or_insert_with(|| overrun_reason(check, run.log.as_deref()));
         }
+
         run.record(state, now);
     }
 
-    /// The wait for the next beat; none if the check has failed and has had no beat since. Only a
-    /// beat ends a failure: a longer period in cluster.yaml does not.
-    fn next_beat(
+    /// Starts or continues the wait for the job's next beat, and returns it.
+    ///
+    /// Returns `None` if the check has failed and no beat has arrived since. The check then stays
+    /// down until a beat arrives, even if its period is raised in cluster.yaml.
+    fn track_next_beat(
         &mut self,
         name: &Name,
         state: &mut SubjectState,
@@ -411,54 +294,89 @@ impl Beats {
         limit: Duration,
         now: Now,
     ) -> Option<NextBeat> {
-        let last_change = state.changes.last().copied();
-        if let Some(&Arrival { seen, is_overdue }) = self.latest.get(name) {
-            if state.is_failing && last_change.is_some_and(|failed| seen.wall < failed) {
-                return None;
-            }
-            if state.beat.is_some() {
-                let due = if is_overdue {
-                    next_slot(check, seen.wall)
-                } else {
-                    due_after(check, seen.wall)
-                };
-                return Some(NextBeat {
-                    wait: Wait { from: seen.wall, seen },
-                    due,
-                    last: LastBeat::Known,
-                });
-            }
-        }
-        let Some(recorded) = state.beat else {
-            if state.is_failing || state.state == CheckState::Unreachable {
-                return None;
-            }
-            return Some(NextBeat {
-                wait: self.wait(name, state.since, now),
-                due: next_slot(check, state.since),
-                last: LastBeat::Never,
-            });
-        };
-        if state.is_failing && last_change.is_some_and(|failed| recorded <= failed) {
+        // `changes` lists when `is_failing` changed, so its last entry is the start of the outage.
+        let failing_since = if state.is_failing { state.changes.last().copied() } else { None };
+        let arrival = self.latest.get(name).copied();
+        if let Some(failed) = failing_since
+            && arrival.is_some_and(|it| it.seen.wall < failed)
+        {
             return None;
         }
 
-        // An earlier master has recorded that beat, and may have had more until `covered`.
-        let covered = recorded.after(RECORD_INTERVAL);
-        let latest = self.latest_possible(state, covered);
+        match (arrival, state.beat) {
+            (Some(arrival), Some(_)) => Some(NextBeat::after_arrival(arrival, check)),
+            (None, Some(recorded)) if failing_since.is_some_and(|failed| recorded <= failed) => {
+                None
+            }
+            (None, Some(recorded)) => {
+                Some(self.track_recorded_beat(name, state, check, recorded, limit, now))
+            }
+            // In these two arms, the replicated record has no beat for this check. The first beat
+            // of a check is always recorded, so the check has had none since its state was last
+            // reset. Any beat that this master still has in memory (`arrival`) is older than that
+            // reset, and is ignored.
+            (_, None) if state.is_failing || state.state == CheckState::Unreachable => None,
+            (_, None) => Some(self.track_first_beat(name, state, check, now)),
+        }
+    }
+
+    /// Starts or continues the wait for a check's first beat. The wait counts from when the check
+    /// entered its current state.
+    fn track_first_beat(
+        &mut self,
+        name: &Name,
+        state: &SubjectState,
+        check: &CheckPolicy,
+        now: Now,
+    ) -> NextBeat {
+        NextBeat {
+            wait: self.track_wait(name, state.since, now),
+            due: next_slot(check, state.since),
+            last: LastBeat::Never,
+        }
+    }
+
+    /// Starts or continues the wait for the next beat, if this master has received no beat itself.
+    /// `recorded` is the time of the last beat that an earlier master wrote to the record.
+    fn track_recorded_beat(
+        &mut self,
+        name: &Name,
+        state: &mut SubjectState,
+        check: &CheckPolicy,
+        recorded: WallTime,
+        limit: Duration,
+        now: Now,
+    ) -> NextBeat {
+        // To save commits, a master records only one beat per `RECORD_INTERVAL`. The previous
+        // master may therefore have received beats after `recorded`. `latest` is the last moment at
+        // which such a beat could have arrived. Assume that one did, and count the wait from then
+        // (M29).
+        let unrecorded_until = recorded.after(RECORD_INTERVAL);
+        self.update_beat_bound(state, unrecorded_until);
+        let latest = state.beat_bound.unwrap_or(self.took_over.wall).min(unrecorded_until);
+
+        // For a job with a schedule, the next beat is due at the later of two times:
+        // - `due_by_record` is the run that follows the last recorded beat.
+        // - `due_by_latest` is the run that follows the assumed beat at `latest`, but at most
+        //   `unrecorded_until`. If the next run had been later than that, the previous master would
+        //   have recorded the beat (M23).
+        //
+        // Without a schedule, both are `None`.
         let due_by_record = due_after(check, recorded);
-        let due_by_latest = next_slot(check, latest).map(|due| due.min(covered));
+        let due_by_latest = next_slot(check, latest).map(|due| due.min(unrecorded_until));
+
         let is_late_by_record = now.wall.since(due_by_record.unwrap_or(recorded)) > limit;
         let last = if is_late_by_record && keeps(MonitorRule::AssumedBeatIsUnknown) {
             LastBeat::Assumed
         } else {
             LastBeat::Known
         };
-        Some(NextBeat {
-            wait: self.wait(name, latest, now),
+
+        NextBeat {
+            wait: self.track_wait(name, latest, now),
             due: due_by_latest.max(due_by_record),
             last,
-        })
+        }
     }
 
     /// Forgets the checks that no longer wait for beats.
@@ -468,7 +386,7 @@ impl Beats {
         self.runs.retain(|name, _| is_waiting(name));
     }
 
-    /// Forgets the log lines, for which the record has no room.
+    /// Discards all log lines. This is called when the record is too large to be committed.
     pub(crate) fn forget_logs(&mut self) {
         for run in self.runs.values_mut() {
             run.log = None;
@@ -481,23 +399,33 @@ impl Beats {
         rename_keys(&mut self.runs, |name| renames.checks.get(name).cloned());
     }
 
-    /// The latest time at which an earlier master can have had a beat. It would have recorded one
-    /// after `covered`.
-    fn latest_possible(&self, state: &mut SubjectState, covered: WallTime) -> WallTime {
+    /// Updates `state.beat_bound`, the latest time at which an earlier master may have received a
+    /// job's heartbeat without recording it. The field is replicated, so later masters use it too
+    /// (M29).
+    ///
+    /// A heartbeat can only have gone unrecorded before `unrecorded_until`, and only before this
+    /// master took over. If the takeover is the earlier of the two times, it is stored as the
+    /// bound.
+    fn update_beat_bound(&self, state: &mut SubjectState, unrecorded_until: WallTime) {
         let took_over = self.took_over.wall;
         match self.knows_bounds {
-            Some(true) if took_over < covered && keeps(MonitorRule::BeatBound) => {
+            // No earlier master can have received a beat after this takeover, so store the takeover
+            // time as the bound. Keep an existing bound, though. Otherwise each failover would
+            // extend the wait for the next beat.
+            Some(true) if took_over < unrecorded_until && keeps(MonitorRule::BeatBound) => {
                 state.beat_bound.get_or_insert(took_over);
             }
-            // A master of an earlier release takes beats without lifting the bound.
+            // Some voter runs an older release that does not know `beat_bound`. That voter may have
+            // been master since the field was set, and would not have cleared it when a beat
+            // arrived. The value may therefore be stale, so discard it.
             Some(false) => state.beat_bound = None,
             Some(true) | None => {}
         }
-        state.beat_bound.unwrap_or(took_over).min(covered)
     }
 
-    /// The wait of the check `name` since `from`.
-    fn wait(&mut self, name: &Name, from: WallTime, now: Now) -> Wait {
+    /// Returns the stored `Wait` of the check `name` if it starts at `from`. Otherwise stores and
+    /// returns a new `Wait` that starts at `from`.
+    fn track_wait(&mut self, name: &Name, from: WallTime, now: Now) -> Wait {
         let wait = self.waits.entry(name.clone()).or_insert(Wait { from, seen: now });
         if wait.from != from {
             *wait = Wait { from, seen: now };
@@ -505,8 +433,9 @@ impl Beats {
         *wait
     }
 
-    /// The progress of a job; at first, what an earlier master has recorded.
-    fn run(&mut self, name: &Name, state: &SubjectState, now: Now) -> &mut RunProgress {
+    /// Returns the progress of the job `name`. On first use, it is initialized from `state`, which
+    /// an earlier master may have recorded.
+    fn progress_of(&mut self, name: &Name, state: &SubjectState, now: Now) -> &mut RunProgress {
         self.runs.entry(name.clone()).or_insert_with(|| RunProgress {
             started: state.beat_started.map(|from| Wait { from, seen: now }),
             log: state.beat_log.clone(),
@@ -516,24 +445,164 @@ impl Beats {
     }
 }
 
-/// Whether a new master would allow for a beat at `now` if it knew only the `recorded` one (M23).
-fn covers(check: &CheckPolicy, recorded: WallTime, now: WallTime) -> bool {
+/// The last beat that this master has received for a check.
+#[derive(Clone, Copy, Debug)]
+struct Arrival {
+    /// When the beat arrived.
+    seen: Now,
+    /// Whether this beat is the late result of a scheduled run that was counted as missed. Such a
+    /// beat never counts as an early result of the next run.
+    is_overdue: bool,
+}
+
+/// The time for which a check has been waiting for a job's beat or result. The wait may have begun
+/// under an earlier master.
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    /// When the wait began.
+    from: WallTime,
+    /// When this master first learned of the start time `from`.
+    seen: Now,
+}
+
+impl Wait {
+    /// Returns the length of the wait so far. The part before this master began to track the wait
+    /// (`seen`) is measured on the wall clock. The rest is measured on the monotonic clock, which
+    /// cannot jump.
+    fn length(self, now: Now) -> Duration {
+        self.seen.wall.since(self.from) + elapsed(self.seen, now)
+    }
+}
+
+/// The wait for the next beat of a check.
+struct NextBeat {
+    wait: Wait,
+    /// When the beat is due, if the check has a schedule.
+    due: Option<WallTime>,
+    last: LastBeat,
+}
+
+impl NextBeat {
+    /// Returns the wait that follows a beat which this master has received itself.
+    fn after_arrival(Arrival { seen, is_overdue }: Arrival, check: &CheckPolicy) -> Self {
+        // `next_slot` is the next scheduled run. `due_after` is the same, except that it skips that
+        // run if the beat counts as its early result.
+        let due =
+            if is_overdue { next_slot(check, seen.wall) } else { due_after(check, seen.wall) };
+        Self { wait: Wait { from: seen.wall, seen }, due, last: LastBeat::Known }
+    }
+
+    /// Returns whether the job's next heartbeat is overdue by more than `limit`. If the job has no
+    /// schedule (`due` is `None`), `limit` counts from the start of the wait.
+    fn is_late(&self, limit: Duration, now: Now) -> bool {
+        let until_due = self.due.map_or(Duration::ZERO, |due| due.since(self.wait.from));
+        self.wait.length(now) > until_due + limit
+    }
+}
+
+/// What this master knows of the last beat of a check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LastBeat {
+    /// The check has never had a beat.
+    Never,
+    /// No assumption is needed: either this master has received the last beat itself, or the
+    /// recorded beat is recent enough.
+    Known,
+    /// Going by the last recorded beat, the job is overdue. However, an earlier master may have
+    /// received a later beat without recording it, and this master assumes that it did (M29).
+    Assumed,
+}
+
+impl LastBeat {
+    /// Returns the verdict for the case that the next beat is not late.
+    fn verdict_if_in_time(self) -> CheckVerdict {
+        match self {
+            Self::Never => CheckVerdict::Unknown,
+            Self::Known | Self::Assumed => CheckVerdict::Up,
+        }
+    }
+}
+
+/// The start and the last log line that a job has reported.
+#[derive(Clone, Debug)]
+struct RunProgress {
+    /// The time since the job's start. `None` if no run is waiting for its result.
+    started: Option<Wait>,
+    log: Option<Arc<str>>,
+    /// How many more job starts and log lines may be written to the replicated record before
+    /// `allowance_ends`. This limits the rate of commits.
+    allowance: u8,
+    allowance_ends: LocalTime,
+}
+
+impl RunProgress {
+    /// Copies a new start or log line into `state`, unless the rate limit is used up (M24).
+    fn record(&mut self, state: &mut SubjectState, now: Now) {
+        let started = self.started.map(|it| it.from);
+        let has_changed =
+            started.is_some() != state.beat_started.is_some() || self.log != state.beat_log;
+        if !has_changed {
+            return;
+        }
+
+        if now.local >= self.allowance_ends {
+            self.allowance = PROGRESS_MAX;
+            self.allowance_ends = now.local.after(RECORD_INTERVAL);
+        }
+
+        if self.allowance > 0 && keeps(MonitorRule::StartRecorded) {
+            state.beat_started = started;
+            state.beat_log = self.log.clone();
+            self.allowance -= 1;
+        }
+    }
+}
+
+/// Returns the incident reason for a beat check that is down although its job reported no failure.
+pub(crate) fn reason(check: &CheckPolicy) -> String {
+    match check.beat.schedule.as_deref() {
+        None => format!("no beat for more than {}", humantime::format_duration(check.every)),
+        Some(BeatSchedule { zone, calendar: None, .. }) => format!(
+            "the master has no time zone {zone}; correct the name, or install tzdata and restart \
+             quorate"
+        ),
+        Some(schedule) => format!("no beat for a scheduled run ({schedule})"),
+    }
+}
+
+/// Returns whether the master may skip writing the beat that arrives at `now` to the replicated
+/// record. After a failover, a new master would know only the older, `recorded` beat. Skipping is
+/// safe if that master would still not expect the next beat too early (M23).
+fn is_covered_by_record(check: &CheckPolicy, recorded: WallTime, now: WallTime) -> bool {
     if now.since(recorded) >= RECORD_INTERVAL {
         return false;
     }
+
+    // For a job without a schedule, `due_after` returns `None`. Its beat need not be recorded: it
+    // arrived within `RECORD_INTERVAL` of the recorded beat, and a new master assumes that such a
+    // beat may exist.
     let Some(next_due) = due_after(check, now) else { return true };
+
+    // If this beat is not recorded, a new master knows only the `recorded` one. That master would
+    // expect the next beat at the later of these times:
+    // - `RECORD_INTERVAL` after the recorded beat;
+    // - the first scheduled run after the recorded beat.
+    //
+    // The next beat is really due at `next_due`. If that is later than both times, the new master
+    // would raise a false alert, so this beat must be recorded.
     next_due <= recorded.after(RECORD_INTERVAL)
         || due_after(check, recorded).is_some_and(|due| next_due <= due)
         || !keeps(MonitorRule::ScheduledBeatRecorded)
 }
 
-/// The reason for the failure of a run that has taken too long.
-fn overrun(check: &CheckPolicy, log: Option<&str>) -> Arc<str> {
+/// Returns the failure message for a run that has exceeded its time limit.
+fn overrun_reason(check: &CheckPolicy, log: Option<&str>) -> Arc<str> {
     let log = log.map_or_else(String::new, |line| format!("; its last log line: {line}"));
     let limit = in_words(check.beat.run_max);
     one_line(&format!("no result within {limit} of the job's start{log}"), REASON_BYTES_MAX).into()
 }
 
+/// Returns the time between two moments on the monotonic clock (M14).
 fn elapsed(from: Now, now: Now) -> Duration {
     if keeps(MonitorRule::MonotonicBeats) {
         now.local.since(from.local)

@@ -1,16 +1,58 @@
-//! From verdicts to incidents: when one begins and when it ends, with dependencies, flapping
-//! and planned work (M4, M5, M22).
+//! Opens and ends the incidents of checks, taking dependencies, flapping and planned work into
+//! account (M4, M5, M22).
+//!
+//! The master evaluates all checks in one *pass*. A *subject* is a check, or one node's instance of
+//! a check with `on: each`. For each subject, a pass does the following:
+//!
+//! 1. It counts the nodes' votes, or evaluates the beats (the signs of life from a job).
+//! 2. It updates the subject's state in the replicated record.
+//! 3. It opens or ends up to three incidents: an outage, a warning, and an *unwatched* incident,
+//!    which reports that the state has been unknown for too long.
+//!
+//! Begin reading at `IncidentTracker::update_incidents`. The child module `lifecycle` opens and
+//! ends the incidents of outages and warnings, and `unmonitored` handles removed and paused
+//! subjects.
+//!
+//! A subject has two recorded values. `is_failing` decides whether there is an outage, and `state`
+//! is what users see. They combine as follows:
+//!
+//! | `state` | `is_failing` |
+//! |---|---|
+//! | `Up`, `Warning`, `Unreachable`, `Paused` | `false` |
+//! | `Down` | `true` |
+//! | `Partly` | `true` only if the partial failure counts as an outage (M4) |
+//! | `Unknown` | either value, because missing results do not end an outage |
+//!
+//! `update_state` derives `state` in three stages:
+//!
+//! 1. `vote_on_outage` returns a `CheckVerdict`: what the probes or beats show.
+//! 2. `apply_vote` takes a failed dependency into account, and sets `is_failing`. Its result is the
+//!    `voted` state.
+//! 3. `shown_state` adjusts that state for a warning, or for an *unseen* target, which no node sees
+//!    up. Its result is stored in `state`.
+//!
+//! Three orders matter:
+//!
+//! - A check is evaluated after its dependencies, because their outages explain its failure.
+//! - The vote on an outage precedes the vote on a warning, which depends on its result.
+//! - `Pass` holds indices into `Record::incidents`. So a pass may append incidents, but must not
+//!   remove or reorder any.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
+
+mod lifecycle;
+mod unmonitored;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 
-use crate::checks::beats::{self, Beats};
+use crate::checks::beats::Beats;
 use crate::checks::unwatched::{self, UnseenTargets};
 use crate::checks::verdict::{CheckVerdict, Evidence, Tally};
 use crate::checks::warnings::{WarningContext, WarningTracker};
-use crate::checks::{dependencies, flapping, reach, spreading, uplink};
+use crate::checks::{dependencies, flapping, reach, spreading};
 use crate::cluster::roster::Roster;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
@@ -21,51 +63,64 @@ use crate::record::identity::Renames;
 use crate::record::{CheckState, Incident, OPEN_MAX, Record, Subject, SubjectState};
 use crate::time::Now;
 
-/// What a master knows beyond the record in order to judge.
+use lifecycle::{SubjectVotes, continue_incident, open_incident, unless_up};
+
+/// The state that the master keeps in memory to evaluate checks, in addition to the replicated
+/// record.
 #[derive(Clone, Debug)]
 pub(crate) struct IncidentTracker {
+    /// When this node became master.
     took_over: LocalTime,
-    /// When this master last decided that a subject went down, came up, or is unreachable.
+    /// For each subject, the time from which probes may reverse its verdict (M7). `apply_vote` sets
+    /// it when `is_failing` changes. It also sets it in every pass in which a subject without an
+    /// outage is blocked by a dependency.
     decided: BTreeMap<Subject, LocalTime>,
-    /// The checks whose outage this pass has postponed for a node's first probe (M27).
+    /// The checks for which the current evaluation has not opened an outage yet, because it waits
+    /// for the probe of a node that has never reached the target (M27), or for a dependency that is
+    /// in this set. Each pass clears the set, and `verdict_if_up` fills it.
     postponed: BTreeSet<Name>,
+    /// The subjects that no node currently sees up (M11, M12).
     unseen: UnseenTargets,
     warnings: WarningTracker,
     pub(crate) beats: Beats,
 }
 
-/// The votes on an outage or a warning, and the fresh reports of it.
+/// The vote counts on an outage or a warning, together with the nodes' reports of the problem.
 #[derive(Default)]
 pub(crate) struct Ballot<'a> {
     pub(crate) tally: Tally,
+    /// The reports of the problem that are recent enough to open an incident.
     pub(crate) reports: Vec<&'a NodeReport>,
-    /// The node that has the target's address, if it has reached the target during the failure.
+    /// The node that hosts the target, meaning that it owns the probed address. Only set if that
+    /// node's probe succeeded while other nodes' probes failed.
     pub(crate) host: Option<&'a Name>,
 }
 
-/// The votes on the two kinds of incident of one subject.
+/// The votes on a subject's outage and on its warning.
 #[derive(Default)]
 struct Ballots<'a> {
     outage: Ballot<'a>,
     warning: Ballot<'a>,
 }
 
-/// What all subjects share in one pass over the checks.
+/// The context that is shared by all subjects during one pass over the checks.
 struct Pass<'a> {
     evidence: Evidence<'a>,
     roster: &'a Roster,
+    /// The checks that are in a maintenance window.
     windows: &'a BTreeSet<Name>,
     now: Now,
+    /// All open incidents that are not warnings, including the unwatched incidents.
     outages: OpenIncidents,
     warnings: OpenIncidents,
 }
 
-/// The outages, or the warnings, that were open when a pass began.
+/// The incidents of one kind (outages or warnings) that were open when a pass began.
 #[derive(Default)]
 struct OpenIncidents {
-    /// Their places in the record.
+    /// The index of each subject's incident in `Record::incidents`.
     indices: BTreeMap<Subject, usize>,
-    /// How many more may be opened.
+    /// How many more incidents of this kind may be opened.
     room: usize,
 }
 
@@ -85,15 +140,17 @@ impl<'a> Pass<'a> {
                 open.indices.insert(incident.subject.clone(), index);
             }
         }
+
         outages.room = record.room_for_outages();
         warnings.room =
             OPEN_MAX.saturating_sub(record.open_incidents().filter(|it| it.is_warning).count());
+
         Self { evidence, roster, windows, now, outages, warnings }
     }
 }
 
 impl OpenIncidents {
-    /// The nodes that saw the open incident of `subject` begin.
+    /// Returns the nodes that reported the problem when the open incident of `subject` began.
     fn seen_by<'a>(&self, subject: &Subject, incidents: &'a [Incident]) -> &'a [Name] {
         match self.indices.get(subject) {
             Some(&index) => &incidents[index].seen_by,
@@ -102,14 +159,14 @@ impl OpenIncidents {
     }
 }
 
-/// A subject in one pass.
+/// The subject that is being evaluated, together with the settings of its check.
 #[derive(Clone, Copy)]
 struct TrackedSubject<'a> {
     subject: &'a Subject,
-    /// The name of its check.
+    /// The name of the subject's check.
     name: &'a Name,
     check: &'a CheckPolicy,
-    /// Whether the outage of a dependency would explain its failure (M5).
+    /// Whether a dependency is down, and would explain a failure of this subject (M5).
     is_blocked: bool,
 }
 
@@ -117,7 +174,7 @@ struct TrackedSubject<'a> {
 struct OutageVote<'a> {
     verdict: CheckVerdict,
     ballot: Ballot<'a>,
-    /// Whether any node sees the target down, or a beat has failed or is late.
+    /// Whether any node sees the target down, or the job of a beat check has failed or is late.
     is_seen_down: bool,
     /// Whether the subject must not be shown as up, because no node sees it up (M12).
     is_unseen: bool,
@@ -142,7 +199,7 @@ impl IncidentTracker {
         self.beats.rename(renames);
     }
 
-    /// Judges all checks, and opens and ends their incidents.
+    /// Evaluates all checks, and opens and ends their incidents.
     pub(crate) fn update_incidents(
         &mut self,
         record: &mut Record,
@@ -152,11 +209,17 @@ impl IncidentTracker {
         windows: &BTreeSet<Name>,
         now: Now,
     ) {
-        self.withdraw(record, config, now.wall);
+        self.drop_unmonitored(record, config, now.wall);
+
+        // As long as any voter runs a release without support for warnings, they count as outages
+        // (M21). If a voter's release is unknown, leave the flag unchanged.
         if let Some(knows_warnings) = roster.knows_warnings {
             record.warnings_are_outages = !knows_warnings && !config.checks.is_empty();
         }
-        let outsiders = &reach::follow_reports(record, config, reports, now);
+
+        // Find the nodes whose votes do not count: those that have never reached a target, and
+        // those whose own network is down.
+        let outsiders = &reach::record_reached_targets(record, config, reports, now);
         let evidence = Evidence {
             config,
             reports,
@@ -168,8 +231,14 @@ impl IncidentTracker {
         };
         let isolated = evidence.find_isolated();
         let evidence = Evidence { isolated: &isolated, ..evidence };
+
         let mut pass = Pass::new(record, evidence, roster, windows, now);
-        // A check needs more checks than any that it needs, so dependencies are judged first.
+
+        // Evaluate each check after its dependencies. `needs` includes indirect dependencies, so a
+        // check always has more `needs` than any of its dependencies. Sorting by their number
+        // therefore gives the right order.
+        //
+        // Checks with `may_need_uplink` implicitly depend on the uplink check, so they come last.
         let mut checks: Vec<_> = config.checks.iter().collect();
         checks.sort_by_key(|(name, check)| (check.may_need_uplink, check.needs.len(), *name));
         self.postponed.clear();
@@ -182,10 +251,11 @@ impl IncidentTracker {
                 self.update_subject(record, &mut pass, tracked);
             }
         }
+
         record.isolated = isolated;
     }
 
-    /// Judges one subject, and opens and ends its incidents.
+    /// Evaluates one subject, and opens and ends its incidents.
     fn update_subject(
         &mut self,
         record: &mut Record,
@@ -195,10 +265,12 @@ impl IncidentTracker {
         let TrackedSubject { subject, name, check, .. } = tracked;
         let config = pass.evidence.config;
         let now = pass.now.wall;
+
         let before = record.state_of(subject);
-        let ballots = self.decide(record, pass, tracked);
+        let ballots = self.update_state(record, pass, tracked);
         self.update_unwatched(record, pass, tracked);
 
+        // State changes during planned work do not count as flapping (M22).
         let is_planned = silences::is_name_silenced(record, name, pass.windows, now);
         if is_planned
             && keeps(MonitorRule::PlannedChanges)
@@ -207,6 +279,7 @@ impl IncidentTracker {
             flapping::forget_changes(state);
         }
 
+        // Continue or open the incident about the outage, and then the one about the warning.
         let outage = SubjectVotes { subject, check, is_warning: false, ballot: &ballots.outage };
         let warning = SubjectVotes { subject, check, is_warning: true, ballot: &ballots.warning };
         for (votes, open) in [(outage, &mut pass.outages), (warning, &mut pass.warnings)] {
@@ -223,7 +296,8 @@ impl IncidentTracker {
         }
     }
 
-    /// Opens or ends the incident which reports that a subject has no verdict (M11).
+    /// Opens or ends the incident that reports that a subject's state has been unknown for too long
+    /// (M11).
     fn update_unwatched(
         &mut self,
         record: &mut Record,
@@ -232,9 +306,11 @@ impl IncidentTracker {
     ) {
         let TrackedSubject { subject, name, check, is_blocked } = tracked;
         let Pass { evidence, roster, windows, now, .. } = *pass;
-        let monitoring = Subject::Unwatched(name.clone(), subject.node().cloned());
+        let unwatched_subject = Subject::Unwatched(name.clone(), subject.node().cloned());
+        // A subject is unwatched if its state is `Unknown` and it has no outage.
         let is_unwatched = unwatched::is_unwatched(record, subject);
-        if let Some(&index) = pass.outages.indices.get(&monitoring) {
+
+        if let Some(&index) = pass.outages.indices.get(&unwatched_subject) {
             if !is_unwatched {
                 record.incidents[index].ended = Some(now.wall);
             }
@@ -243,19 +319,24 @@ impl IncidentTracker {
         if !is_unwatched || pass.outages.room == 0 {
             return;
         }
+
+        // Another incident may already explain why the results are missing.
         let is_explained = is_blocked
             || unwatched::are_nodes_away(record, &evidence, roster, subject, check, windows, now);
-        let overdue = self.unseen.overdue(record, &evidence, subject, check, is_explained, now);
+        let overdue =
+            self.unseen.overdue_reason(record, &evidence, subject, check, is_explained, now);
         let Some(reason) = overdue else { return };
+
         pass.outages.room -= 1;
         let since = record.states[subject].since;
-        let incident = record.begin_incident(monitoring, reason, now.wall);
+        let incident = record.begin_incident(unwatched_subject, reason, now.wall);
         incident.since = since;
         incident.severity = check.severity;
     }
 
-    /// Updates the state of one subject. Returns the votes on its outage and on its warning.
-    fn decide<'a>(
+    /// Updates the recorded state of one subject. Returns the votes on its outage and on its
+    /// warning.
+    fn update_state<'a>(
         &mut self,
         record: &mut Record,
         pass: &Pass<'a>,
@@ -267,8 +348,10 @@ impl IncidentTracker {
         if check.is_paused {
             return Ballots::default();
         }
+
         let was_partly_down = state.is_failing && state.state == CheckState::Partly;
 
+        // Vote on the outage first, because the vote on the warning depends on its result.
         let seen_by = pass.outages.seen_by(subject, &record.incidents);
         let outage = self.vote_on_outage(state, pass, tracked, seen_by);
         let voted = self.apply_vote(state, tracked, &outage, now);
@@ -280,27 +363,32 @@ impl IncidentTracker {
         };
         let warning = self.warnings.decide(state, &pass.evidence, subject, check, &context, now);
 
+        // Alert again if an outage has spread from some nodes to a majority (M4).
         let shown = shown_state(voted, state, &outage);
         if was_partly_down
             && shown == CheckState::Down
             && let Some(&index) = pass.outages.indices.get(subject)
         {
             let incident = &mut record.incidents[index];
-            spreading::follow(incident, check, &outage.ballot, state.since, now.wall);
+            spreading::update_outage(incident, check, &outage.ballot, state.since, now.wall);
         }
+
         if shown != state.state {
             state.state = shown;
             state.since = now.wall;
         }
+
         Ballots { outage: outage.ballot, warning }
     }
 
-    /// The time from which probes may reverse the verdict on `subject` (M7).
+    /// Returns when this master last decided on `subject`, or else when it took over. Only probes
+    /// that began at or after this time may reverse the verdict (M7).
     fn last_decision(&self, subject: &Subject) -> LocalTime {
         self.decided.get(subject).copied().unwrap_or(self.took_over)
     }
 
-    /// Evaluates the beats or probes of a subject. The nodes in `seen_by` saw its outage begin.
+    /// Evaluates the beats or probe results of a subject. `seen_by` lists the nodes that reported
+    /// the failure when the subject's open outage began.
     fn vote_on_outage<'a>(
         &mut self,
         state: &mut SubjectState,
@@ -310,6 +398,7 @@ impl IncidentTracker {
     ) -> OutageVote<'a> {
         let TrackedSubject { subject, name, check, .. } = tracked;
         let Pass { evidence, now, .. } = *pass;
+
         if let CheckMode::Beat(limit) = check.mode {
             let verdict = self.beats.verdict(name, state, check, limit, now);
             return OutageVote {
@@ -319,13 +408,19 @@ impl IncidentTracker {
                 is_unseen: false,
             };
         }
+
         let decided = self.last_decision(subject);
         let (tally, reports) = evidence.tally(name, check, subject.nodes(check), decided, seen_by);
         let is_unseen = self.unseen.count(subject, check, &tally, now.local);
+
+        // If the target runs on one of the nodes (`host`), the alert can say that the target still
+        // works from there. The host's success may predate the outage, though. So use it only if
+        // its probe began after another node had confirmed the failure.
         let host = evidence
             .host_of(name)
             .filter(|host| reports.iter().any(|failure| host.probed >= failure.confirmed()));
         let ballot = Ballot { tally, reports, host: host.map(|report| &report.node) };
+
         let verdict = if state.is_failing {
             tally.verdict_if_down(check)
         } else {
@@ -334,7 +429,7 @@ impl IncidentTracker {
         OutageVote { verdict, ballot, is_seen_down: tally.down > 0, is_unseen }
     }
 
-    /// Records whether the subject is failing after `vote`. Returns the state that the vote gives.
+    /// Updates `state.is_failing` according to `vote`, and returns the resulting check state.
     fn apply_vote(
         &mut self,
         state: &mut SubjectState,
@@ -344,6 +439,9 @@ impl IncidentTracker {
     ) -> CheckState {
         let TrackedSubject { subject, check, is_blocked, .. } = tracked;
         let was_failing = state.is_failing;
+
+        // If a dependency's outage explains a new failure, show the subject as `Unreachable`, and
+        // do not count the failure as an outage (M5).
         let (voted, is_failing) = if is_blocked && vote.is_seen_down && !was_failing {
             (CheckState::Unreachable, false)
         } else {
@@ -356,25 +454,38 @@ impl IncidentTracker {
                 CheckVerdict::Undecided => (state.state, was_failing),
             }
         };
+
+        // `unreachable_since` is when a failed dependency first held back the alert about this
+        // subject. Keep that time until the subject recovers. If the subject turns out to have an
+        // outage of its own, its alert has already waited since then and must not be delayed again
+        // (R255).
         let is_seen_up = vote.verdict == CheckVerdict::Up || vote.ballot.tally.has_recovered(check);
         if voted == CheckState::Unreachable {
             state.unreachable_since.get_or_insert(now.wall);
         } else if !is_failing && (was_failing || is_seen_up) {
             state.unreachable_since = None;
         }
+
         if is_failing != was_failing {
             self.decided.insert(subject.clone(), now.local);
             state.is_failing = is_failing;
             flapping::note_change(&mut state.changes, check, now.wall);
         } else if is_blocked && !is_failing {
-            // Only a probe from after the outage of the dependency may open an incident.
+            // A dependency is down, so a failed probe says nothing about this check itself. The
+            // vote only counts probes that began after the time in `decided`. Keep moving that time
+            // forward, so that the probes made during the dependency's outage never open an
+            // incident.
             self.decided.insert(subject.clone(), now.local);
         }
+
         voted
     }
 
-    /// The verdict on a check that is not failing. While the outage of a dependency is postponed,
-    /// that outage may explain the failure, so the check waits too (M5).
+    /// Returns the verdict on a check that has not been failing so far.
+    ///
+    /// The verdict is `Undecided` while further probe results are awaited, either for this check or
+    /// for one of its dependencies. A dependency's results matter because its outage may explain
+    /// this check's failure (M5).
     fn verdict_if_up(
         &mut self,
         evidence: &Evidence<'_>,
@@ -386,125 +497,69 @@ impl IncidentTracker {
     ) -> CheckVerdict {
         let verdict = ballot.tally.verdict_if_up(check);
         let is_outage = matches!(verdict, CheckVerdict::Down | CheckVerdict::PartlyDown);
+
+        // If only one node reports a failure, try to get a second opinion. Other nodes may have no
+        // vote yet, because they have never reached the target. One successful probe gives such a
+        // node a vote, so wait for its next probe (M27).
         let awaits_second_vote =
             ballot.tally.fresh_down == 1 && reach::awaits_outsider(evidence, name, check, decided);
         let awaits_dependency =
             is_outage && evidence.dependencies(check).any(|it| self.postponed.contains(it));
-        let waits = reach::awaits_first_probe(state, check, ballot, evidence.now)
+        let must_wait = reach::awaits_first_probe(state, check, ballot, evidence.now)
             || awaits_second_vote
             || awaits_dependency;
-        if waits && is_outage {
+
+        if must_wait && is_outage {
             self.postponed.insert(name.clone());
         }
-        if waits { CheckVerdict::Undecided } else { verdict }
-    }
-
-    /// Forgets subjects that were removed, and ends their incidents and those of paused ones.
-    fn withdraw(&mut self, record: &mut Record, config: &MonitorConfig, now: WallTime) {
-        for incident in &mut record.incidents {
-            if is_unresolved(incident, &record.states)
-                && coverage(config, &incident.subject) != Coverage::Watched
-            {
-                incident.withdraw(now);
-            }
-        }
-        record.states.retain(|subject, _| coverage(config, subject) != Coverage::Removed);
-        if self.decided.len() > record.states.len() {
-            self.decided.retain(|subject, _| record.states.contains_key(subject));
-        }
-        self.unseen.retain(|subject| coverage(config, subject) == Coverage::Watched);
-        self.warnings.retain(|subject| coverage(config, subject) != Coverage::Removed);
-        self.beats.retain(|name| config.checks.get(name).is_some_and(waits_for_beats));
+        if must_wait { CheckVerdict::Undecided } else { verdict }
     }
 }
 
-/// Whether cluster.yaml asks for incidents about a subject.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Coverage {
-    Watched,
-    Paused,
-    Removed,
-}
-
-fn coverage(config: &MonitorConfig, subject: &Subject) -> Coverage {
-    match subject {
-        Subject::Unwatched(..) if config.watch.checks.is_none() => Coverage::Removed,
-        Subject::Check(name, node) | Subject::Unwatched(name, node) => {
-            let Some(check) = config.checks.get(name) else { return Coverage::Removed };
-            let exists = match node {
-                Some(node) => check.mode == CheckMode::EachNode && check.nodes.contains(node),
-                None => check.mode != CheckMode::EachNode,
-            };
-            if !exists {
-                return Coverage::Removed;
-            }
-            if check.is_paused { Coverage::Paused } else { Coverage::Watched }
-        }
-        Subject::Contact(name) => match config.contacts.get(name) {
-            Some(contact) if contact.is_paused => Coverage::Paused,
-            Some(_) => Coverage::Watched,
-            None => Coverage::Removed,
-        },
-        Subject::Node(_) | Subject::Finding(_) if config.watch.nodes.is_none() => Coverage::Removed,
-        Subject::Node(name) if !config.watch.voters.contains(name) => Coverage::Removed,
-        Subject::Node(_)
-        | Subject::Finding(_)
-        | Subject::Service(_)
-        | Subject::Job(_)
-        | Subject::Failover
-        | Subject::Quorum(_) => Coverage::Watched,
-    }
-}
-
-fn waits_for_beats(check: &CheckPolicy) -> bool {
-    matches!(check.mode, CheckMode::Beat(_)) && !check.is_paused
-}
-
-/// Whether `incident` is open, or was flapping and has ended in a failure that still lasts (R255).
-fn is_unresolved(incident: &Incident, states: &BTreeMap<Subject, SubjectState>) -> bool {
-    let Some(ended) = incident.ended else { return true };
-    if !incident.is_flapping {
-        return false;
-    }
-    let Some(state) = states.get(&incident.subject) else { return false };
-    let last_change = state.problem_changes(incident.is_warning).last();
-    state.has_problem(incident.is_warning) && last_change.is_some_and(|it| *it <= ended)
-}
-
-/// The state of `subject`, which begins anew when its check is added, paused or resumed.
+/// Returns the recorded state of `subject`. The state is created if the check is new, and reset if
+/// the check has just been paused or resumed.
 fn prepare_state<'a>(
     states: &'a mut BTreeMap<Subject, SubjectState>,
     subject: &Subject,
     check: &CheckPolicy,
     now: WallTime,
 ) -> &'a mut SubjectState {
-    let first = if check.is_paused { CheckState::Paused } else { CheckState::Unknown };
-    let new = SubjectState { state: first, since: now, ..SubjectState::default() };
+    let initial = if check.is_paused { CheckState::Paused } else { CheckState::Unknown };
+    let new = SubjectState { state: initial, since: now, ..SubjectState::default() };
     let state = states.entry(subject.clone()).or_insert_with(|| new.clone());
+
     let was_paused = state.state == CheckState::Paused;
     if check.is_paused != was_paused {
+        // Reset the state, except for `reach`, the list of nodes that have ever reached the target.
+        // Only these nodes may vote, and pausing a check must not cost them their vote (M27).
         *state = SubjectState { reach: state.reach.take(), ..new };
     }
     state
 }
 
-/// The state to show: the `voted` one, unless no node sees the target up (M12), or the subject has
-/// a warning (M19).
+/// Returns the state to display. This is the `voted` state, unless no node sees the target up (M12)
+/// or the subject has a warning (M19).
 fn shown_state(voted: CheckState, state: &SubjectState, outage: &OutageVote<'_>) -> CheckState {
     if !matches!(voted, CheckState::Up | CheckState::Warning | CheckState::Partly) {
         return voted;
     }
+
     if outage.is_unseen {
         let is_outage = voted == CheckState::Partly && state.is_failing;
         return if is_outage { CheckState::Down } else { CheckState::Unknown };
     }
+
     if state.warning.is_raised && !state.is_failing {
         return CheckState::Warning;
     }
+
+    // There is no warning to show. If `voted` is still `Warning`, it is left over from the previous
+    // state, so show `Up` instead.
     if voted == CheckState::Warning { CheckState::Up } else { voted }
 }
 
-/// What a warning counts as in the vote on an outage (M19, M21).
+/// Returns whether a node's warning counts as `Up` or as `Down` in the vote on an outage. It counts
+/// as `Down` while a voter runs a release that does not support warnings (M19, M21).
 fn vote_of_warning(record: &Record) -> ProbeOutcome {
     let awaits_upgrade = record.warnings_are_outages && keeps(MonitorRule::WarningsAfterUpgrade);
     if awaits_upgrade || !keeps(MonitorRule::WarningIsUp) {
@@ -512,153 +567,4 @@ fn vote_of_warning(record: &Record) -> ProbeOutcome {
     } else {
         ProbeOutcome::Up
     }
-}
-
-/// The state to record before or after an incident; none for up. `partly` counts as up: most
-/// outages begin and end by way of it, because the nodes probe in turn.
-fn unless_up(state: CheckState) -> Option<CheckState> {
-    if matches!(state, CheckState::Up | CheckState::Partly) { None } else { Some(state) }
-}
-
-/// The outage or the warning of a subject, and the votes on it.
-#[derive(Clone, Copy)]
-struct SubjectVotes<'a> {
-    subject: &'a Subject,
-    check: &'a CheckPolicy,
-    is_warning: bool,
-    ballot: &'a Ballot<'a>,
-}
-
-fn open_incident<'a>(
-    record: &'a mut Record,
-    config: &MonitorConfig,
-    votes: SubjectVotes<'_>,
-    is_planned: bool,
-    now: WallTime,
-) -> &'a mut Incident {
-    let SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports, host } } =
-        votes;
-    let state = &record.states[subject];
-    // While warnings count as outages, the reason of a real failure goes first.
-    let worst = reports.iter().min_by_key(|report| report.outcome().is_up());
-    let reason = if let Some(report) = worst {
-        let failure = &report.observation.result.reason;
-        match host {
-            Some(host) => {
-                format!("{failure}; {host} has that address, and reaches it itself").into()
-            }
-            None => failure.as_str().into(),
-        }
-    } else if let Some(failure) = &state.beat_failure {
-        failure.clone()
-    } else if matches!(check.mode, CheckMode::Beat(_)) {
-        beats::reason(check).into()
-    } else {
-        "its probes failed".into()
-    };
-    let is_behind_uplink = !is_warning && uplink::explains(record, config, subject, check);
-    let first_failure = first_failure(record, votes);
-    let incident = record.begin_incident(subject.clone(), reason, now);
-    incident.first_failure = first_failure;
-    incident.is_behind_uplink = is_behind_uplink;
-    incident.classify(check, is_warning);
-    incident.is_planned = is_planned && keeps(MonitorRule::PlannedIncident);
-    incident.opening = tally.counts();
-    incident.seen_by = reports.iter().map(|report| report.node.clone()).collect();
-    incident
-}
-
-/// When the first probe of the present outage failed.
-fn first_failure(record: &Record, votes: SubjectVotes<'_>) -> Option<WallTime> {
-    if votes.is_warning {
-        return None;
-    }
-    let state = &record.states[votes.subject];
-    let noticed = state.unreachable_since.or(state.changes.last().copied())?;
-    // One node confirms a failure, and then the others do. A node that failed before has a fault of
-    // its own, such as an access rule.
-    let earliest = noticed.before(votes.check.confirmation_time() * 2);
-    let earlier =
-        record.incidents.iter().filter(|it| it.subject == *votes.subject && !it.is_warning);
-    let recovered = earlier.filter_map(|it| it.recovered.or(it.ended)).max();
-    let failures = votes.ballot.reports.iter().map(|report| report.observation.since);
-    failures
-        .chain(state.unreachable_since)
-        .filter(|failed| *failed >= earliest && recovered.is_none_or(|it| *failed >= it))
-        .min()
-}
-
-/// Ends the incident at `index` if its subject is up. One that flaps lasts until the subject has
-/// settled, and is followed by an ordinary one if the subject stays down (M5).
-fn continue_incident(
-    record: &mut Record,
-    config: &MonitorConfig,
-    index: usize,
-    votes: SubjectVotes<'_>,
-    is_planned: bool,
-    now: WallTime,
-) {
-    let SubjectVotes { subject, check, is_warning, ballot } = votes;
-    let state = &record.states[subject];
-    let incident = &mut record.incidents[index];
-    let goes_on = state.has_problem(is_warning);
-    let changes = state.problem_changes(is_warning);
-    if !is_warning && let Some(failure) = &state.beat_failure {
-        incident.reason = failure.clone();
-    }
-    if goes_on && incident.is_planned && !is_planned && keeps(MonitorRule::Overrun) {
-        incident.is_planned = false;
-        incident.overran = Some(now);
-    }
-    if is_warning && state.is_failing && keeps(MonitorRule::WarningWaitsForOutage) {
-        return;
-    }
-    if is_warning && goes_on && keeps(MonitorRule::NewCause) {
-        spreading::follow_warning(incident, ballot, now);
-    }
-    let changed = changes.last().copied().unwrap_or(now);
-    incident.recovered = if incident.is_flapping && !goes_on { Some(changed) } else { None };
-    let is_over = if incident.is_flapping {
-        is_confirmed(state, votes) && flapping::has_settled(state, check, is_warning, now)
-    } else {
-        !goes_on
-    };
-    if !is_over {
-        return;
-    }
-    incident.ended = Some(now);
-    incident.closing = ballot.tally.counts();
-    incident.state_after = if goes_on { None } else { unless_up(state.state) };
-    if goes_on {
-        // The flapping ended with the recovery before the present failure.
-        let last_recovery = changes.iter().rev().nth(1).copied().unwrap_or(incident.since);
-        incident.recovered = Some(last_recovery.max(incident.since));
-        // An acknowledgement covers the outage during which it was given (N5).
-        let acknowledged = incident.acknowledged.clone();
-        let acknowledged =
-            acknowledged.filter(|(_, at)| *at >= changed || !keeps(MonitorRule::OneOutage));
-        let lasting = open_incident(record, config, votes, is_planned, now);
-        lasting.since = changed;
-        lasting.acknowledged = acknowledged;
-    } else if incident.is_behind_uplink
-        && let Some(state) = record.states.get_mut(subject)
-    {
-        flapping::forget_changes(state);
-    }
-}
-
-/// Whether the present votes confirm `state`. Time alone shows neither that a failure goes on, nor
-/// that a target works.
-fn is_confirmed(state: &SubjectState, votes: SubjectVotes<'_>) -> bool {
-    let SubjectVotes { check, is_warning, ballot, .. } = votes;
-    let has_no_probes = check.nodes.is_empty();
-    if state.has_problem(is_warning) {
-        // A dependency that fails meanwhile has not caused the failure, and does not lengthen the
-        // wait (R255).
-        return has_no_probes || !ballot.reports.is_empty();
-    }
-    if matches!(state.state, CheckState::Unknown | CheckState::Unreachable) {
-        return false;
-    }
-    has_no_probes || is_warning || ballot.tally.has_recovered(check)
 }

@@ -1,5 +1,5 @@
-//! From the results of probes, beats and jobs to verdicts and incidents. Begin reading at
-//! [`incidents`].
+//! Evaluates the results of probes, beats and jobs, and opens and ends incidents accordingly. Begin
+//! reading at [`incidents`].
 
 pub mod verdict;
 pub mod reach;

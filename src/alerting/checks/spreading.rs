@@ -1,8 +1,9 @@
-//! An incident that spreads: from some nodes to most (M4), or to a further cause (M32).
+//! Alerts again when an open incident gets worse: it spreads from some nodes to a majority (M4), or
+//! it gains another cause (M32).
 //!
-//! With `alert_partly`, an incident is open as soon as one node fails. If most nodes fail later, its
-//! contacts get a reminder at once, and its acknowledgement ends: that was given for a lesser fault.
-//! The same happens when a warning gets a new cause.
+//! With `alert_partly`, an incident opens as soon as one node sees a failure. If a majority sees it
+//! later, the contacts get a reminder at once. Any acknowledgement is cleared, because it was given
+//! for a smaller problem. The same happens when a warning gains a new cause.
 
 use quorate_protocol::time::WallTime;
 
@@ -10,28 +11,38 @@ use crate::checks::incidents::Ballot;
 use crate::config::CheckPolicy;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::WARNING_SEPARATOR;
-use crate::policy::causes::{CAUSES_MAX, add_cause, has_been_quiet, tell_again};
+use crate::policy::causes::{CAUSES_MAX, add_cause, may_remind_again, schedule_reminder};
 use crate::probing::reports::SILENT_AFTER;
 use crate::record::{Incident, IncidentCause};
 
-/// Updates the open `incident` of a check that was partly down since `partly_since`, and is down now.
-pub(super) fn follow(
+/// Updates the open `incident` of a check that has changed from partly down to fully down.
+/// `partly_since` is when the check became partly down.
+pub(super) fn update_outage(
     incident: &mut Incident,
     check: &CheckPolicy,
     Ballot { tally, reports, .. }: &Ballot<'_>,
     partly_since: WallTime,
     now: WallTime,
 ) {
-    // Every outage is partial for a moment, because nodes probe and report one after the other.
+    // The nodes probe one after another, so every outage looks partial for a moment. Treat it as a
+    // real partial outage only if it lasted longer than the nodes need to confirm and report a
+    // failure.
     let has_lasted = now.since(partly_since) >= check.confirmation_time() + SILENT_AFTER;
-    let is_news = match &incident.acknowledged {
-        Some((_, at)) => has_lasted || *at >= partly_since,
-        None => has_lasted && has_been_quiet(incident, now),
+    let needs_reminder = match &incident.acknowledged {
+        // Someone has acknowledged the incident. If they did so while the outage was only partial,
+        // the acknowledgement does not cover the full outage. In that case, alert again even if the
+        // partial outage was brief.
+        Some((_, acknowledged_at)) => has_lasted || *acknowledged_at >= partly_since,
+        // Nobody has acknowledged the incident. Alert again only if the partial outage was more
+        // than brief, and the rate limit on such reminders allows it.
+        None => has_lasted && may_remind_again(incident, now),
     };
-    if !is_news || tally.down <= tally.up || !keeps(MonitorRule::Spreading) {
+    let is_mostly_down = tally.down > tally.up;
+    if !needs_reminder || !is_mostly_down || !keeps(MonitorRule::Spreading) {
         return;
     }
-    tell_again(incident, now);
+
+    schedule_reminder(incident, now);
     if let Some(latest) = reports.iter().max_by_key(|report| report.confirmed()) {
         incident.reason = latest.observation.result.reason.as_str().into();
         incident.opening = tally.counts();
@@ -39,30 +50,43 @@ pub(super) fn follow(
     }
 }
 
-/// Updates an open warning. A probe lists all its warnings in its reason, and a further one counts
-/// once most nodes report it.
-pub(super) fn follow_warning(incident: &mut Incident, ballot: &Ballot<'_>, now: WallTime) {
+/// Sends a reminder about an open warning if it has gained a new cause.
+///
+/// The reason of a probe result lists all warnings that the probe found. A new entry in that list
+/// counts as a cause once a majority of the nodes reports it.
+pub(super) fn update_warning(incident: &mut Incident, ballot: &Ballot<'_>, now: WallTime) {
     for report in &ballot.reports {
         let reason = report.observation.result.reason.as_str();
         if reason == &*incident.reason {
             continue;
         }
-        let told = causes_in(&incident.reason);
-        let mut new = causes_in(reason);
-        new.retain(|cause| !told.contains(cause) && !incident.causes.contains(cause));
-        new.retain(|cause| is_reported_by_most(cause, ballot));
-        if new.is_empty() || incident.causes.len() >= CAUSES_MAX || !has_been_quiet(incident, now) {
+
+        let current_causes = causes_in(&incident.reason);
+        let mut new_causes = causes_in(reason);
+        new_causes
+            .retain(|cause| !current_causes.contains(cause) && !incident.causes.contains(cause));
+        new_causes.retain(|cause| is_reported_by_most(cause, ballot));
+
+        // The number of causes and the rate of reminders are limited, because a target may keep
+        // changing its warning.
+        if new_causes.is_empty()
+            || incident.causes.len() >= CAUSES_MAX
+            || !may_remind_again(incident, now)
+        {
             continue;
         }
-        for cause in told.into_iter().chain(new) {
+
+        // Remember the causes that the incident's text already lists, as well as the new ones. A
+        // remembered cause does not trigger another alert if it disappears and comes back.
+        for cause in current_causes.into_iter().chain(new_causes) {
             add_cause(incident, cause);
         }
         incident.reason = reason.into();
-        tell_again(incident, now);
+        schedule_reminder(incident, now);
     }
 }
 
-/// The warnings that a probe has listed in its `reason`.
+/// Splits the `reason` of a probe result into the warnings that it lists.
 fn causes_in(reason: &str) -> Vec<IncidentCause> {
     reason.split(WARNING_SEPARATOR).map(|text| IncidentCause::new("", text, None)).collect()
 }

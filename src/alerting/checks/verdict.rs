@@ -1,4 +1,17 @@
-//! Whether a target is down: which nodes are able to judge, and their majority (M3-M7).
+//! Decides whether a target is down by a majority vote of the nodes that probe it (M3-M7).
+//!
+//! `Evidence` turns the latest report of each node into vote counts (a `Tally`), from which the
+//! `CheckVerdict` follows. A node is *able to vote* unless it is unreachable, its own network is
+//! down, its probe could not run, or its report is too old. That is different from *having a vote*:
+//! a node that has never reached the target may have none, and is then not counted at all (M27).
+//!
+//! A `NodeReport` has two times. `probed` is the start of the node's latest probe, and
+//! `confirmed()` is the start of the probe that confirmed the current outcome.
+//!
+//! The vote on a warning uses the same code, with `Evidence::warning_is` set to `Down`. In that
+//! vote, "down" means that a node sees a warning or a failure.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,56 +25,78 @@ use crate::observation::ProbeOutcome;
 use crate::probing::reports::{NodeReport, ReportTable, SILENT_AFTER};
 use crate::record::ReportCounts;
 
-/// How many targets others have to reach before a node that reaches none counts as isolated.
+/// How many targets a node must fail to reach, while other nodes reach them, before it counts as
+/// isolated. All of the node's other probes must fail too.
 const ISOLATION_CHECKS_MIN: usize = 2;
 
-/// How long a node that cannot judge may hold up a recovery: the time of a reboot.
+/// A node may see a target down and then become unable to vote. This is the longest time for which
+/// that node delays the end of the outage. It is long enough for a reboot.
 pub(crate) const MISSING_FOR: Duration = Duration::from_secs(600);
 
-/// How long a failure waits at most for the probes of its dependencies (R255).
+/// The maximum time for which a failure waits for the check's dependencies to be probed (R255).
 const DEPENDENCIES_WITHIN: Duration = Duration::from_secs(120);
 
-/// The verdict of the reports on a subject.
+/// The result of a vote on whether a target is up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CheckVerdict {
-    /// No node sees it down.
+    /// No node sees the target down.
     Up,
-    /// Some see it down, but that is no incident (M4).
+    /// Some nodes see the target down, but too few for an incident (M4).
     Partly,
-    /// Some see it down, and the check asks for an incident then (M4).
+    /// A minority sees the target down, and the check is configured to open an incident in this
+    /// case (M4).
     PartlyDown,
-    /// A majority sees it down, or did so and has not seen it up since (M3).
+    /// A majority sees the target down, or saw it down and has not seen it recover (M3).
     Down,
-    /// No node is able to judge.
+    /// No node is able to vote.
     Unknown,
-    /// Reports are still expected. The last verdict stands (M7).
+    /// More reports are expected. The previous verdict remains in effect (M7).
     Undecided,
 }
 
-/// The votes on one subject. A vote is *fresh* if it may reverse the last decision.
+/// The vote counts for one subject.
+///
+/// A vote is *fresh* if its probe began after the master's last decision on the subject. Only fresh
+/// votes can reverse that decision.
+///
+/// Each count in this tree includes the counts below it:
+///
+/// ```text
+/// assigned
+/// ├─ able             the rest: nodes whose report is still expected
+/// │  ├─ up
+/// │  │  └─ fresh_up
+/// │  │     └─ recovered
+/// │  └─ down
+/// │     └─ fresh_down
+/// └─ missing
+/// ```
+///
+/// `is_majority` compares votes with `able` alone. Only `has_recovered` also counts `missing`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Tally {
-    /// The nodes that are assigned to it.
+    /// The number of nodes that are assigned to probe the subject, and have a vote on it.
     pub assigned: usize,
-    /// Those that are able to judge, including those whose report is still expected.
+    /// The number of nodes that are able to vote, including nodes whose report is still expected.
     pub able: usize,
-    /// The others that may still see it down: they have lately become unable to judge, and their
-    /// last result was no success.
+    /// The number of nodes that have recently become unable to vote, and whose last result was not
+    /// a success. These nodes may still see the target down.
     pub missing: usize,
-    /// Those that see it up.
+    /// The number of nodes that see the target up.
     pub up: usize,
-    /// The fresh ones among them.
+    /// The number of `up` votes that are fresh.
     pub fresh_up: usize,
-    /// Those among them that saw its incident begin.
+    /// The number of `fresh_up` votes from nodes that saw the target down when the incident began.
     pub recovered: usize,
-    /// Those that see it down.
+    /// The number of nodes that see the target down.
     pub down: usize,
-    /// The fresh ones among them.
+    /// The number of `down` votes from probes that began after the last verdict. A vote is only
+    /// included once the check's dependencies have been probed too.
     pub fresh_down: usize,
 }
 
 impl Tally {
-    /// The verdict on a subject that was not failing.
+    /// Returns the verdict on a subject that has not been failing so far.
     pub(crate) fn verdict_if_up(&self, check: &CheckPolicy) -> CheckVerdict {
         if self.able == 0 {
             if keeps(MonitorRule::UnknownIsSilent) {
@@ -82,33 +117,51 @@ impl Tally {
         }
     }
 
-    /// Whether the votes end an outage. Losing a node that saw the failure is no recovery: that
-    /// takes a majority, or half of the nodes if one of them saw the incident begin. Missing nodes
-    /// count against a recovery, unless such a node sees the target up and no node disagrees.
+    /// Returns whether the votes are enough to end an outage.
+    ///
+    /// More than half of the nodes must report a fresh success. Exactly half is enough if one of
+    /// them originally reported the failure.
+    ///
+    /// `missing` counts the nodes that became unable to vote before they saw the target recover.
+    /// They count as votes against the recovery, so that merely losing a node cannot end an outage.
+    /// They are ignored only if both of these hold:
+    /// - No node sees the target down.
+    /// - A node that originally reported the failure sees the target up.
     pub(crate) fn has_recovered(&self, check: &CheckPolicy) -> bool {
         if self.able == 0 {
             return false;
         }
+
+        // If one node's failure is enough for an incident, all nodes must see the recovery (M4).
         if check.alerts_if_partly {
             return self.fresh_up == self.able + self.missing;
         }
+
+        // None of the nodes that originally reported the failure sees the target up yet. A recovery
+        // then needs successes from a strict majority.
         if self.recovered == 0 {
             return self.fresh_up * 2 > self.able + self.missing;
         }
+
+        // A node that reported the failure sees the target up again, so successes from half of the
+        // nodes are enough. Nodes that have recently become unable to vote (`missing`) might still
+        // see a failure. Include them in the total only while some voting node does see one.
         let missing = if self.down == 0 { 0 } else { self.missing };
         self.fresh_up * 2 >= self.able + missing
     }
 
-    /// The verdict on a subject that was failing.
+    /// Returns the verdict on a subject that has been failing so far.
     pub(crate) fn verdict_if_down(&self, check: &CheckPolicy) -> CheckVerdict {
+        // With `alert_partly`, a failure on a minority of the nodes is enough to keep the incident
+        // open, as a partial outage. This verdict needs at least one vote (M4).
+        let has_votes = self.down + self.fresh_up > 0;
+        let is_partial_outage = check.alerts_if_partly && has_votes && !self.is_majority(self.down);
+
         if self.able == 0 {
             CheckVerdict::Unknown
         } else if self.has_recovered(check) {
             if self.down == 0 { CheckVerdict::Up } else { CheckVerdict::Partly }
-        } else if check.alerts_if_partly
-            && self.down + self.fresh_up > 0
-            && !self.is_majority(self.down)
-        {
+        } else if is_partial_outage {
             CheckVerdict::PartlyDown
         } else if self.down == 0 {
             CheckVerdict::Undecided
@@ -124,10 +177,11 @@ impl Tally {
         }
     }
 
-    /// More than half of those that are able to judge, and two if more than two are assigned (M3).
+    /// Returns whether `votes` is more than half of the nodes that are able to vote. If more than
+    /// two nodes are assigned, at least two votes are required (M3).
     fn is_majority(&self, votes: usize) -> bool {
-        let least = if self.assigned > 2 && keeps(MonitorRule::TwoWitnesses) { 2 } else { 1 };
-        votes >= least && (votes * 2 > self.able || !keeps(MonitorRule::Majority))
+        let votes_min = if self.assigned > 2 && keeps(MonitorRule::TwoWitnesses) { 2 } else { 1 };
+        votes >= votes_min && (votes * 2 > self.able || !keeps(MonitorRule::Majority))
     }
 }
 
@@ -135,37 +189,39 @@ impl Tally {
 enum Participation<'a> {
     /// The node has a report that counts.
     Votes(&'a NodeReport),
-    /// The node is able to judge, and its next report is still expected.
+    /// The node is able to vote, but its next report is still expected.
     Expected,
-    /// The node has been unable to judge since that time.
+    /// The node has been unable to vote since the given time.
     UnableSince(LocalTime),
     /// The node's own network is down (M3).
     Isolated,
 }
 
-/// Everything from which a master counts votes.
+/// The inputs from which the master counts votes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Evidence<'a> {
     pub(crate) config: &'a MonitorConfig,
     pub(crate) reports: &'a ReportTable,
+    /// The nodes whose own network is down (M3).
     pub(crate) isolated: &'a [Name],
-    /// By check, the nodes that have never reached its target (M27).
+    /// For each check, the nodes that have never reached its target and therefore have no vote
+    /// (M27).
     pub(crate) outsiders: &'a BTreeMap<Name, Vec<Name>>,
-    /// What a warning counts as in this vote: up or down (M19, M21).
+    /// Whether a warning counts as `Up` or as `Down` in this vote (M19, M21).
     pub(crate) warning_is: ProbeOutcome,
-    /// When this mastership began.
+    /// When this node became master.
     pub(crate) took_over: LocalTime,
     pub(crate) now: LocalTime,
 }
 
 impl<'a> Evidence<'a> {
-    /// The vote of `report`. It is never a warning.
+    /// Returns the outcome of `report`, with a warning replaced by `self.warning_is`.
     fn vote(&self, report: &NodeReport) -> ProbeOutcome {
         let outcome = report.outcome();
         if outcome == ProbeOutcome::Warning { self.warning_is } else { outcome }
     }
 
-    /// The checks whose outage would explain a failure of `check`.
+    /// Returns the checks whose outage would explain a failure of `check`.
     pub(crate) fn dependencies<'b>(
         &'b self,
         check: &'b CheckPolicy,
@@ -173,19 +229,24 @@ impl<'a> Evidence<'a> {
         check.dependencies(self.config.uplink.as_ref())
     }
 
-    /// Whether `node` counts as assigned to the check `name` (M27).
+    /// Returns whether `node` has a vote on the check `name`. A node has none if only other nodes
+    /// have ever reached the target (M27).
     pub(crate) fn has_vote(&self, name: &Name, node: &Name) -> bool {
         self.outsiders.get(name).is_none_or(|nodes| !nodes.contains(node))
     }
 
-    /// The success that comes from its node's own address. If there are several, each machine has
-    /// such an address, like that of a Docker bridge, and their results are equal (M31).
+    /// Returns the successful report of the node that hosts the target, which is the node that owns
+    /// the probed address.
+    ///
+    /// Returns `None` if several nodes own the address. Some addresses exist on every machine, such
+    /// as that of a Docker bridge, and so do not identify a host (M31).
     pub(crate) fn host_of(&self, name: &Name) -> Option<&'a NodeReport> {
-        let mut hosts = self.reports.of(name).iter().filter(|it| {
-            it.observation.result.is_own_address
-                && self.vote(it) == ProbeOutcome::Up
-                && self.reports.is_heard(&it.node, self.now)
+        let mut hosts = self.reports.of(name).iter().filter(|report| {
+            report.observation.result.is_own_address
+                && self.vote(report) == ProbeOutcome::Up
+                && self.reports.is_reporting(&report.node, self.now)
         });
+
         let host = hosts.next()?;
         if hosts.next().is_some() || !keeps(MonitorRule::OwnAddress) {
             return None;
@@ -193,10 +254,15 @@ impl<'a> Evidence<'a> {
         Some(host)
     }
 
-    /// Counts the votes of `nodes`, and returns the fresh reports of a failure with them. Only a
-    /// probe that began at `decided` or later is fresh: nodes probe in turn, so some always lag
-    /// behind a decision, and must not reverse it when the others fall silent (M7). The nodes in
-    /// `seen_by` saw the open incident begin.
+    /// Counts the votes of `nodes` on the check `name`. Returns the counts and the fresh failure
+    /// reports.
+    ///
+    /// A report is *fresh* if its probe began at or after `decided`, the time of the last verdict.
+    /// Only fresh reports can reverse that verdict (M7). The nodes probe in turn, so some of them
+    /// still report the old state. These nodes must not win the vote merely because the others have
+    /// become unreachable.
+    ///
+    /// `seen_by` lists the nodes that reported the failure when the open incident began.
     pub(crate) fn tally(
         &self,
         name: &Name,
@@ -207,22 +273,39 @@ impl<'a> Evidence<'a> {
     ) -> (Tally, Vec<&'a NodeReport>) {
         let mut tally = Tally::default();
         let mut failures = Vec::new();
+        // The number of `down` votes from nodes that persistently cannot connect to the target.
         let mut shut_out = 0;
-        // The host of the target comes last. It has no vote if every failure is that of a node which
-        // is shut out, because a firewall lets a machine connect to itself (M31).
+
+        // Count the node that hosts the target last, because its vote may be ignored depending on
+        // the other nodes' results.
         let host = self.host_of(name).map(|report| &report.node);
         let others = nodes.iter().filter(|node| Some(*node) != host && self.has_vote(name, node));
-        for node in others.chain(host.filter(|host| nodes.contains(host))) {
+        let assigned_host = host.filter(|host| nodes.contains(host));
+
+        for node in others.chain(assigned_host) {
             tally.assigned += 1;
-            if Some(node) == host && shut_out > 0 && shut_out == tally.down {
+
+            // If all failing nodes cannot even connect to the target, a firewall may be blocking
+            // them. Then ignore the success of the node that hosts the target, because a machine
+            // can still connect to itself (M31).
+            let are_all_failing_nodes_shut_out = shut_out > 0 && shut_out == tally.down;
+            if Some(node) == host && are_all_failing_nodes_shut_out {
                 continue;
             }
+
             let report = self.reports.of_node(name, node);
-            let saw_beginning = seen_by.contains(node);
-            // If the node saw the incident begin, an old success may be from before the incident.
-            let was_up = report.is_some_and(|it| {
-                self.vote(it) == ProbeOutcome::Up && (it.probed >= decided || !saw_beginning)
+            let reported_failure = seen_by.contains(node);
+
+            // `was_up` is whether the node last saw the target up. If it did not, and the node has
+            // since become unable to vote, the node delays the end of the outage.
+            //
+            // A node that reported this outage needs a success from after the last verdict
+            // (`decided`), because an older success may date from before the outage.
+            let was_up = report.is_some_and(|report| {
+                self.vote(report) == ProbeOutcome::Up
+                    && (report.probed >= decided || !reported_failure)
             });
+
             match self.participation(check, node, report) {
                 Participation::Expected => tally.able += 1,
                 Participation::UnableSince(since) => {
@@ -231,8 +314,11 @@ impl<'a> Evidence<'a> {
                     }
                 }
                 Participation::Isolated => {
-                    // Where one node's failure is an incident, doubts about the node do not end it.
-                    let upholds_incident = check.alerts_if_partly && saw_beginning;
+                    // `node` has lost its vote, because its own network seems to be down. With
+                    // `alert_partly`, a single node's report can open an incident. If `node`
+                    // reported this outage, losing its vote must not end the incident. So count the
+                    // node as `missing`, which blocks a recovery.
+                    let upholds_incident = check.alerts_if_partly && reported_failure;
                     if upholds_incident && !was_up && self.is_still_missing(decided) {
                         tally.missing += 1;
                     }
@@ -243,39 +329,42 @@ impl<'a> Evidence<'a> {
                     if self.vote(report).is_up() {
                         tally.up += 1;
                         tally.fresh_up += usize::from(is_fresh);
-                        tally.recovered += usize::from(is_fresh && saw_beginning);
+                        tally.recovered += usize::from(is_fresh && reported_failure);
                     } else {
                         tally.down += 1;
                         shut_out += usize::from(report.is_shut_out());
-                        if is_fresh && self.knows_dependencies(check, report, decided) {
+                        if is_fresh && self.are_dependencies_probed(check, report, decided) {
                             failures.push(report);
                         }
                     }
                 }
             }
         }
+
         tally.fresh_down = failures.len();
         (tally, failures)
     }
 
-    /// How `node` takes part in the vote on `check`, given its latest `report`.
+    /// Returns how `node` takes part in the vote on `check`, given its latest `report`.
     fn participation(
         &self,
         check: &CheckPolicy,
         node: &Name,
         report: Option<&'a NodeReport>,
     ) -> Participation<'a> {
-        if !self.reports.is_heard(node, self.now) {
-            // A master that has just started has no reports yet.
+        if !self.reports.is_reporting(node, self.now) {
+            // A new master has not received any reports yet, so give the node time to send one.
             if self.now < self.took_over.after(SILENT_AFTER) {
                 return Participation::Expected;
             }
-            let last_heard = self.reports.last_heard(node).unwrap_or(self.took_over);
+            let last_heard = self.reports.last_batch_at(node).unwrap_or(self.took_over);
             return Participation::UnableSince(last_heard);
         }
+
         if check.mode == CheckMode::Majority && self.isolated.contains(node) {
             return Participation::Isolated;
         }
+
         let Some(report) = report else { return Participation::Expected };
         if self.vote(report) == ProbeOutcome::Error && keeps(MonitorRule::ErrorIsNoVote) {
             return Participation::UnableSince(report.confirmed());
@@ -283,19 +372,25 @@ impl<'a> Evidence<'a> {
         if !report.is_valid(check, self.now) {
             return Participation::UnableSince(report.probed.after(check.validity()));
         }
+        // The probe failed while its node was cut off from the master, so the node's own network
+        // may be to blame. Wait for its next probe (M31).
         if self.reports.is_failure_during_cut(report) {
             return Participation::Expected;
         }
+
         Participation::Votes(report)
     }
 
-    /// Whether a node that became unable to judge at `since` may still hold up a recovery (M3).
+    /// Returns whether a node that became unable to vote at `since` may still delay a recovery
+    /// (M3).
     fn is_still_missing(&self, since: LocalTime) -> bool {
         self.now.since(since) < MISSING_FOR && keeps(MonitorRule::MissingNode)
     }
 
-    /// Whether `failure` no longer has to wait for the probes of the dependencies (M5, R255).
-    fn knows_dependencies(
+    /// Returns whether `failure` may count as a vote. The failure might be caused by a dependency,
+    /// so it only counts once the check's dependencies have been probed too, or the wait for them
+    /// has timed out (M5, R255).
+    fn are_dependencies_probed(
         &self,
         check: &CheckPolicy,
         failure: &NodeReport,
@@ -304,40 +399,52 @@ impl<'a> Evidence<'a> {
         if !keeps(MonitorRule::DependenciesFirst) {
             return true;
         }
+
         let since = failure.confirmed().max(decided);
         if self.now.since(since) >= DEPENDENCIES_WITHIN
             && keeps(MonitorRule::DependenciesAreBounded)
         {
             return true;
         }
-        self.dependencies(check).all(|name| self.knows_dependency(name, failure, since))
+
+        self.dependencies(check).all(|name| self.is_dependency_probed(name, failure, since))
     }
 
-    /// Whether the state that the dependency `name` had at the time of `failure` is known: the same
-    /// node has seen it up before and after, or all of its reachable nodes have probed it `since`.
-    fn knows_dependency(&self, name: &Name, failure: &NodeReport, since: LocalTime) -> bool {
-        let Some(needed) = self.config.checks.get(name).filter(|it| !it.is_paused) else {
+    /// Returns whether the dependency `name` has been probed recently enough to tell whether it was
+    /// up at the time of `failure`.
+    ///
+    /// - If the node that reported `failure` sees the dependency up, only that node's probes
+    ///   matter. They must have succeeded both before and after the failure.
+    /// - Otherwise, every reachable node that probes the dependency must have probed it at `since`
+    ///   or later.
+    fn is_dependency_probed(&self, name: &Name, failure: &NodeReport, since: LocalTime) -> bool {
+        // A dependency that is paused or removed is never probed, so do not wait for it.
+        let Some(dependency) = self.config.checks.get(name).filter(|it| !it.is_paused) else {
             return true;
         };
+
         if let Some(own) = self.reports.of_node(name, &failure.node)
             && self.vote(own) == ProbeOutcome::Up
         {
             return own.probed >= since && own.confirmed() <= failure.probed;
         }
-        needed
+
+        dependency
             .nodes
             .iter()
-            .filter(|node| self.reports.is_heard(node, self.now))
+            .filter(|node| self.reports.is_reporting(node, self.now))
             .all(|node| self.reports.of_node(name, node).is_some_and(|it| it.probed >= since))
     }
 
-    /// The nodes whose own network is down: all of their checks fail, although most of the other
-    /// assigned nodes have reached several of these targets meanwhile (M3).
+    /// Returns the *isolated* nodes, whose own network seems to be down (M3). A node is isolated if
+    /// all of its probes fail, while several of the same targets respond to most other nodes.
     pub(crate) fn find_isolated(&self) -> Vec<Name> {
         if !keeps(MonitorRule::IsolatedNode) {
             return Vec::new();
         }
-        // The nodes that reach a target, and how many failures of each node the others contradict.
+
+        // Collect the nodes that reach at least one target. Also count, for each node, the targets
+        // that it fails to reach although other nodes reach them.
         let mut connected: BTreeSet<&Name> = BTreeSet::new();
         let mut contradicted: BTreeMap<&Name, usize> = BTreeMap::new();
         let shared = self.config.checks.iter().filter(|(_, it)| it.mode == CheckMode::Majority);
@@ -350,12 +457,13 @@ impl<'a> Evidence<'a> {
                 }
             }
         }
+
         contradicted
             .retain(|node, count| *count >= ISOLATION_CHECKS_MIN && !connected.contains(node));
         contradicted.into_keys().cloned().collect()
     }
 
-    /// The recent results about the check `name` from reachable nodes that have a vote on it.
+    /// Returns the recent reports on the check `name` from reachable nodes that have a vote on it.
     fn current_reports(
         &self,
         name: &Name,
@@ -364,28 +472,36 @@ impl<'a> Evidence<'a> {
         self.reports.of(name).iter().filter(move |report| {
             report.outcome() != ProbeOutcome::Error
                 && report.is_valid(check, self.now)
-                && self.reports.is_heard(&report.node, self.now)
+                && self.reports.is_reporting(&report.node, self.now)
                 && self.has_vote(name, &report.node)
         })
     }
 
-    /// Whether at least half of the assigned nodes have reached the target during `failure`.
+    /// Returns whether at least half of the check's nodes reached the target while the node that
+    /// reported `failure` could not.
     fn is_contradicted(&self, name: &Name, check: &CheckPolicy, failure: &NodeReport) -> bool {
-        // The host's own success does not refute that another node cannot connect (M31).
+        // If the failing node could not even connect, ignore the success of the node that hosts the
+        // target. A machine can connect to itself even if a firewall blocks all others (M31).
+        // Unlike `is_shut_out` in `tally`, this test does not require the failure to have lasted.
         let cannot_connect = failure.observation.result.cannot_connect;
         let host = if cannot_connect { self.host_of(name) } else { None };
         let host = host.map(|report| &report.node);
+
         let successes = self
             .current_reports(name, check)
             .filter(|it| self.vote(it) == ProbeOutcome::Up && Some(&it.node) != host)
-            // A failure from before the others' success only lags behind a recovery.
+            // Count another node's success only if it overlapped in time with the failure.
+            // Otherwise the target may simply have gone down or recovered in between. Each node has
+            // seen its result from `confirmed()` until `probed`, so test whether these two periods
+            // overlap.
             .filter(|it| it.probed > failure.confirmed() && failure.probed > it.confirmed())
             .count();
-        let all = if keeps(MonitorRule::IsolationNeedsMost) {
+
+        let assigned = if keeps(MonitorRule::IsolationNeedsMost) {
             check.nodes.iter().filter(|node| self.has_vote(name, node)).count()
         } else {
             self.current_reports(name, check).count()
         };
-        successes * 2 >= all
+        successes * 2 >= assigned
     }
 }

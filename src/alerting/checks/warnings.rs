@@ -1,8 +1,9 @@
-//! Warnings: the target works, but is slow, or will soon stop working (M19, M20).
+//! Raises and clears warnings. A warning means that the target works, but is slow or will soon stop
+//! working (M19, M20).
 //!
-//! A warning is an incident of its own, with its own vote. In the vote on an outage a node that
-//! warns sees the target up. In the vote on a warning, a node that sees the target down agrees with
-//! those that warn. During an outage the warning is not judged, so it neither begins nor ends:
+//! A warning is a separate incident with a separate vote. In the vote on an outage, a warning
+//! counts as up. In the vote on a warning, a failure counts as a warning. Warnings are not
+//! evaluated during an outage, so they neither begin nor end then:
 //!
 //! ```text
 //! target    up │ warning │ down │ warning │ up
@@ -27,15 +28,16 @@ use crate::record::identity::Renames;
 use crate::record::{Subject, SubjectState};
 use crate::time::Now;
 
-/// When this master last decided that the warning of a subject began, ended or has to wait.
+/// For each subject, the last time at which this master raised or cleared its warning, or
+/// suppressed the warning because a dependency was down.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WarningTracker(BTreeMap<Subject, LocalTime>);
 
-/// What the vote on a warning depends on, besides the reports.
+/// The inputs to the vote on a warning, other than the nodes' reports.
 pub(super) struct WarningContext<'a> {
-    /// The nodes that saw the open warning begin.
+    /// The nodes that reported the warning when its open incident began.
     pub(super) seen_by: &'a [Name],
-    /// When the master last decided on an outage.
+    /// When the master last decided whether the subject is up or down.
     pub(super) outage_decided: LocalTime,
     /// Whether a dependency is down.
     pub(super) is_blocked: bool,
@@ -46,11 +48,12 @@ impl WarningTracker {
         renames.apply_to(&mut self.0);
     }
 
-    pub(super) fn retain(&mut self, is_judged: impl Fn(&Subject) -> bool) {
-        self.0.retain(|subject, _| is_judged(subject));
+    pub(super) fn retain(&mut self, is_monitored: impl Fn(&Subject) -> bool) {
+        self.0.retain(|subject, _| is_monitored(subject));
     }
 
-    /// Raises or clears the warning in `state`, whose outage was judged just before.
+    /// Raises or clears the warning in `state`, and returns the votes on it. The vote on the
+    /// subject's outage must have been applied first.
     pub(super) fn decide<'a>(
         &mut self,
         state: &mut SubjectState,
@@ -63,27 +66,48 @@ impl WarningTracker {
         if state.is_failing && keeps(MonitorRule::WarningWaitsForOutage) {
             return Ballot::default();
         }
+
         let Some(name) = subject.check() else { return Ballot::default() };
         let was_raised = state.warning.is_raised;
         let mut outcomes = evidence.reports.of(name).iter().map(NodeReport::outcome);
+
+        // Failures alone never raise a warning.
         if !was_raised && outcomes.all(|it| it != ProbeOutcome::Warning) {
             return Ballot::default();
         }
+
+        // The nodes vote on a warning by the same rules as on an outage, so reuse that tally. A
+        // node counts as a `down` vote if it reports either a warning or a failure.
         let decided = self.0.get(subject).copied().unwrap_or(evidence.took_over);
-        let strict = Evidence { warning_is: ProbeOutcome::Down, ..*evidence };
+        let warning_evidence = Evidence { warning_is: ProbeOutcome::Down, ..*evidence };
         let (mut tally, mut reports) =
-            strict.tally(name, check, subject.nodes(check), decided, context.seen_by);
-        // A failure from before a recovery only lags behind it.
-        reports.retain(|it| {
-            it.outcome() == ProbeOutcome::Warning
-                || it.probed >= context.outage_decided
+            warning_evidence.tally(name, check, subject.nodes(check), decided, context.seen_by);
+
+        // Ignore failure reports from before the target's last recovery. The nodes that sent them
+        // have simply not probed again yet.
+        reports.retain(|report| {
+            report.outcome() == ProbeOutcome::Warning
+                || report.probed >= context.outage_decided
                 || !keeps(MonitorRule::LaggingFailureIsNoWarning)
         });
         tally.fresh_down = reports.len();
+
+        // Keep only the reports of actual warnings, so that the incident's text comes from one of
+        // them. Failure reports were only needed above, where they counted as votes for the
+        // warning.
         reports.retain(|it| it.outcome() == ProbeOutcome::Warning);
+
+        // No new warning is raised in these cases:
+        // - A node that has never reached the target is about to probe it again. If that probe
+        //   succeeds, the node gains a vote, so wait for the result (M27).
+        // - A dependency is down (M5).
+        // - A voter runs a release without support for warnings, so they are reported as outages
+        //   instead (M21).
         let awaits_node = reach::awaits_outsider(evidence, name, check, context.outage_decided);
-        let is_held =
-            awaits_node || context.is_blocked || evidence.warning_is == ProbeOutcome::Down;
+        let are_warnings_outages = evidence.warning_is == ProbeOutcome::Down;
+        let is_held = awaits_node || context.is_blocked || are_warnings_outages;
+
+        // In this tally, `Up` means "no warning" and `Down` means "warning".
         let is_raised = if was_raised {
             !matches!(tally.verdict_if_down(check), CheckVerdict::Up | CheckVerdict::Partly)
         } else if is_held || reports.is_empty() {
@@ -92,14 +116,18 @@ impl WarningTracker {
             matches!(tally.verdict_if_up(check), CheckVerdict::Down | CheckVerdict::PartlyDown)
                 || !keeps(MonitorRule::WarningMajority)
         };
+
         if is_raised != was_raised {
             self.0.insert(subject.clone(), now.local);
             state.warning.is_raised = is_raised;
             note_change(&mut state.warning.changes, check, now.wall);
         } else if context.is_blocked && !is_raised {
-            // Only a probe from after the outage of the dependency may raise the warning.
+            // A dependency is down, so a bad result says nothing about this check itself. The vote
+            // only counts probes that began after the stored time. Keep moving that time forward,
+            // so that the probes made during the dependency's outage never raise a warning.
             self.0.insert(subject.clone(), now.local);
         }
+
         Ballot { tally, reports, host: None }
     }
 }

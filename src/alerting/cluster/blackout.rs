@@ -1,7 +1,9 @@
-//! The outage of a cluster whose voters were all off, as after a power cut (R272).
+//! Detects and reports a blackout: a time in which the voters were all off, for example after a
+//! power cut (R272).
 //!
-//! No process has seen it, but each daemon knows when its predecessor last wrote to the disk. If
-//! those times show a moment at which a majority was off, there has been no master since then.
+//! No process can observe a blackout while it lasts. However, each daemon knows when the previous
+//! daemon on its machine last wrote to disk. If these times show that a majority was off at the
+//! same moment, there has been no master since that moment.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,11 +17,13 @@ use crate::policy::silences;
 use crate::record::{Record, Subject, WHOLE_CLUSTER};
 use crate::time::{Now, in_words};
 
-/// How long a new master waits for the reports of the voters, and for an alert about the quorum
-/// that one of them has sent during the same outage.
+/// How long a new master waits before it reports a blackout, a period in which all voters were off.
+/// The wait lets each voter report its own downtime, and hand over any lost-quorum alert that it
+/// has raised.
 pub(crate) const REPORT_AFTER: Duration = Duration::from_secs(6);
 
-/// The time between the last write of a voter's previous daemon and the start of its present one.
+/// The time in which no daemon ran on a voter: from the last disk write of the previous daemon to
+/// the start of the current one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Downtime {
     pub node: Name,
@@ -27,20 +31,29 @@ pub struct Downtime {
     pub until: WallTime,
 }
 
-/// When the last of the connected voters went off, if they are a majority, were all off then, and
-/// this process has seen no master but itself.
+/// Returns the start of the blackout, the period in which the voters were all off. This is the time
+/// when the last of them went down. Only this node and the voters that it can reach are considered.
+///
+/// Returns `None` if there was no blackout, which is assumed in any of these cases:
+/// - These voters are not a majority.
+/// - They were never all off at the same time.
+/// - This process has already seen an earlier master.
 pub(crate) fn began(roster: &Roster) -> Option<WallTime> {
-    let all = &roster.downtimes;
-    let began = all.iter().map(|it| it.from).max()?;
-    let is_majority = all.len() * 2 > roster.voters.len() + 1;
-    let were_off_together = all.iter().all(|it| began <= it.until);
+    let downtimes = &roster.downtimes;
+    let began = downtimes.iter().map(|it| it.from).max()?;
+
+    // The total number of voters is `roster.voters.len() + 1`, because that list omits this node.
+    let is_majority = downtimes.len() * 2 > roster.voters.len() + 1;
+    let were_off_together = downtimes.iter().all(|it| began <= it.until);
     if !is_majority || !were_off_together || roster.has_previous_holder() {
         return None;
     }
+
     Some(began)
 }
 
-/// Adds the incident, which has `ended` with the start of this mastership.
+/// Adds an incident for the blackout before this master took over, if there was one. The incident
+/// is created in the ended state; `ended` is the time of the takeover.
 pub(crate) fn report(
     record: &mut Record,
     config: &MonitorConfig,
@@ -51,6 +64,8 @@ pub(crate) fn report(
 ) {
     let Some(since) = began(roster) else { return };
     let Some(delay) = config.watch.quorum else { return };
+
+    // A voter's own alert about the lost quorum may already cover the same outage.
     let is_reported = record
         .incidents
         .iter()
@@ -59,16 +74,19 @@ pub(crate) fn report(
     if lasted < delay || is_reported || !config.watch.covers_cluster() {
         return;
     }
+
     let is_planned = silences::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall)
         || roster.is_in_maintenance;
     let reason = "quorate was off on the nodes, as after a power cut, so services and monitoring \
                   were interrupted";
     let subject = Subject::Quorum(roster.node.clone());
+
     let incident = record.begin_incident(subject, reason.into(), now.wall);
     incident.since = since;
     incident.ended = Some(ended);
     incident.title = Some(format!("the cluster was down for about {}", in_words(lasted)).into());
     incident.seen_by = roster.downtimes.iter().map(|it| it.node.clone()).collect();
+
     if !is_planned {
         incident.add_recipients_of_ended(config, now.wall);
     }

@@ -1,8 +1,12 @@
-//! Incidents about findings that last (M25). The findings with one code about one service share an
-//! incident, which is told again for each new cause (M32).
+//! Opens and ends incidents about persistent findings (M25). A *finding* is a problem that the
+//! cluster's self-assessment has detected, such as a service that fails to start on a node.
 //!
-//! Every voter keeps the times, so that they survive changes of master. A finding that comes and
-//! goes adds up its time, and counts as over only after it has stayed away.
+//! All findings with the same code about the same service share one incident. Its contacts are
+//! alerted again whenever the incident gains a new cause (M32).
+//!
+//! Every voter tracks how long each finding has lasted, so that these times survive a change of
+//! master. The time of an intermittent finding adds up. A finding only counts as resolved after it
+//! has been absent for a while.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,88 +23,118 @@ use crate::record::finding_id::FindingId;
 use crate::record::{Incident, IncidentCause, Record, Subject};
 use crate::time::Now;
 
-/// For how long a finding has to be absent before its incident ends.
+/// How long a finding must be absent before its incident ends.
 const ABSENCE_MIN: Duration = Duration::from_secs(6);
-/// After this absence a finding begins anew.
+/// How long a finding must be absent before its accumulated time is discarded.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
-/// A voter that returns gets this time to refute what was assumed during its silence.
+/// How long findings about a voter are ignored after it becomes reachable again. Such findings may
+/// be outdated, because they were made while the voter was unreachable.
 const RETURN_WITHIN: Duration = Duration::from_secs(10);
-/// After its last failure on the master, a service has to start and to work for a minute. A node
-/// then finds that its own failed run was shared, and reports that (R177).
+/// How long to postpone the alert that a service failed on a former master, if the service has
+/// since failed on the current master too (R177).
+///
+/// The fault is then probably not specific to the former master. The former master withdraws its
+/// problem report once the service has run on the current master for a minute. The 90 s allow for
+/// that minute, plus the time to start the service.
 const EXCUSED_WITHIN: Duration = Duration::from_secs(90);
-/// A longer pause between two samples means that this process did not run.
+/// A finding's duration is added up from sample to sample. Each step counts as at most this long,
+/// because a longer gap between samples means that this process was paused.
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
-/// The findings that need action, at one moment.
+/// A snapshot of the findings that require action.
 #[derive(Clone, Debug, Default)]
 pub struct FindingsSample {
     pub findings: Vec<FindingSample>,
-    /// The voters whose findings about themselves are known.
+    /// The voters whose reports about their own problems are available.
     pub known: Vec<Name>,
 }
 
+/// One finding, with the texts for its incident.
 #[derive(Clone, Debug)]
 pub struct FindingSample {
-    /// The subject of its incident.
+    /// The subject of the incident that this finding belongs to.
     pub subject: Subject,
-    /// What distinguishes it from other findings with that subject.
+    /// Distinguishes this finding from other findings with the same subject. Every finding has this
+    /// value, whether or not it is a root cause (`is_cause`).
     pub cause: IncidentCause,
     pub title: Arc<str>,
     pub reason: Arc<str>,
     pub advice: Arc<str>,
-    /// Whether it may open an incident. Any other finding only keeps its incident open.
+    /// Whether this finding is a root cause. Only a root cause may open an incident. Other findings
+    /// can merely keep an existing incident open.
     pub is_cause: bool,
+    /// Whether this finding is an outage or causes one. If false, it is only a warning.
     pub is_outage: bool,
-    /// For how long it opens no incident, even if `watch.nodes` is shorter.
+    /// How long this finding must last before it opens an incident, even if `watch.nodes` in
+    /// cluster.yaml is shorter.
     pub delay_min: Duration,
-    /// Whether it is about a failed run of a service on a former master.
+    /// Whether this finding reports that a service failed on a former master.
     pub is_failed_run: bool,
 }
 
 impl FindingSample {
-    fn is(&self, subject: &Subject, cause: &IncidentCause) -> bool {
+    fn matches(&self, subject: &Subject, cause: &IncidentCause) -> bool {
         self.subject == *subject && self.cause.key == cause.key
     }
 }
 
+/// A finding, together with how long it has been present.
 #[derive(Clone, Debug)]
-struct Tracked {
+struct TrackedFinding {
     sample: FindingSample,
+    /// When a finding with this subject was first seen.
     since: LocalTime,
     last_seen: LocalTime,
-    /// For how long it has been a cause.
+    /// The total time for which this finding has been present as a root cause (`is_cause`).
     lasted: Duration,
-    /// The same for any finding with its subject. The words of a probe may differ in each result.
+    /// How long there have been findings about this subject, whereas `lasted` covers only this one
+    /// finding. A failing probe may print a different text each time, and each text is a new
+    /// finding whose `lasted` starts at zero.
     subject_lasted: Duration,
 }
 
-/// What one node knows of the findings over time.
+/// Tracks, on one node, how long each finding has been present.
+///
+/// A finding that disappears leaves these three sets one after another:
+///
+/// | set | the findings seen | effect |
+/// |---|---|---|
+/// | `root_causes` | in the last sample, with `is_cause` | may open an incident, or add a cause |
+/// | `recent`, `has` | within `ABSENCE_MIN` | keep an incident open |
+/// | `tracked` | within `FORGOTTEN_AFTER` | keep their accumulated time |
 #[derive(Clone, Debug, Default)]
 pub struct FindingTimes {
-    tracked: Vec<Tracked>,
-    /// The voters whose findings are known, and since when.
+    tracked: Vec<TrackedFinding>,
+    /// The voters whose reports about their own problems are available, each with the time at which
+    /// its reports became available.
     known: Vec<(Name, LocalTime)>,
+    /// The time of the last sample.
     observed: LocalTime,
-    /// When each service has last failed on each master.
+    /// When each service last failed on each master, keyed by service and then by master.
     failures: BTreeMap<Name, BTreeMap<Name, LocalTime>>,
 }
 
 impl FindingTimes {
-    /// Takes a sample. It expects one at each change, and one every few seconds.
+    /// Processes a new sample. Must be called on every change, and at least every few seconds.
     pub fn observe(&mut self, sample: FindingsSample, now: LocalTime) {
-        let before = std::mem::replace(&mut self.observed, now);
-        let passed = now.since(before).min(PAUSE_MAX);
-        for old in &mut self.tracked {
-            if old.last_seen == before && old.sample.is_cause {
-                old.lasted += passed;
-                old.subject_lasted += passed;
+        // Add the elapsed time to the findings that were present in the previous sample.
+        let previous_sample = std::mem::replace(&mut self.observed, now);
+        let elapsed = now.since(previous_sample).min(PAUSE_MAX);
+        for tracked in &mut self.tracked {
+            if tracked.last_seen == previous_sample && tracked.sample.is_cause {
+                tracked.lasted += elapsed;
+                tracked.subject_lasted += elapsed;
             }
         }
+
         self.tracked.retain(|it| now.since(it.last_seen) < FORGOTTEN_AFTER);
-        // Of several findings with the same cause, the first is tracked last, and so is kept.
+
+        // `track` overwrites a finding that has the same subject and cause. Iterate in reverse, so
+        // that the first such finding in the list wins.
         for sample in sample.findings.into_iter().rev() {
             self.track(sample, now);
         }
+
         let mut known = Vec::new();
         for node in sample.known {
             let since = self.known_since(&node).unwrap_or(now);
@@ -109,8 +143,8 @@ impl FindingTimes {
         self.known = known;
     }
 
-    /// Notes which `services` are failing, and forgets those that were removed. A failure may be
-    /// over before the next sample of the findings.
+    /// Records which of `services` are failing, and forgets the services that were removed. This is
+    /// separate from `observe`, because a failure may end before the findings are next sampled.
     pub(crate) fn note_failures(&mut self, services: &[ServiceSample], now: LocalTime) {
         self.failures.retain(|name, _| services.iter().any(|service| service.name == *name));
 
@@ -121,50 +155,71 @@ impl FindingTimes {
         }
     }
 
-    /// Whether `tracked` is about a failed run in a recent outage that `master` has shared (R177).
-    fn may_be_excused(&self, tracked: &Tracked, master: &Name, now: LocalTime) -> bool {
+    /// Returns whether to postpone reporting `tracked`, because the finding will probably be
+    /// withdrawn.
+    ///
+    /// This applies when a former master reports that a service failed on it, and the service has
+    /// recently failed on the current `master` too. The former master is then not at fault, and
+    /// will withdraw its report (R177).
+    fn may_be_excused(&self, tracked: &TrackedFinding, master: &Name, now: LocalTime) -> bool {
         let service = service_of(&tracked.sample.subject);
         let Some(failures) = service.and_then(|name| self.failures.get(&name)) else {
             return false;
         };
 
-        // A new master may fail before the finding about the former one arrives.
+        // `tracked` is a former master's report that the service failed there. Check whether the
+        // service has since failed on the current master too. The report may have arrived late, so
+        // also accept a failure from up to `FORGOTTEN_AFTER` before its arrival (`tracked.since`).
         let is_shared =
             failures.get(master).is_some_and(|time| time.after(FORGOTTEN_AFTER) > tracked.since);
         let is_recent = failures.values().any(|time| now.since(*time) < EXCUSED_WITHIN);
         tracked.sample.is_failed_run && is_shared && is_recent
     }
 
+    /// Adds `sample` to the tracked findings, or updates the tracked finding with the same subject
+    /// and cause.
     fn track(&mut self, sample: FindingSample, now: LocalTime) {
+        // Findings about the same subject share their start time (`since`) and their total duration
+        // (`subject_lasted`). So inherit both from the findings already tracked for this subject.
         let related = self.tracked.iter().filter(|it| it.sample.subject == sample.subject);
         let since = related.clone().map(|it| it.since).min().unwrap_or(now);
         let subject_lasted = related.map(|it| it.subject_lasted).max().unwrap_or_default();
-        let old = self.tracked.iter_mut().find(|it| it.sample.is(&sample.subject, &sample.cause));
-        let new = Tracked { sample, since, last_seen: now, lasted: Duration::ZERO, subject_lasted };
+
+        let old =
+            self.tracked.iter_mut().find(|it| it.sample.matches(&sample.subject, &sample.cause));
+        let new = TrackedFinding {
+            sample,
+            since,
+            last_seen: now,
+            lasted: Duration::ZERO,
+            subject_lasted,
+        };
         match old {
-            Some(old) => *old = Tracked { lasted: old.lasted, ..new },
+            Some(old) => *old = TrackedFinding { lasted: old.lasted, ..new },
             None => self.tracked.push(new),
         }
     }
 
-    /// The findings of the last sample that may open an incident.
-    fn causes(&self) -> impl Iterator<Item = &Tracked> {
+    /// Returns the findings in the last sample that may open an incident.
+    fn root_causes(&self) -> impl Iterator<Item = &TrackedFinding> {
         self.tracked.iter().rev().filter(|it| it.last_seen == self.observed && it.sample.is_cause)
     }
 
-    /// Whether a finding with that subject was there a moment ago.
+    /// Returns whether a finding with this subject was seen within `ABSENCE_MIN`.
     pub(crate) fn has(&self, subject: &Subject) -> bool {
         self.recent().any(|it| it.subject == *subject)
     }
 
+    /// Returns the findings that were seen within `ABSENCE_MIN` before the last sample.
     fn recent(&self) -> impl Iterator<Item = &FindingSample> {
         let recent =
             self.tracked.iter().rev().filter(|it| self.observed.since(it.last_seen) < ABSENCE_MIN);
         recent.map(|it| &it.sample)
     }
 
-    /// Whether the findings of `node` have been known for long enough to tell that one is over.
-    fn knows(&self, node: &str) -> bool {
+    /// Returns whether this node has been receiving the problem reports of `node` for at least
+    /// `ABSENCE_MIN`. Only then does the absence of a finding show that it is resolved.
+    fn has_full_view_of(&self, node: &str) -> bool {
         self.known_since(node).is_some_and(|since| self.observed.since(since) >= ABSENCE_MIN)
     }
 
@@ -173,7 +228,8 @@ impl FindingTimes {
     }
 }
 
-/// Opens the incidents about findings, and ends those that are not about lost voters.
+/// Opens and ends the incidents about findings, the problems that the cluster detects in itself. An
+/// incident about a lost voter may be opened here, but is always ended by the `voters` module.
 pub(crate) fn update_incidents(
     record: &mut Record,
     config: &MonitorConfig,
@@ -181,28 +237,39 @@ pub(crate) fn update_incidents(
     now: Now,
 ) {
     let times = &roster.findings;
+
+    // End the incidents whose findings have disappeared, and update the others.
     for open in record.open_incidents_mut() {
         let Subject::Finding(id) = &open.subject else { continue };
+        // Find the node whose reports show whether the problem still exists. It is the node in the
+        // finding's id, or the local node if the id has none.
         let node = FindingId(id).node().unwrap_or(&roster.node);
         if !config.watch.voters.iter().any(|it| **it == *node) {
             open.withdraw(now.wall);
-        } else if times.knows(node) && !times.has(&open.subject) {
+        } else if times.has_full_view_of(node) && !times.has(&open.subject) {
             match service_of(&open.subject) {
-                // Only a running service shows most of its faults.
+                // Most faults of a service are only visible while the service runs. So end the
+                // incident only after the service has been running for a while.
                 Some(service) => services::end_if_settled(open, &service, roster, now),
                 None => open.ended = Some(now.wall),
             }
         } else {
-            note_repairs(open, roster);
+            mark_resolved_causes(open, roster);
         }
     }
+
     if !record.watch.is_active || !config.watch.covers_cluster() {
         return;
     }
     let Some(delay) = config.watch.nodes else { return };
-    // The nodes notice the loss of a peer at different moments, which gives findings for that long.
+
+    // The nodes notice the loss of a peer at slightly different times, which causes short-lived
+    // findings. Wait long enough for these to disappear.
     let delay = delay.max(ABSENCE_MIN);
-    for tracked in times.causes().filter(|it| it.lasted >= it.sample.delay_min) {
+    for tracked in times.root_causes().filter(|it| it.lasted >= it.sample.delay_min) {
+        // Report the finding only once it has lasted for `delay`. To open an incident, it is enough
+        // that all findings about the subject together have lasted that long. To be added to an
+        // open incident, this finding must have lasted that long by itself.
         let is_open = record.has_open_incident(&tracked.sample.subject);
         let lasted = if is_open { tracked.lasted } else { tracked.subject_lasted };
         if lasted >= delay
@@ -214,9 +281,13 @@ pub(crate) fn update_incidents(
     }
 }
 
-/// The incident about a lost voter or a service covers whatever else is wrong with it.
+/// Returns whether another incident already covers `sample`. An incident about a lost voter or a
+/// service outage covers all other problems of that voter or service.
 fn is_covered(record: &Record, roster: &Roster, sample: &FindingSample) -> bool {
     if let Some(node) = &sample.cause.node {
+        // If the voter has only just reconnected, findings about it may be outdated, so ignore
+        // them. The exception is a finding that explains why the voter was unreachable
+        // (`Subject::Node`).
         if roster.was_silent_within(node, RETURN_WITHIN)
             && !matches!(sample.subject, Subject::Node(_))
         {
@@ -226,38 +297,52 @@ fn is_covered(record: &Record, roster: &Roster, sample: &FindingSample) -> bool 
             return true;
         }
     }
+
     service_of(&sample.subject)
         .is_some_and(|service| record.has_open_incident(&Subject::Service(service)))
 }
 
-/// Opens the incident of a finding that is `due`, or tells it again. Its message names the other
-/// present causes too, so that a fault of several nodes gives one alert.
-fn report(record: &mut Record, roster: &Roster, due: &Tracked, now: Now) {
+/// Opens an incident for the finding `due`, or alerts again if the incident is already open and the
+/// finding is a new cause.
+///
+/// The message also lists the other current causes, so that a fault on several nodes results in a
+/// single alert.
+fn report(record: &mut Record, roster: &Roster, due: &TrackedFinding, now: Now) {
     let sample = &due.sample;
-    let known = record.open_incidents_mut().find(|it| it.subject == sample.subject);
-    let incident = if let Some(incident) = known {
-        // An incident without causes is from a master of an earlier release, which has told it.
+    let existing = record.open_incidents_mut().find(|it| it.subject == sample.subject);
+    let incident = if let Some(incident) = existing {
+        // The incident is already open, so alert again only if the finding is a new cause. Older
+        // releases do not track causes, and leave `causes` empty. If such a release opened the
+        // incident, assume that its alert has covered this finding.
         if !incident.causes.is_empty() {
-            if !causes::is_news(incident, &sample.cause, now.wall) {
+            if !causes::requires_alert(incident, &sample.cause, now.wall) {
                 return;
             }
-            causes::tell_again(incident, now.wall);
+            causes::schedule_reminder(incident, now.wall);
         }
         incident
     } else if record.room_for_outages() > 0 {
-        open(record, roster, due, now)
+        open_incident(record, roster, due, now)
     } else {
         return;
     };
+
     causes::add_cause(incident, sample.cause.clone());
-    for other in roster.findings.causes().filter(|it| it.sample.subject == sample.subject) {
+    for other in roster.findings.root_causes().filter(|it| it.sample.subject == sample.subject) {
         causes::add_cause(incident, other.sample.cause.clone());
     }
     describe(incident, sample, &roster.findings);
 }
 
-fn open<'a>(record: &'a mut Record, roster: &Roster, due: &Tracked, now: Now) -> &'a mut Incident {
-    let Tracked { sample, since, .. } = due;
+/// Opens the incident for the finding `due`. The incident has the severity `Warning`, unless the
+/// finding means an outage or a lost voter.
+fn open_incident<'a>(
+    record: &'a mut Record,
+    roster: &Roster,
+    due: &TrackedFinding,
+    now: Now,
+) -> &'a mut Incident {
+    let TrackedFinding { sample, since, .. } = due;
     let incident = record.begin_incident(sample.subject.clone(), sample.reason.clone(), now.wall);
     incident.since = now.wall_at(*since);
     incident.seen_by = vec![roster.node.clone()];
@@ -267,36 +352,49 @@ fn open<'a>(record: &'a mut Record, roster: &Roster, due: &Tracked, now: Now) ->
     incident
 }
 
-/// Marks the causes that are over, and describes `incident` by those that are left.
-fn note_repairs(incident: &mut Incident, roster: &Roster) {
+/// Marks the resolved causes of `incident`, and rewrites its text from the remaining causes.
+fn mark_resolved_causes(incident: &mut Incident, roster: &Roster) {
     let times = &roster.findings;
-    let Some(left) = times.recent().find(|it| it.subject == incident.subject) else { return };
+    let Some(remaining) = times.recent().find(|it| it.subject == incident.subject) else { return };
+
     let mut has_changed = false;
     for cause in incident.causes.iter_mut().filter(|it| !it.is_over) {
-        cause.is_over = times.knows(cause.node.as_ref().unwrap_or(&roster.node))
-            && !times.recent().any(|it| it.is(&incident.subject, cause));
+        // A cause is resolved if no recent finding reports it. But findings are also absent when
+        // the affected node's reports do not arrive, so require that they do (`has_full_view_of`).
+        cause.is_over = times.has_full_view_of(cause.node.as_ref().unwrap_or(&roster.node))
+            && !times.recent().any(|it| it.matches(&incident.subject, cause));
         has_changed |= cause.is_over;
     }
+
     if has_changed {
-        describe(incident, left, times);
+        describe(incident, remaining, times);
     }
 }
 
-/// Gives `incident` the words of `first`, followed by its other causes.
+/// Sets the title, advice and reason of `incident` from `first`, and appends the incident's other
+/// causes to the reason.
 fn describe(incident: &mut Incident, first: &FindingSample, times: &FindingTimes) {
-    let others = times.causes().map(|it| &it.sample);
-    let others = others.filter(|it| it.subject == first.subject && it.reason != first.reason);
-    let others: BTreeSet<_> =
-        others.map(|it| if it.title == first.title { &*it.reason } else { &*it.title }).collect();
+    // Collect the titles of the other findings with the same subject. If a title is the same as
+    // that of `first`, use the finding's reason instead, so that the two can be told apart.
+    let mut others: BTreeSet<&str> = BTreeSet::new();
+    for other in times.root_causes().map(|it| &it.sample) {
+        if other.subject == first.subject && other.reason != first.reason {
+            let text: &str = if other.title == first.title { &other.reason } else { &other.title };
+            others.insert(text);
+        }
+    }
+
     let parts: Vec<_> = [&*first.reason].into_iter().chain(others).collect();
     incident.reason = one_line(&parts.join("; "), 2 * REASON_BYTES_MAX).into();
     incident.advice = Some(first.advice.clone());
+    // Use the finding's title as the headline, except in an incident about a lost voter, which has
+    // a standard headline.
     if !matches!(first.subject, Subject::Node(_)) {
         incident.title = Some(first.title.clone());
     }
 }
 
-/// The service that `subject` is a finding about.
+/// Returns the service that the finding `subject` is about, if any.
 fn service_of(subject: &Subject) -> Option<Name> {
     let Subject::Finding(id) = subject else { return None };
     FindingId(id).service().map(Name::from)

@@ -1,5 +1,13 @@
-//! What one node knows of the voters and of the master over time. Every node keeps it, so that a
-//! new master knows for how long a voter has been silent, and for how long nothing was judged.
+//! The roster: one node's view of the voters, the master and the services over time.
+//!
+//! Every node keeps a roster. A new master therefore knows how long a voter has been unreachable,
+//! and how long there was no master to evaluate the checks.
+//!
+//! Three similar terms differ:
+//!
+//! - The *lease holder* evaluates checks and sends alerts, even if it may not run services.
+//! - `master` may be `None` although there is a lease holder, if that node cannot run services.
+//! - `holders` are former masters that may still hold resources. They have no lease.
 
 use std::time::Duration;
 
@@ -10,32 +18,39 @@ use crate::cluster::blackout::Downtime;
 use crate::cluster::findings::FindingTimes;
 use crate::cluster::services::{ServiceCondition, ServiceSample, TrackedService};
 
-/// A shorter mastership has judged nothing.
+/// A node counts as a master only once it has held the lease for this long. A node that loses the
+/// lease sooner has had no time to evaluate any checks.
 const TENURE_MIN: Duration = Duration::from_secs(2);
-/// A longer pause between two observations means that this process did not run.
+/// The time without a master is added up from sample to sample. Each step counts as at most this
+/// long, because a longer gap between samples means that this process was paused.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// For how long after its announcement a node that stops may still be heard.
+/// How long a node may keep responding after it has announced that it is stopping.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
-/// The cluster at one moment, as the election sees it from one node.
+/// A snapshot of the cluster, as seen by the election protocol on this node.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterSample {
-    /// All voters but this node.
+    /// All voters except this node.
     pub voters: Vec<VoterSample>,
     pub master: Option<Name>,
-    /// The holder of the lease. It judges and alerts even while it may not act as master.
+    /// The node that holds the master lease. It evaluates checks and sends alerts even while it is
+    /// not allowed to run services.
     pub lease_holder: Option<Name>,
-    /// Whether all voters know incidents about nodes; `None` while the release of one is not known.
+    /// Whether all voters run a release that supports incidents about nodes. `None` while the
+    /// release of any voter is unknown.
     pub is_upgraded: Option<bool>,
-    /// The same for warnings.
+    /// Whether all voters run a release that supports warnings. `None` if this is unknown.
     pub knows_warnings: Option<bool>,
-    /// The same for the bound on the last beat (M29).
+    /// Whether all voters run a release that supports `beat_bound`, the recorded upper bound on the
+    /// time of a job's last heartbeat (M29). `None` if this is unknown.
     pub knows_beat_bounds: Option<bool>,
-    /// Whether this node has learned that the cluster goes on without it.
+    /// Whether this node has learned that it was removed from the cluster.
     pub is_removed: bool,
-    /// The former masters that may still hold something, and for which no master waits.
+    /// The former masters that have not cleaned up, and may therefore still hold resources such as
+    /// an address. A former master is only listed once the new master has stopped waiting for its
+    /// cleanup.
     pub holders: Vec<Name>,
-    /// The members that run the small build, and so send no alerts.
+    /// The members that run the small build of quorate, which cannot send alerts.
     pub small: Vec<Name>,
 }
 
@@ -43,13 +58,14 @@ pub struct ClusterSample {
 pub struct VoterSample {
     pub name: Name,
     pub link: VoterLink,
-    /// The time since it was last heard here or by a peer, if it ever was.
+    /// The time since this node or a peer last received a message from the voter. `None` if neither
+    /// ever has.
     pub silent_for: Option<Duration>,
-    /// Whether it is on standby, or the cluster in maintenance.
+    /// Whether the voter may be absent, because it is on standby or the cluster is in maintenance.
     pub is_excused: bool,
 }
 
-/// How a voter is heard.
+/// Whether a voter is reachable from this node, and by which route.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum VoterLink {
     Direct,
@@ -57,17 +73,19 @@ pub enum VoterLink {
     Silent,
 }
 
-/// Another voter.
+/// What this node knows about another voter.
 #[derive(Clone, Debug)]
 pub struct KnownVoter {
     pub name: Name,
     pub link: VoterLink,
     pub(crate) is_excused: bool,
+    /// When this node or a peer last received a message from the voter.
     pub(crate) last_heard: Option<LocalTime>,
-    /// The time of the last sample in which it was silent.
+    /// The time of the last sample in which the voter was unreachable.
     pub(crate) last_silent: Option<LocalTime>,
-    /// When this node first listed it.
+    /// When the voter first appeared in this node's samples.
     pub(crate) listed: LocalTime,
+    /// When the voter last announced that its daemon is stopping.
     announced_stop: Option<LocalTime>,
 }
 
@@ -76,12 +94,13 @@ impl KnownVoter {
         self.link == VoterLink::Silent
     }
 
-    /// When it last responded, or when it was first listed if it never has.
+    /// Returns when the voter last responded. If it never has, returns when it was first listed.
     pub(crate) fn silent_since(&self) -> LocalTime {
         self.last_heard.unwrap_or(self.listed)
     }
 
-    /// When it stopped cleanly, if it has not been heard since.
+    /// Returns when the voter announced a clean shutdown. Returns `None` if it has not announced
+    /// one, or has been running again since.
     pub(crate) fn stopped(&self) -> Option<LocalTime> {
         let announced = self.announced_stop?;
         if self.last_heard.is_some_and(|heard| heard > announced.after(STOP_WITHIN)) {
@@ -91,7 +110,7 @@ impl KnownVoter {
     }
 }
 
-/// A time in which one node held the lease.
+/// A period in which one node held the master lease.
 #[derive(Clone, Debug)]
 struct Tenure {
     lease_holder: Name,
@@ -100,22 +119,25 @@ struct Tenure {
 }
 
 impl Tenure {
-    fn counts(&self) -> bool {
+    /// Returns whether the lease was held for long enough to evaluate any checks.
+    fn is_long_enough(&self) -> bool {
         self.until.since(self.from) >= TENURE_MIN
     }
 }
 
-/// What keeps a node from acting as master, such as a missing watchdog.
+/// A problem that prevents this node from running services as master, such as a missing watchdog.
 #[derive(Clone, Debug)]
 pub struct OwnObstacle {
     pub reason: String,
     pub advice: String,
 }
 
+/// One node's view of the cluster over time. The fields that are copied from the latest sample are
+/// described in `ClusterSample`.
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
     pub(crate) node: Name,
-    /// All voters but this node.
+    /// All voters except this node.
     pub voters: Vec<KnownVoter>,
     pub(crate) master: Option<Name>,
     pub(crate) is_upgraded: Option<bool>,
@@ -124,22 +146,26 @@ pub struct Roster {
     pub(crate) is_removed: bool,
     pub(crate) holders: Vec<Name>,
     pub(crate) small: Vec<Name>,
-    /// For how long this process has run without a lease holder.
+    /// How long there has been no lease holder, counting only the time in which this process was
+    /// running.
     pub(crate) vacant_for: Duration,
     pub(crate) services: Vec<TrackedService>,
-    /// The findings of the assessment.
+    /// The problems that the cluster's self-assessment has found, and how long each has lasted.
     pub findings: FindingTimes,
-    /// The last downtimes of this node and of the reachable voters.
+    /// The most recent daemon downtime of this node and of each reachable voter.
     pub downtimes: Vec<Downtime>,
     /// Whether an operator has asked for maintenance of the whole cluster.
     pub is_in_maintenance: bool,
-    /// What the master will do about a service that is down, and when.
+    /// A text that tells operators what the master will do next about a service that is down, and
+    /// when.
     pub next_step: Option<String>,
-    /// Why this node would not act as master, and what to do about that.
+    /// The reason why this node could not run services as master, with advice on how to fix it.
     pub own_obstacle: Option<OwnObstacle>,
+    /// The time of the last sample.
     observed: Option<LocalTime>,
+    /// Which node holds the master lease, and since when. `None` if no node holds it.
     current: Option<Tenure>,
-    /// The last tenure before the current one that was long enough to count.
+    /// The last tenure before the current one that lasted at least `TENURE_MIN`.
     previous: Option<Tenure>,
 }
 
@@ -148,7 +174,7 @@ impl Roster {
         Self { node, ..Self::default() }
     }
 
-    /// Takes a sample. It expects about one per second.
+    /// Updates the roster from a sample. Must be called about once per second.
     pub fn observe(&mut self, sample: ClusterSample, now: LocalTime) {
         self.voters = sample.voters.into_iter().map(|it| self.updated_voter(it, now)).collect();
         self.master = sample.master;
@@ -158,10 +184,13 @@ impl Roster {
         self.knows_beat_bounds = sample.knows_beat_bounds;
         self.holders = sample.holders;
         self.small = sample.small;
+
+        // If the lease holder has changed, end the previous holder's period. Then start or extend
+        // the period of the current holder.
         let ended =
             self.current.take_if(|it| Some(&it.lease_holder) != sample.lease_holder.as_ref());
         if let Some(ended) = ended
-            && ended.counts()
+            && ended.is_long_enough()
         {
             self.previous = Some(ended);
         }
@@ -169,6 +198,9 @@ impl Roster {
             let tenure = self.current.get_or_insert(Tenure { lease_holder, from: now, until: now });
             tenure.until = now;
         }
+
+        // Add up the time without a master. Reset the total only once a node has held the lease for
+        // `TENURE_MIN`.
         let passed = self.observed.replace(now).map_or(Duration::ZERO, |last| now.since(last));
         self.vacant_for = match self.lease_held_since() {
             Some(_) => Duration::ZERO,
@@ -176,13 +208,15 @@ impl Roster {
         };
     }
 
-    /// Combines `sample` with what was known of that voter before.
+    /// Merges `sample` with the previous state of the same voter.
     fn updated_voter(&self, sample: VoterSample, now: LocalTime) -> KnownVoter {
         let old = self.voter(&sample.name);
         let heard = sample.silent_for.map(|span| now.before(span));
         let is_silent = sample.link == VoterLink::Silent;
+
         KnownVoter {
             last_silent: if is_silent { Some(now) } else { old.and_then(|old| old.last_silent) },
+            // `None` is less than any time, so `max` keeps the latest known time.
             last_heard: heard.max(old.and_then(|old| old.last_heard)),
             listed: old.map_or(now, |old| old.listed),
             announced_stop: old.and_then(|old| old.announced_stop),
@@ -192,7 +226,7 @@ impl Roster {
         }
     }
 
-    /// Takes the states of all services. It expects them at each change.
+    /// Updates the states of all services. Must be called whenever one of them changes.
     pub fn observe_services(&mut self, samples: Vec<ServiceSample>, now: LocalTime) {
         self.findings.note_failures(&samples, now);
 
@@ -214,19 +248,21 @@ impl Roster {
         self.service(name).is_some()
     }
 
-    /// Whether a service is down that no operator has stopped or is working on.
+    /// Returns whether any service is down, other than by an operator's request or during
+    /// maintenance.
     pub(crate) fn misses_a_service(&self) -> bool {
         self.services.iter().any(|it| matches!(it.sample.condition, ServiceCondition::Down(_)))
     }
 
-    /// Whether `voter` was the last master, and maintenance keeps its services from moving.
+    /// Returns whether `voter` was the last master, and its services are down because maintenance
+    /// mode prevents a failover.
     pub(crate) fn has_lost_services_with(&self, voter: &KnownVoter) -> bool {
         self.master.is_none()
             && self.previous.as_ref().is_some_and(|it| it.lease_holder == voter.name)
             && self.services.iter().any(|it| it.sample.condition == ServiceCondition::Maintained)
     }
 
-    /// The daemon of `voter` is about to exit, on request.
+    /// Records that the daemon on `voter` has announced a clean stop.
     pub fn note_stop(&mut self, voter: &str, now: LocalTime) {
         for known in &mut self.voters {
             if *known.name == *voter {
@@ -235,59 +271,65 @@ impl Roster {
         }
     }
 
-    /// The voters that this node reaches directly.
+    /// Returns the voters that this node reaches directly.
     pub fn peers(&self) -> impl Iterator<Item = &Name> {
         self.voters.iter().filter(|it| it.link == VoterLink::Direct).map(|it| &it.name)
     }
 
-    /// Whether that voter is reachable only through a peer.
+    /// Returns whether the voter `name` is reachable only through a peer.
     pub fn is_behind_peer(&self, name: &str) -> bool {
         self.voter(name).is_some_and(|it| it.link == VoterLink::ThroughPeer)
     }
 
-    /// Whether `name` is another voter that neither this node nor a peer reaches.
+    /// Returns whether `name` is another voter that neither this node nor any peer can reach.
     pub(crate) fn is_silent(&self, name: &str) -> bool {
         self.voter(name).is_some_and(KnownVoter::is_silent)
     }
 
-    /// Whether that voter is silent, or has been within `span` before the last sample.
+    /// Returns whether the voter `name` was unreachable in the last sample, or within `span` before
+    /// it.
     pub(crate) fn was_silent_within(&self, name: &str, span: Duration) -> bool {
+        let Some(last_sample) = self.observed else { return false };
         let last_silent = self.voter(name).and_then(|it| it.last_silent);
-        last_silent.zip(self.observed).is_some_and(|(silent, now)| now.since(silent) < span)
+        last_silent.is_some_and(|silent| last_sample.since(silent) < span)
     }
 
     pub(crate) fn voter(&self, name: &str) -> Option<&KnownVoter> {
         self.voters.iter().find(|it| *it.name == *name)
     }
 
-    /// Whether a node holds the lease now, however briefly.
+    /// Returns whether any node currently holds the lease, even if it has only just acquired it.
     pub fn has_lease_holder(&self) -> bool {
         self.current.is_some()
     }
 
-    /// Since when the present holder has held the lease, once that is long enough to count.
+    /// Returns when the current holder acquired the lease, or `None` until it has held the lease
+    /// for `TENURE_MIN`.
     pub(crate) fn lease_held_since(&self) -> Option<LocalTime> {
-        self.current.as_ref().filter(|it| it.counts()).map(|it| it.from)
+        self.current.as_ref().filter(|it| it.is_long_enough()).map(|it| it.from)
     }
 
-    /// Whether this process has seen a lease holder before the present one.
+    /// Returns whether this process has seen a lease holder before the current one.
     pub(crate) fn has_previous_holder(&self) -> bool {
         self.previous.is_some()
     }
 
-    /// When this process last knew of a lease holder.
+    /// Returns the last time at which this process knew of a lease holder. A tenure that is shorter
+    /// than `TENURE_MIN` does not count.
     pub(crate) fn lease_last_held(&self) -> Option<LocalTime> {
         match &self.current {
-            Some(current) if current.counts() => Some(current.until),
+            Some(current) if current.is_long_enough() => Some(current.until),
             Some(_) | None => self.previous.as_ref().map(|previous| previous.until),
         }
     }
 
-    /// For a node that has taken over at `took_over`: when the previous holder ended, if this
-    /// process has seen one, and when this one began.
+    /// Returns the start and the end of the period without a master that preceded this node's
+    /// takeover at `took_over`. The start is `None` if this process has seen no previous lease
+    /// holder.
     pub(crate) fn vacancy(&self, took_over: LocalTime) -> (Option<LocalTime>, LocalTime) {
         match self.current.as_ref().filter(|it| it.lease_holder == self.node) {
             Some(own) => (self.previous.as_ref().map(|it| it.until), own.from),
+            // No sample has shown this node as the lease holder yet.
             None => (self.lease_last_held(), took_over),
         }
     }

@@ -1,4 +1,6 @@
-//! Incidents about services that run nowhere, or have failed on the master.
+//! Opens and ends incidents about services that run on no node, or that have failed on the master.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use std::time::Duration;
 
@@ -12,12 +14,17 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::record::{Incident, Record, Subject};
 use crate::time::Now;
 
-/// A shorter time without a service is a failover or a restart.
+/// How long a service must be down before an incident is opened. A shorter gap is an ordinary
+/// failover or restart.
 const ABSENCE_MIN: Duration = Duration::from_secs(10);
-/// A start or a stop that takes longer is an outage for the users of the service.
+/// How long a service may take to start or stop before an incident is opened. For its users, a slow
+/// start or stop is an outage.
 const TRANSITION_MAX: Duration = Duration::from_secs(40);
-/// For how long a service has to run before its incidents end (R278). A program that keeps crashing
-/// runs for a moment after each start, and the followers test its addresses only some seconds later.
+/// How long a service must run before its incidents end (R278).
+///
+/// A successful start alone proves little. Even a program that keeps crashing runs for a moment
+/// after each start. And it takes the other nodes some seconds to test whether the service's
+/// addresses are reachable.
 const STEADY_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,38 +43,45 @@ impl ServiceSample {
 /// Why a service is not running.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OutageCause {
-    /// It has failed on the master.
+    /// The service has failed on the master.
     Failure { master: Name },
     /// No node acts as master.
     NoMaster,
-    /// The master lacks its file.
+    /// The master does not have the service's definition file.
     MissingFile,
-    /// Any other cause, or none.
+    /// The cause is none of the above, or the service is running.
     Other,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ServiceCondition {
     Running,
-    /// It is starting, which ends no incident, and opens one only if it takes long.
+    /// The service is starting. An open incident stays open in this state. A new incident is opened
+    /// only if the start takes too long.
     Starting,
-    /// The same for a planned stop. Its time does not count as absence either, or the short gap after
-    /// a slow stop would be an incident.
+    /// The service is being stopped on purpose. This opens an incident only if the stop takes too
+    /// long.
+    ///
+    /// The time spent stopping is not added to the downtime that follows. Otherwise a slow stop and
+    /// a short gap before the restart could together open an incident.
     Stopping,
+    /// The service is down for the given reason.
     Down(String),
-    /// It is not running during maintenance, which neither opens nor ends an incident (R273).
+    /// The service is not running while the cluster is in maintenance. This state neither opens nor
+    /// ends an incident (R273).
     Maintained,
-    /// An operator has stopped it.
+    /// An operator has stopped the service.
     Stopped,
 }
 
-/// A service over time.
+/// The latest sample of a service, together with how long it has been in that state.
 #[derive(Clone, Debug)]
 pub(crate) struct TrackedService {
     pub(crate) sample: ServiceSample,
-    /// Since when it has been running, or has not.
+    /// When the service began to run, or, if it is not running, when its absence began.
     since: LocalTime,
-    /// Its first failure that no steady run has followed.
+    /// The time of the service's first failure since it last ran for `STEADY_AFTER` without
+    /// interruption.
     first_failure: Option<LocalTime>,
 }
 
@@ -77,52 +91,85 @@ impl TrackedService {
         Self { sample, since: now, first_failure }
     }
 
-    /// This service after the `next` sample.
+    /// Returns the updated state of this service after the sample `next`.
     pub(crate) fn followed_by(&self, next: ServiceSample, now: LocalTime) -> Self {
-        use ServiceCondition::{Down, Maintained, Running, Starting, Stopped, Stopping};
-        let keeps_reason = match next.cause {
-            OutageCause::NoMaster => true,
-            // A master does not run the service while it gives up after a failure.
-            OutageCause::Other => self.sample.has_failed(),
-            OutageCause::Failure { .. } | OutageCause::MissingFile => false,
-        };
-        let mut since = match (&self.sample.condition, &next.condition) {
-            // A failed service stays down while it is stopped for a move.
-            (Down(_), Stopping) => return self.clone(),
-            // It also keeps its reason, because the next master may open the incident at once.
-            (Down(_), Down(_)) if keeps_reason => return self.clone(),
-            (Starting | Down(_), Starting | Down(_) | Stopping)
-            | (Stopping, Stopping)
-            | (Running, Running) => self.since,
-            _ => now,
-        };
+        use ServiceCondition::{Down, Maintained, Stopped};
 
-        // A run that is too short to end an outage does not restart its clock either (R278). Only
-        // failures count, so that two handovers in a row are no outage.
+        // Keep the sample that shows the original cause of an outage, and ignore samples that only
+        // show its after-effects. If this node becomes master, its alert must name the original
+        // cause.
+        if self.is_consequence_of_outage(&next) {
+            return self.clone();
+        }
+
+        let mut since = if self.is_same_period(&next) { self.since } else { now };
+
+        // A service in a crash loop fails again before it has run steadily. Count its outage from
+        // the first of these failures (R278). Planned downtimes, such as two moves between nodes in
+        // a row, are not joined in this way.
         let is_settled = self.is_steady(now) || matches!(next.condition, Maintained | Stopped);
         let mut first_failure = if is_settled { None } else { self.first_failure };
         let has_failed = next.has_failed() && matches!(next.condition, Down(_));
         if has_failed && keeps(MonitorRule::CrashLoop) {
             since = since.min(*first_failure.get_or_insert(now));
         }
+
         Self { sample: next, since, first_failure }
     }
 
+    /// Returns whether the service is already down, and the new sample `next` only shows an
+    /// after-effect of that outage instead of a new cause.
+    fn is_consequence_of_outage(&self, next: &ServiceSample) -> bool {
+        use ServiceCondition::{Down, Stopping};
+
+        match (&self.sample.condition, &next.condition) {
+            // A service that has failed is stopped before it moves to another node. It still counts
+            // as down during that stop.
+            (Down(_), Stopping) => true,
+            (Down(_), Down(_)) => match next.cause {
+                OutageCause::NoMaster => true,
+                // After a service has failed, the master stops it and steps down. Samples taken
+                // meanwhile have the cause `Other`, but are only an after-effect of the failure.
+                OutageCause::Other => self.sample.has_failed(),
+                OutageCause::Failure { .. } | OutageCause::MissingFile => false,
+            },
+            _ => false,
+        }
+    }
+
+    /// Returns whether the sample `next` continues the run, stop or absence that began at `since`.
+    fn is_same_period(&self, next: &ServiceSample) -> bool {
+        use ServiceCondition::{Down, Maintained, Running, Starting, Stopped, Stopping};
+
+        match self.sample.condition {
+            Running => next.condition == Running,
+            Stopping => next.condition == Stopping,
+            // An absence continues through any attempts to start the service.
+            Starting | Down(_) => matches!(next.condition, Starting | Down(_) | Stopping),
+            // No incident is opened in these conditions, so their duration is not tracked.
+            Maintained | Stopped => false,
+        }
+    }
+
+    /// Returns whether the service has been running for at least `STEADY_AFTER`.
     fn is_steady(&self, now: LocalTime) -> bool {
         self.sample.condition == ServiceCondition::Running && now.since(self.since) >= STEADY_AFTER
     }
 }
 
-/// Ends an incident about the service `name` if that runs steadily, and withdraws the incident if
-/// the service was stopped or removed.
+/// Ends an incident about the service `name` if the service is running steadily. Withdraws the
+/// incident if the service was stopped or removed.
 pub(crate) fn end_if_settled(open: &mut Incident, name: &str, roster: &Roster, now: Now) {
     let Some(service) = roster.service(name) else {
         open.withdraw(now.wall);
         return;
     };
+
     if service.sample.condition == ServiceCondition::Stopped {
         open.withdraw(now.wall);
     } else if service.is_steady(now.local) {
+        // The service has been running for a while, so end the incident. If the incident is about
+        // an outage, backdate its end to the start of the service.
         let is_outage = matches!(open.subject, Subject::Service(_));
         let ended = if is_outage { now.wall_at(service.since).max(open.since) } else { now.wall };
         open.ended = Some(ended);
@@ -139,7 +186,8 @@ pub(crate) fn update_incidents(
     for open in record.open_incidents_mut() {
         if let Subject::Service(name) = open.subject.clone() {
             end_if_settled(open, &name, roster, now);
-            // A reminder must not announce a try that is over.
+            // The advice may announce the next attempt to restart the service. Refresh it, so that
+            // a reminder does not announce an attempt that has already happened.
             if roster.next_step.is_some()
                 && let Some(service) = find_down(&name, roster)
             {
@@ -147,6 +195,7 @@ pub(crate) fn update_incidents(
             }
         }
     }
+
     if config.watch.notify.is_empty() {
         return;
     }
@@ -155,7 +204,8 @@ pub(crate) fn update_incidents(
     }
 }
 
-/// Opens an incident if `service`, whose state began at `since`, has been absent for too long.
+/// Opens an incident if `service` has been unavailable for too long. `since` is when it became
+/// unavailable.
 fn open_if_due(
     record: &mut Record,
     roster: &Roster,
@@ -172,7 +222,10 @@ fn open_if_due(
         }
     };
     let subject = Subject::Service(service.name.clone());
-    // The time without a master is the quorum's incident. A new master gets its time to start.
+
+    // Open an incident only once the service has been unavailable for `delay`. Time without a
+    // master (`vacant_for`) does not count, because it is reported separately as a lost quorum.
+    // This also gives a new master the full `delay` to start the service.
     let mut began = now.wall_at(since);
     let vacant_for = record.watch.vacant_within(began, now.wall);
     if now.local.since(since) < vacant_for + delay
@@ -181,13 +234,18 @@ fn open_if_due(
     {
         return;
     }
+
+    // After a blackout, in which all nodes were off, date the service's outage from the start of
+    // the blackout.
     if !vacant_for.is_zero()
         && let Some(off_since) = blackout::began(roster)
     {
         began = began.min(off_since);
     }
 
-    // This node has won the election. If there is no master nevertheless, the obstacle is its own.
+    // Only the lease holder runs this code, so `roster.master` normally names this node. If it is
+    // `None`, a local problem keeps this node from running services. Include that problem in the
+    // alert.
     let obstacle = if roster.master.is_none() { roster.own_obstacle.as_ref() } else { None };
     let reason = obstacle.map_or(reason.to_owned(), |own| format!("{reason}; {}", own.reason));
     let advice = if let Some(own) = obstacle {
@@ -197,15 +255,17 @@ fn open_if_due(
     } else {
         format!("if that lasts, read the log of the service runner on {}", roster.node)
     };
+
     let incident = record.begin_incident(subject, reason.into(), now.wall);
     incident.since = began;
     incident.advice = Some(advice.into());
     incident.seen_by = vec![roster.node.clone()];
 }
 
+/// Returns the latest sample of the service `name`, if that service is down.
 fn find_down<'a>(name: &Name, roster: &'a Roster) -> Option<&'a ServiceSample> {
     let service = &roster.service(name)?.sample;
-    matches!(service.condition, ServiceCondition::Down(_)).then_some(service)
+    if matches!(service.condition, ServiceCondition::Down(_)) { Some(service) } else { None }
 }
 
 fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {

@@ -1,5 +1,7 @@
-//! What the master reports about the cluster itself: silent voters, changes of master, and the
-//! times without one (M8, M9).
+//! Opens and ends incidents about unreachable voters and changes of master, and records the periods
+//! without a master, which are called *vacancies* (M8, M9).
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,24 +19,32 @@ use crate::record::watch::WatchRecord;
 use crate::record::{Record, Subject, WHOLE_CLUSTER};
 use crate::time::{Now, in_words};
 
-/// A shorter time without a master is a failover, and is not recorded.
+/// The shortest period without a master that is recorded. A shorter gap is an ordinary failover.
 pub(crate) const VACANCY_MIN: Duration = Duration::from_secs(10);
+/// The number of recent periods without a master that the record keeps.
 const VACANCIES_KEPT: usize = 4;
 
-/// What a master knows beyond the record in order to judge the voters.
+/// The state that the master keeps in memory to monitor the voters, in addition to the replicated
+/// record.
 #[derive(Clone, Debug)]
 pub(crate) struct VoterTracker {
     pub(crate) roster: Roster,
+    /// When this node became master.
     took_over: LocalTime,
+    /// Whether `note_vacancy` has handled the period without a master before this takeover.
     has_noted_vacancy: bool,
     blackout: BlackoutCheck,
 }
 
-/// Whether this master has yet to look for a blackout before its mastership (R272).
+/// The progress of a check that each new master makes once: whether all voters were off (a
+/// blackout) before it took over (R272).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum BlackoutCheck {
+    /// The new master has not evaluated the voters yet.
     BeforeFirstStep,
+    /// The master is waiting for the voters to report when their daemons were off.
     Pending,
+    /// The master has checked for a blackout, or does not need to.
     Done,
 }
 
@@ -58,31 +68,46 @@ impl VoterTracker {
     ) {
         let watch = &mut record.watch;
         if self.blackout == BlackoutCheck::BeforeFirstStep {
-            // The first master of a cluster ends no outage.
+            // Decide whether to look for a blackout, a period before this takeover in which all
+            // voters were off. A brand-new cluster cannot have had one. So look only if the cluster
+            // has had a master before, which would have set `is_active`.
             self.blackout =
                 if watch.is_active { BlackoutCheck::Pending } else { BlackoutCheck::Done };
         }
+
+        // Enable incidents about the cluster itself only once all voters run a release that
+        // supports them. While a voter's release is unknown, assume that nothing has changed (M9).
         let was_active = watch.is_active && keeps(MonitorRule::UpgradeIsRecorded);
         let is_upgraded = self.roster.is_upgraded.unwrap_or(was_active);
         watch.is_active = (is_upgraded || !keeps(MonitorRule::UpgradeFirst))
             && (config.watch.covers_cluster() || config.watch.checks.is_some());
+
         self.note_vacancy(record, config, now);
         self.note_stops(&mut record.watch, config, now);
+
+        // End the incidents about voters that are back.
         for open in record.open_incidents_mut() {
             let Subject::Node(name) = &open.subject else { continue };
-            let is_heard = self.roster.voter(name).is_some_and(|it| !it.is_silent());
-            let is_back = is_heard || *name == self.roster.node;
+            let is_reachable = self.roster.voter(name).is_some_and(|it| !it.is_silent());
+            let is_back = is_reachable || *name == self.roster.node;
+            // Keep the incident open in two cases, even if the voter is reachable again:
+            // - It is a former master that may still hold resources such as an address (`holders`).
+            // - A finding reports that it cannot take part in the cluster.
             let is_lost =
                 self.roster.holders.contains(name) || self.roster.findings.has(&open.subject);
             if is_back && !is_lost {
                 open.ended = Some(now.wall);
             }
         }
-        // The roster may be older than the document.
+
+        // Skip removed voters, which the roster may still list if it is older than cluster.yaml.
         for voter in self.roster.voters.iter().filter(|it| config.watch.voters.contains(&it.name)) {
             self.update_voter(record, config, voter, now);
         }
+
         self.report_failover(record, config, windows, now);
+
+        // Check for a blackout once, when the voters have had time to send their downtimes (R272).
         if self.blackout == BlackoutCheck::Pending
             && now.local.since(self.took_over) >= blackout::REPORT_AFTER
         {
@@ -92,7 +117,8 @@ impl VoterTracker {
         }
     }
 
-    /// Records for how long nothing was judged before this mastership.
+    /// Records the period without a master that preceded this node's takeover. No checks were
+    /// evaluated during that period.
     pub(crate) fn note_vacancy(&mut self, record: &mut Record, config: &MonitorConfig, now: Now) {
         let vacancies = &mut record.watch.vacancies;
         let delay = match config.watch.quorum {
@@ -102,30 +128,39 @@ impl VoterTracker {
                 return;
             }
         };
+
         if self.has_noted_vacancy {
             return;
         }
         self.has_noted_vacancy = true;
+
+        // Determine when the cluster last had no master (a vacancy). If this node does not know
+        // when that period began, assume that it began at the end of the previous vacancy, or at
+        // time zero if none is recorded.
         let (from, until) = self.roster.vacancy(self.took_over);
         let mut from = from.map(|it| now.wall_at(it)).unwrap_or_default();
         let until = now.wall_at(until);
         if let Some(&(_, previous_end)) = vacancies.last() {
             from = from.max(previous_end);
         }
+
         if until.since(from) >= VACANCY_MIN.min(delay) && keeps(MonitorRule::Vacancies) {
             vacancies.drain(..vacancies.len().saturating_sub(VACANCIES_KEPT - 1));
             vacancies.push((from, until));
         }
     }
 
-    /// Records which of the silent voters have stopped cleanly, and when.
+    /// Records which of the unreachable voters have stopped cleanly, and when.
     fn note_stops(&self, watch: &mut WatchRecord, config: &MonitorConfig, now: Now) {
         if config.watch.nodes.is_none() {
             watch.stopped.clear();
             return;
         }
+
         let silent = self.roster.voters.iter().filter(|it| it.is_silent());
         let stopped = silent.filter_map(|voter| {
+            // Prefer the stop time that is already recorded, because this master may have missed
+            // the voter's announcement of its stop.
             let recorded = watch.stopped.get(&voter.name).copied();
             let time = recorded.or(voter.stopped().map(|it| now.wall_at(it)))?;
             Some((voter.name.clone(), time))
@@ -133,7 +168,8 @@ impl VoterTracker {
         watch.stopped = stopped.collect();
     }
 
-    /// Opens the incident about `voter`, if one is due.
+    /// Opens an incident about `voter` if it has been unreachable for too long, or if it is a
+    /// former master that has not cleaned up.
     fn update_voter(
         &self,
         record: &mut Record,
@@ -146,23 +182,32 @@ impl VoterTracker {
         if !is_reported || record.has_open_incident(&Subject::Node(voter.name.clone())) {
             return;
         }
+
         if self.roster.holders.contains(&voter.name)
             && let Some(master) = &self.roster.master
         {
-            // This is the one case in which a resource may be on two nodes, so nothing delays it.
+            // This voter is a former master that has not released its resources, such as an
+            // address. They may be active on two nodes at once. That is more dangerous than any
+            // other fault of a voter, so report it without the usual delay.
             self.report_holder(record, voter, master, now);
             return;
         }
+
         if !self.has_been_silent_for(voter, delay, now)
             || is_rebooting(&record.watch, config, voter, now)
             || !keeps(MonitorRule::SilentVoter)
         {
             return;
         }
-        // A finding that explains the silence gives the better reason (M25).
+
+        // If the self-assessment has a finding that explains why the voter is unreachable, let that
+        // finding open the incident, since it has a more specific reason (M25).
         if self.roster.findings.has(&Subject::Node(voter.name.clone())) {
             return;
         }
+
+        // A voter is expected to be absent (`is_excused`) while it is on standby or the cluster is
+        // in maintenance. Report such a voter only if its absence has left services down.
         let is_excused = voter.is_excused && keeps(MonitorRule::Standby);
         if !is_excused || self.is_outage_during_maintenance(&record.watch, voter) {
             self.report_silence(record, voter, now);
@@ -170,14 +215,17 @@ impl VoterTracker {
     }
 
     fn has_been_silent_for(&self, voter: &KnownVoter, delay: Duration, now: Now) -> bool {
+        // This master may itself have been cut off from the other voters until its election. So
+        // give it a moment after the takeover to reach them.
         voter.is_silent()
-&& now.local.since(voter.silent_since()) >= delay
-// A node that was cut off until its election has yet to reach the others.
-&& now.local.since(self.took_over) >= SILENT_AFTER.min(delay)
+            && now.local.since(voter.silent_since()) >= delay
+            && now.local.since(self.took_over) >= SILENT_AFTER.min(delay)
     }
 
-    /// Whether `voter` was lost with its services during maintenance. An operator stops a daemon
-    /// cleanly, so any other loss is no part of the maintenance (R273).
+    /// Returns whether `voter` was master and failed during maintenance, leaving its services down.
+    ///
+    /// That counts as an outage despite the maintenance, unless the daemon stopped cleanly. A clean
+    /// stop shows that an operator intended it (R273).
     fn is_outage_during_maintenance(&self, watch: &WatchRecord, voter: &KnownVoter) -> bool {
         !watch.stopped.contains_key(&voter.name) && self.roster.has_lost_services_with(voter)
     }
@@ -186,19 +234,21 @@ impl VoterTracker {
     fn report_holder(&self, record: &mut Record, voter: &KnownVoter, master: &Name, now: Now) {
         let name = &voter.name;
         let reason = if voter.is_silent() {
-            let left = self.consequence();
-            format!("it was master, and went silent without confirming its stop; {left}")
+            let remaining = self.describe_remaining_voters();
+            format!("it was master, and went silent without confirming its stop; {remaining}")
         } else {
             format!(
                 "it was master, and has not finished its cleanup although {master} has taken over"
             )
         };
+
         let confirm = format!("run quorate fence-confirm {name} on {master}");
         let advice = if voter.is_silent() {
             format!("bring {name} back; if that has to wait, switch {name} off and {confirm}")
         } else {
             format!("read the log of {name}; or clean up by hand, then {confirm}")
         };
+
         let incident = record.begin_incident(Subject::Node(name.clone()), reason.into(), now.wall);
         incident.advice = Some(advice.into());
         incident.seen_by = vec![self.roster.node.clone()];
@@ -210,18 +260,21 @@ impl VoterTracker {
         let stopped = record.watch.stopped.get(name).copied();
         let is_outage = self.is_outage_during_maintenance(&record.watch, voter);
         let since = stopped.unwrap_or(now.wall_at(voter.silent_since()));
+
         let span = in_words(now.wall.since(since));
-        let what = match stopped {
+        let symptom = match stopped {
             Some(_) => format!("its daemon was stopped {span} ago"),
             None => format!("no response for {span}"),
         };
-        let vacancy = match self.roster.master {
+        let master_remark = match self.roster.master {
             None if is_outage => "; it was master, and no node takes over during maintenance",
-            // With services, the message begins with their state at the time of sending.
+            // If the cluster has services, the alert begins with their state, which makes this
+            // remark unnecessary. So add it only if there are none.
             None if self.roster.services.is_empty() => "; no node is master",
             Some(_) | None => "",
         };
-        let reason = format!("{what}{vacancy}; {}", self.consequence());
+        let reason = format!("{symptom}{master_remark}; {}", self.describe_remaining_voters());
+
         let advice = if stopped.is_some() {
             format!("start quorate on {name}")
         } else if is_outage {
@@ -229,15 +282,19 @@ impl VoterTracker {
         } else {
             format!("check the power and the network of {name}, and that quorate runs there")
         };
+
         let incident = record.begin_incident(Subject::Node(name.clone()), reason.into(), now.wall);
         incident.since = since;
         incident.seen_by = vec![self.roster.node.clone()];
         incident.advice = Some(advice.into());
     }
 
-    fn consequence(&self) -> String {
+    /// Returns a text that states how many voters are left, and how many more failures would stop
+    /// the cluster.
+    fn describe_remaining_voters(&self) -> String {
         let all = self.roster.voters.len() + 1;
         let left = all - self.roster.voters.iter().filter(|it| it.is_silent()).count();
+        // Count how many more voters must fail for the cluster to lose its majority.
         match left.saturating_sub(all / 2) {
             0 | 1 => format!("{left} of {all} voters are left: one more failure stops the cluster"),
             more => {
@@ -246,7 +303,8 @@ impl VoterTracker {
         }
     }
 
-    /// A change of master is an incident that has ended when it becomes known.
+    /// Reports a change of master. The incident is created in the ended state, because the failover
+    /// is already complete.
     fn report_failover(
         &self,
         record: &mut Record,
@@ -258,6 +316,10 @@ impl VoterTracker {
             record.watch.master = None;
             return;
         }
+
+        // A node may hold the lease and still be unable to run services. Report the failover only
+        // once this node can run them, which sets `roster.master`. Until then, `watch.master` keeps
+        // the name of the previous master.
         let node = &self.roster.node;
         if self.roster.master.as_ref() != Some(node) {
             return;
@@ -266,21 +328,26 @@ impl VoterTracker {
         if old == *node || !keeps(MonitorRule::Failovers) {
             return;
         }
+
         let is_silenced = silences::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall);
-        let how = if self.roster.is_silent(&old) { ", which is not responding" } else { "" };
-        let reason = format!("{node} took over from {old}{how}");
+        let remark = if self.roster.is_silent(&old) { ", which is not responding" } else { "" };
+        let reason = format!("{node} took over from {old}{remark}");
+
         let incident = record.begin_incident(Subject::Failover, reason.into(), now.wall);
         let (vacant_since, _) = self.roster.vacancy(self.took_over);
         incident.since = vacant_since.map_or(now.wall, |it| now.wall_at(it));
         incident.ended = Some(now.wall);
+
         if !is_silenced && !self.roster.is_in_maintenance {
             incident.add_recipients_of_ended(config, now.wall);
         }
     }
 }
 
-/// Whether a silent voter still has the time of a reboot: it has stopped cleanly, or this machine
-/// has just booted and has not heard it yet, as after a power cut.
+/// Returns whether an unreachable voter is still within the time allowed for a reboot.
+///
+/// This time is granted after the voter has stopped cleanly. It is also granted if this machine has
+/// just booted and has not reached the voter yet, for example after a power cut.
 pub(crate) fn is_rebooting(
     watch: &WatchRecord,
     config: &MonitorConfig,
@@ -292,5 +359,6 @@ pub(crate) fn is_rebooting(
     if has_stopped && keeps(MonitorRule::CleanStop) {
         return true;
     }
+
     voter.last_heard.is_none() && now.uptime() < reboot && keeps(MonitorRule::Boot)
 }

@@ -1,4 +1,5 @@
-//! The causes that share an incident, and the reminder that a new cause makes due (M32).
+//! Tracks the causes that share one incident, and triggers a reminder when a new cause appears
+//! (M32).
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
@@ -8,12 +9,13 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::policy::noise::SUMMARY_INTERVAL;
 use crate::record::{Incident, IncidentCause, Recipient};
 
-/// Most causes that an incident keeps. It also limits the messages about a text that keeps changing.
+/// The maximum number of causes per incident. This also limits the number of reminders that a probe
+/// with constantly changing output can trigger.
 pub(crate) const CAUSES_MAX: usize = 16;
 
 impl IncidentCause {
-    /// The cause with that `id`, of which a probe has printed `text`. Only the words of the text
-    /// count: its figures change while the cause stays the same.
+    /// Creates a cause whose key is derived from `id` and from a probe's output `text`. Words that
+    /// contain digits are ignored, because numbers change while the cause stays the same.
     pub fn new(id: &str, text: &str, node: Option<Name>) -> Self {
         let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));
         let key = stable_hash(words.chain([id]).flat_map(str::bytes));
@@ -21,19 +23,23 @@ impl IncidentCause {
     }
 }
 
-/// Whether the contacts of `incident` have to be told of `cause` now. One that returns waits for a
-/// pause, since it may come and go.
-pub(crate) fn is_news(incident: &Incident, cause: &IncidentCause, now: WallTime) -> bool {
+/// Returns whether `cause` requires a new alert to the contacts of `incident`.
+///
+/// A new cause normally requires one. A cause that was resolved and has come back may be
+/// intermittent, so its alerts are rate-limited by `may_remind_again`.
+pub(crate) fn requires_alert(incident: &Incident, cause: &IncidentCause, now: WallTime) -> bool {
     let causes = &incident.causes;
-    let is_news = match causes.iter().find(|it| it.key == cause.key) {
-        Some(known) => known.is_over && has_been_quiet(incident, now),
+    let requires_alert = match causes.iter().find(|it| it.key == cause.key) {
+        Some(known) => known.is_over && may_remind_again(incident, now),
         None if causes.len() < CAUSES_MAX => true,
-        None => causes.iter().any(|it| it.is_over) && has_been_quiet(incident, now),
+        // The cause is new, but the list is full. Alert only if it can take the place of a resolved
+        // cause, and the contacts were not recently alerted about another cause.
+        None => causes.iter().any(|it| it.is_over) && may_remind_again(incident, now),
     };
-    is_news && keeps(MonitorRule::NewCause)
+    requires_alert && keeps(MonitorRule::NewCause)
 }
 
-/// Records a present cause. If there is no room, it replaces one that is over.
+/// Adds an active cause to `incident`. If the list is full, the new cause replaces a resolved one.
 pub(crate) fn add_cause(incident: &mut Incident, cause: IncidentCause) {
     let causes = &mut incident.causes;
     causes.retain(|it| it.key != cause.key);
@@ -44,8 +50,8 @@ pub(crate) fn add_cause(incident: &mut Incident, cause: IncidentCause) {
     }
 }
 
-/// Makes a reminder due at once, and ends the acknowledgement.
-pub(crate) fn tell_again(incident: &mut Incident, now: WallTime) {
+/// Schedules an immediate reminder about `incident`, and clears its acknowledgement.
+pub(crate) fn schedule_reminder(incident: &mut Incident, now: WallTime) {
     incident.spread = Some(now);
     incident.acknowledged = None;
     for recipient in &mut incident.recipients {
@@ -53,12 +59,14 @@ pub(crate) fn tell_again(incident: &mut Incident, now: WallTime) {
     }
 }
 
-/// When `incident` spread, if `recipient` has got no notice since.
-pub(crate) fn untold(incident: &Incident, recipient: &Recipient) -> Option<WallTime> {
+/// Returns when `incident` last got worse, or `None` if it has not got worse since the last notice
+/// to `recipient`.
+pub(crate) fn unreported_spread(incident: &Incident, recipient: &Recipient) -> Option<WallTime> {
     incident.spread.filter(|spread| recipient.at < *spread)
 }
 
-/// Whether `incident` has not been told again within the interval of summaries.
-pub(crate) fn has_been_quiet(incident: &Incident, now: WallTime) -> bool {
+/// Returns whether contacts may be told again that `incident` has become worse. They are told at
+/// most once per `SUMMARY_INTERVAL`, and `incident.spread` is the last time they were.
+pub(crate) fn may_remind_again(incident: &Incident, now: WallTime) -> bool {
     incident.spread.is_none_or(|it| now.since(it) >= SUMMARY_INTERVAL)
 }

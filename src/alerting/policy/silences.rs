@@ -1,4 +1,4 @@
-//! Whether a silence or a maintenance window holds messages back (N5).
+//! Decides whether a silence or a maintenance window suppresses messages (N5).
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,8 @@ use quorate_protocol::time::WallTime;
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{Incident, Record};
 
-/// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
-/// window of cluster.yaml (N5).
+/// Returns whether messages about `incident` are suppressed. `windows` lists the checks that are in
+/// a maintenance window from cluster.yaml (N5).
 pub(crate) fn is_silenced(
     record: &Record,
     incident: &Incident,
@@ -19,7 +19,7 @@ pub(crate) fn is_silenced(
     incident.subject.silence_name().is_some_and(|name| is_name_silenced(record, name, windows, now))
 }
 
-/// Whether a silence or a maintenance window covers the check or voter of that name.
+/// Returns whether a silence or a maintenance window covers the check or voter `name`.
 pub(crate) fn is_name_silenced(
     record: &Record,
     name: &str,

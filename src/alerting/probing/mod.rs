@@ -1,4 +1,5 @@
-//! Probing, on every node: when a check is probed, and the latest result of each node.
+//! The probing logic that runs on every node: when to probe each check, and the latest result from
+//! each node.
 
 pub mod schedule;
 pub mod common_cause;

@@ -1,5 +1,7 @@
-//! The latest observation of each node about each check, dated by this node's clock (M3). Every
-//! node that probes keeps them, so that any of them can show the result of each node.
+//! The table of the latest observation from each node for each check (M3).
+//!
+//! Probe times are converted to the local monotonic clock on arrival. Every node that probes keeps
+//! this table, so that any of them can show the results of all nodes.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -15,29 +17,32 @@ use crate::config::{CHECKS_MAX, CheckPolicy, NAME_BYTES_MAX};
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::{Observation, ProbeOutcome, ProbeResult};
 
-/// A node sends a batch at least this often, even an empty one.
+/// The maximum time between two batches from a node. A node sends an empty batch if it has nothing
+/// to report.
 pub const BATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// A node from which no batch has come for this long is cut off.
+/// The time without a batch after which a node counts as unreachable.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(5);
-/// A node that cannot connect for less than this has probably met a restart of the target.
+/// How long a node must be unable to connect before it counts as blocked from the target. A shorter
+/// failure is probably a restart of the target.
 const SHUT_OUT_AFTER: Duration = Duration::from_secs(10);
 
-/// What a node has observed since its last batch.
+/// The observations that a node has made since it sent its previous batch.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct ObservationBatch {
-    /// The revision of cluster.yaml that the sender follows.
+    /// The revision of cluster.yaml that the sender is using.
     pub revision: u64,
-    /// The sender's clock at the time of sending.
+    /// The sender's monotonic clock at the time of sending.
     pub sent: LocalTime,
-    /// Its time of day (M14). Releases before 0.7 send none.
+    /// The sender's wall clock readings (M14). Releases before 0.7 omit this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockSample>,
-    /// The observations, by check.
+    /// The observations, each with the name of its check.
     pub observations: Vec<(Name, Observation)>,
 }
 
 impl ObservationBatch {
-    /// This batch, cut to the limits for names and results, whatever its sender has done (N7).
+    /// Enforces the size limits on a received batch, in case the sender did not. Drops observations
+    /// with overlong names, and truncates the results (N7).
     pub fn bounded(mut self) -> Self {
         self.observations.retain(|(name, _)| name.len() <= NAME_BYTES_MAX);
         for (_, observation) in &mut self.observations {
@@ -47,53 +52,63 @@ impl ObservationBatch {
     }
 }
 
-/// An observation, as it has arrived here.
+/// An observation that was received from a node, with its probe time converted to the local clock.
 #[derive(Clone, PartialEq, Debug)]
 pub struct NodeReport {
-    /// The node that made it.
+    /// The node that made the observation.
     pub node: Name,
     pub observation: Observation,
-    /// When its probe began, by this node's clock.
+    /// When the probe began, on the local monotonic clock.
     pub probed: LocalTime,
-    /// That node's last observation of a failure, unless `observation` is a failure itself.
+    /// If the target has recovered, this is the node's last failed observation before the recovery.
+    /// `None` while the current `observation` is a failure.
     pub earlier_failure: Option<Observation>,
-    /// When a probe last differed from the one before it in [`ProbeResult::cannot_connect`].
+    /// When the value of [`ProbeResult::cannot_connect`] last changed.
     connectivity_changed: LocalTime,
+    /// The revision of cluster.yaml under which the observation was sent.
     revision: u64,
 }
 
 impl NodeReport {
-    /// What the node has found.
+    /// Returns the outcome of the node's latest probe.
     pub fn outcome(&self) -> ProbeOutcome {
         self.observation.result.outcome
     }
 
-    /// When the node confirmed that outcome, by this node's clock.
+    /// Returns when the node confirmed the current outcome, on the local monotonic clock.
     pub fn confirmed(&self) -> LocalTime {
+        // The times in `observation` are on the sender's clock, whereas `self.probed` is on the
+        // local clock. So take the interval between the confirmation and the latest probe from
+        // `observation`, and subtract it from `self.probed`.
         self.probed.before(self.observation.probed.since(self.observation.confirmed))
     }
 
-    /// Whether it is recent enough to count.
+    /// Returns whether this report is recent enough to count as a vote.
     pub fn is_valid(&self, check: &CheckPolicy, now: LocalTime) -> bool {
         now <= self.probed.after(check.validity())
     }
 
-    /// Whether the node could not connect to the target, and still could not at a later turn (M31).
+    /// Returns whether the node has been unable to connect to the target for at least
+    /// `SHUT_OUT_AFTER`, which suggests that a firewall blocks it (M31).
     pub(crate) fn is_shut_out(&self) -> bool {
+        // Measure how long the node has been unable to connect. Count from when the failure was
+        // confirmed. If the probes failed for another reason at first, count from when they began
+        // failing to connect (`connectivity_changed`).
         let since = self.confirmed().max(self.connectivity_changed);
         let has_lasted =
             self.probed.since(since) >= SHUT_OUT_AFTER || !keeps(MonitorRule::ShutOutLasts);
         let cannot_connect = self.observation.result.cannot_connect
-            || self.outcome() == ProbeOutcome::Down && !keeps(MonitorRule::OnlyShutOut);
+            || (self.outcome() == ProbeOutcome::Down && !keeps(MonitorRule::OnlyShutOut));
         cannot_connect && has_lasted
     }
 
-    /// Takes the next observation of the same node. Returns the previous outcome.
+    /// Replaces the observation with a newer one from the same node. Returns the previous outcome.
     fn replace(&mut self, new: Observation, probed: LocalTime, revision: u64) -> ProbeOutcome {
         let before = self.outcome();
         let old = mem::replace(&mut self.observation, new);
         self.probed = probed;
         self.revision = revision;
+
         if self.observation.result.cannot_connect != old.result.cannot_connect {
             self.connectivity_changed = probed;
         }
@@ -102,14 +117,18 @@ impl NodeReport {
         } else if before == ProbeOutcome::Down {
             self.earlier_failure = Some(old);
         }
+
         before
     }
 }
 
+/// The reports of all nodes about one check.
 #[derive(Clone, Debug, Default)]
 struct CheckReports {
-    /// The revision that last changed the check. Earlier observations are about something else.
+    /// The revision of cluster.yaml that last changed the check. Observations from earlier
+    /// revisions are ignored, because they were made with different settings.
     changed_in: u64,
+    /// The latest report from each node, sorted by node name.
     nodes: Vec<NodeReport>,
 }
 
@@ -117,8 +136,9 @@ struct CheckReports {
 #[derive(Clone, Debug)]
 struct Reporter {
     node: Name,
-    /// Since when its batches have arrived without a break.
+    /// Since when the node's batches have been arriving without interruption.
     since: LocalTime,
+    /// When the node's last batch arrived.
     last: LocalTime,
 }
 
@@ -126,11 +146,12 @@ struct Reporter {
 #[derive(Clone, Debug, Default)]
 pub struct ReportTable {
     checks: BTreeMap<Name, CheckReports>,
-    heard: Vec<Reporter>,
+    reporters: Vec<Reporter>,
 }
 
 impl ReportTable {
-    /// Takes a batch from `node`. Returns the checks whose outcome has changed there.
+    /// Stores a batch from `node`. Returns the checks whose outcome on that node has changed, each
+    /// with the new outcome.
     pub fn receive(
         &mut self,
         node: &Name,
@@ -138,9 +159,11 @@ impl ReportTable {
         now: LocalTime,
     ) -> Vec<(Name, ProbeOutcome)> {
         self.note_batch(node, now);
+
         let mut changes = Vec::new();
         for (name, observation) in batch.observations {
-            // The sender may know a later revision, with as many other checks.
+            // Limit the size of the table. The sender may use a later revision of cluster.yaml with
+            // entirely different checks, so allow twice the usual maximum.
             if self.checks.len() >= 2 * CHECKS_MAX && !self.checks.contains_key(&name) {
                 continue;
             }
@@ -148,13 +171,17 @@ impl ReportTable {
             if batch.revision < reports.changed_in {
                 continue;
             }
+
             let found = reports.nodes.binary_search_by(|report| report.node.cmp(node));
             let outcome = observation.result.outcome;
             let revision = batch.revision;
-            let probed = now.before(batch.sent.since(observation.probed));
-            let before = match found {
-                Ok(place) => Some(reports.nodes[place].replace(observation, probed, revision)),
-                Err(place) => {
+
+            // Convert the start of the probe from the sender's clock to the local clock.
+            let age = batch.sent.since(observation.probed);
+            let probed = now.before(age);
+            let previous_outcome = match found {
+                Ok(index) => Some(reports.nodes[index].replace(observation, probed, revision)),
+                Err(index) => {
                     let new = NodeReport {
                         node: node.clone(),
                         observation,
@@ -163,73 +190,83 @@ impl ReportTable {
                         connectivity_changed: LocalTime(0),
                         revision,
                     };
-                    reports.nodes.insert(place, new);
+                    reports.nodes.insert(index, new);
                     None
                 }
             };
-            if before != Some(outcome) {
+
+            if previous_outcome != Some(outcome) {
                 changes.push((name, outcome));
             }
         }
+
         changes
     }
 
+    /// Records that a batch from `node` has arrived, which shows that the node is reachable.
     fn note_batch(&mut self, node: &Name, now: LocalTime) {
-        let Some(known) = self.heard.iter_mut().find(|it| it.node == *node) else {
-            self.heard.push(Reporter { node: node.clone(), since: now, last: now });
+        let Some(reporter) = self.reporters.iter_mut().find(|it| it.node == *node) else {
+            self.reporters.push(Reporter { node: node.clone(), since: now, last: now });
             return;
         };
-        if now.since(known.last) >= SILENT_AFTER {
-            // The batches that have waited in the connection arrive now, and so are dated too late.
-            known.since = now.after(BATCH_INTERVAL);
+
+        if now.since(reporter.last) >= SILENT_AFTER {
+            // The node is back after an interruption, and `since` marks its return. Failed probes
+            // from before `since` do not count. The node's queued batches are about to arrive all
+            // at once, which makes their old probes look new. Set `since` slightly into the future,
+            // so that these do not count either.
+            reporter.since = now.after(BATCH_INTERVAL);
         }
-        known.last = now;
+        reporter.last = now;
     }
 
-    /// `revision` has added or changed that check: what was observed before it no longer counts.
+    /// Discards the observations of the check `name` that are older than `revision`. That is the
+    /// revision of cluster.yaml in which the check was added or changed.
     pub fn reset(&mut self, name: &Name, revision: u64) {
         let reports = self.checks.entry(name.clone()).or_default();
         reports.changed_in = revision;
         reports.nodes.retain(|report| report.revision >= revision);
     }
 
-    /// Forgets the checks that `revision` does not have, unless a later one has them.
+    /// Forgets the checks that do not exist in `revision` of cluster.yaml. The exception is a check
+    /// that a node has reported under a later revision, which may have added it.
     pub fn retain(&mut self, revision: u64, has_check: impl Fn(&str) -> bool) {
         self.checks.retain(|name, reports| {
             has_check(name) || reports.nodes.iter().any(|report| report.revision > revision)
         });
     }
 
-    /// The latest reports about a check, however old, in the order of their nodes.
+    /// Returns the latest report from each node about a check, however old, sorted by node name.
     pub fn of(&self, check: &str) -> &[NodeReport] {
         self.checks.get(check).map_or(&[], |reports| &reports.nodes)
     }
 
-    /// The latest report of `node` about a check, however old.
+    /// Returns the latest report from `node` about a check, however old.
     pub(crate) fn of_node(&self, check: &str, node: &Name) -> Option<&NodeReport> {
         self.of(check).iter().find(|report| report.node == *node)
     }
 
-    /// When the last batch from `node` arrived.
-    pub fn last_heard(&self, node: &Name) -> Option<LocalTime> {
-        self.heard.iter().find(|it| it.node == *node).map(|it| it.last)
+    /// Returns when the last batch from `node` arrived.
+    pub fn last_batch_at(&self, node: &Name) -> Option<LocalTime> {
+        self.reporters.iter().find(|it| it.node == *node).map(|it| it.last)
     }
 
-    /// Since when batches from `node` have arrived without a break.
-    pub fn heard_since(&self, node: &str) -> Option<LocalTime> {
-        self.heard.iter().find(|it| *it.node == *node).map(|it| it.since)
+    /// Returns since when batches from `node` have been arriving without interruption.
+    pub fn reporting_since(&self, node: &str) -> Option<LocalTime> {
+        self.reporters.iter().find(|it| *it.node == *node).map(|it| it.since)
     }
 
-    /// Whether `report` is a failure from a time in which its node was cut off (M31).
+    /// Returns whether `report` is a failure from a probe that began while its node was cut off
+    /// from this node (M31).
     pub(crate) fn is_failure_during_cut(&self, report: &NodeReport) -> bool {
         report.outcome() == ProbeOutcome::Down
-            && self.heard_since(&report.node).is_some_and(|since| report.probed < since)
+            && self.reporting_since(&report.node).is_some_and(|since| report.probed < since)
             && keeps(MonitorRule::FailureAfterReturn)
     }
 
-    /// Whether batches from `node` arrive.
-    pub fn is_heard(&self, node: &Name, now: LocalTime) -> bool {
-        self.last_heard(node).is_some_and(|last| now < last.after(SILENT_AFTER))
+    /// Returns whether a batch from `node` has arrived within `SILENT_AFTER`.
+    pub fn is_reporting(&self, node: &Name, now: LocalTime) -> bool {
+        self.last_batch_at(node).is_some_and(|last| now < last.after(SILENT_AFTER))
             || !keeps(MonitorRule::SilentNode)
     }
 }

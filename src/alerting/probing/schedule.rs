@@ -1,4 +1,10 @@
-//! When one node probes one check, and when a result is confirmed (M1, M2).
+//! Schedules the probes of one check on one node, and decides when a result is confirmed (M1, M2).
+//!
+//! The nodes of a check take turns: each probes at its own offset within the check's interval. A
+//! changed result is only reported after repeated probes have confirmed it. A node can also be
+//! asked for an *early* probe, before its regular turn.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,50 +17,68 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::observation::{Observation, ProbeOutcome, ProbeResult};
 use crate::time::Now;
 
-/// The shortest time between two probes out of turn.
+/// The minimum time between two early probes, which run outside the regular schedule.
 const EARLY_PROBE_PAUSE: Duration = Duration::from_secs(10);
-/// The longest interval at the beginning of a failure. It is the default interval, so failing checks
-/// cost no more than as many ordinary ones (M31).
+/// A check that has just begun to fail is probed at least this often. The value equals the default
+/// probe interval, so a failing check causes no more load than a check with default settings (M31).
 pub(crate) const FAILING_INTERVAL: Duration = Duration::from_secs(30);
-/// Later, the interval is at most the age of the failure divided by this.
+/// Limits the probe interval of a failing check to the duration of the failure divided by this
+/// number. After 10 minutes of failure, for example, the interval may grow to 1 minute.
 const INTERVALS_PER_AGE: u32 = 10;
-/// After a cut, the connections in both directions are back within this time of each other.
+/// After a node has regained contact with the master, it waits this long before it repeats a failed
+/// probe. Traffic may flow in one direction some time before it flows in the other.
 const RECONNECTED_WITHIN: Duration = Duration::from_secs(10);
 
-/// The probes of one check on this node.
+/// Consecutive probes that have returned the same outcome.
+#[derive(Clone, Copy, Debug)]
+struct Streak {
+    outcome: ProbeOutcome,
+    length: u32,
+}
+
+/// The probe schedule of one check on this node.
 #[derive(Clone, Debug)]
 pub struct ProbeSchedule {
-    /// The check's place within any interval, in milliseconds of the wall clock.
+    /// An offset derived from the check's name, in milliseconds. It spreads the probes of different
+    /// checks over the interval.
     offset_ms: u64,
-    /// This node's place among the nodes of the check.
-    place: u64,
-    /// When the next probe is due; none while one runs and no other is wanted soon.
+    /// This node's index in the check's list of nodes.
+    node_index: u64,
+    /// When the next probe is due. `None` while a probe is running, unless an early probe has been
+    /// requested.
     next: Option<LocalTime>,
     /// When the running probe began.
     running: Option<Now>,
-    /// The earliest time for another probe out of turn.
+    /// The earliest time at which another early probe may run.
     next_early: LocalTime,
-    /// An outcome that differs from the confirmed one, and how often in a row it was seen.
-    streak: Option<(ProbeOutcome, u32)>,
+    /// The recent probes whose outcome differs from the confirmed one, while this change still
+    /// awaits confirmation. `None` if no change is pending.
+    streak: Option<Streak>,
     /// When the first probe of the latest streak began.
     streak_began: WallTime,
-    /// How many results in a row differed from the confirmed one, in whatever way.
+    /// The number of probes that have finished since the last confirmed result, whatever their
+    /// outcomes. (`streak` counts only consecutive probes with the same outcome.)
     unconfirmed: u32,
+    /// The latest confirmed result, which this node reports to the other nodes.
     confirmed: Option<Observation>,
 }
 
 impl ProbeSchedule {
-    /// The schedule of `node`, whose first probe is due at `first`; none if it does not probe that
-    /// check. The name spreads the checks over the interval, and the nodes divide it (M1).
+    /// Creates the schedule for `node`, with the first probe due at `first`. Returns `None` if the
+    /// check is paused or `node` does not probe it.
+    ///
+    /// A hash of `name` spreads different checks over the interval, and the nodes of one check
+    /// probe at evenly spaced times (M1).
     pub fn new(name: &str, check: &CheckPolicy, node: &str, first: LocalTime) -> Option<Self> {
         if check.is_paused {
             return None;
         }
-        let place = check.nodes.iter().position(|it| **it == *node)?;
-        let place = if keeps(MonitorRule::Stagger) { place as u64 } else { 0 };
+
+        let node_index = check.nodes.iter().position(|it| **it == *node)?;
+        let node_index = if keeps(MonitorRule::Stagger) { node_index as u64 } else { 0 };
         Some(Self {
             offset_ms: stable_hash(name.bytes()),
-            place,
+            node_index,
             next: Some(first),
             running: None,
             next_early: LocalTime(0),
@@ -65,7 +89,7 @@ impl ProbeSchedule {
         })
     }
 
-    /// When the next probe is due; none while one runs.
+    /// Returns when the next probe is due, or `None` while a probe is running.
     pub fn due(&self) -> Option<LocalTime> {
         if self.running.is_some() {
             return None;
@@ -73,18 +97,20 @@ impl ProbeSchedule {
         self.next
     }
 
-    /// The confirmed view of this node.
+    /// Returns this node's latest confirmed result.
     pub fn observation(&self) -> Option<&Observation> {
         self.confirmed.as_ref()
     }
 
-    /// A probe begins.
+    /// Records that a probe has started.
     pub fn begin(&mut self, now: Now) {
         self.running = Some(now);
         self.next = None;
     }
 
-    /// Asks for a probe out of turn at `time`, because a decision may be waiting for it.
+    /// Requests an extra probe at `time`, because the master may be waiting for this node's vote.
+    /// The request is ignored if a probe is due earlier anyway. It is also ignored while this node
+    /// is repeating probes to confirm a changed outcome (`streak`).
     pub fn probe_early(&mut self, time: LocalTime) {
         let time = time.max(self.next_early);
         if self.streak.is_none() && self.next.is_none_or(|next| time < next) {
@@ -93,9 +119,11 @@ impl ProbeSchedule {
         }
     }
 
-    /// Asks for a probe out of turn because another node has found `outcome`, unless this node
-    /// agrees or `outcome` is an error. An error of this node is no reason to wait: it may have
-    /// passed, like an overload, and the vote of this node may be needed.
+    /// Requests an extra probe because another node has reported `outcome`. Does nothing if this
+    /// node already has the same outcome, or if `outcome` is an error.
+    ///
+    /// The probe is requested even if this node's own last result was an error. That error may have
+    /// been temporary, such as an overload, and this node's vote may be needed.
     pub fn probe_early_unless(&mut self, outcome: ProbeOutcome, time: LocalTime) {
         let Some(own) = &self.confirmed else { return };
         if own.result.outcome != outcome && outcome != ProbeOutcome::Error {
@@ -103,8 +131,12 @@ impl ProbeSchedule {
         }
     }
 
-    /// This node hears the master again since `returned`. The master ignores a failure from before
-    /// that time, so the probe is repeated unless its turn comes soon anyway (M31).
+    /// Schedules a new probe if this node's last one failed, and the node has just been cut off
+    /// from the master. `returned` is when the node regained contact.
+    ///
+    /// The master ignores failures from before `returned`, and waits for a new result. If the
+    /// check's interval is short, the regular probe comes soon enough and nothing is scheduled
+    /// (M31).
     pub fn repeat_failure_after_cut(&mut self, check: &CheckPolicy, returned: LocalTime) {
         let is_failing =
             self.observation().is_some_and(|own| own.result.outcome == ProbeOutcome::Down);
@@ -116,7 +148,8 @@ impl ProbeSchedule {
         }
     }
 
-    /// The probe has ended. Returns what to report, unless it has to be confirmed first (M2).
+    /// Records the result of the running probe. Returns the observation to report, or `None` if the
+    /// result must first be confirmed by another probe (M2).
     pub fn finish(
         &mut self,
         check: &CheckPolicy,
@@ -126,51 +159,75 @@ impl ProbeSchedule {
         let began = self.running.take()?;
         let outcome = result.outcome;
         let before = self.confirmed.as_ref().map(|known| known.result.outcome);
-        let seen = match self.streak.take() {
-            Some((previous, count)) if previous == outcome => count + 1,
+
+        // Count the consecutive probes with this outcome.
+        let streak_length = match self.streak.take() {
+            Some(streak) if streak.outcome == outcome => streak.length + 1,
             Some(_) | None => 1,
         };
-        if seen == 1 {
+        if streak_length == 1 {
             self.streak_began = began.wall;
         }
         self.unconfirmed = self.unconfirmed.saturating_add(1);
-        // A warning lies between up and down, so every other change is evidence for it too (M19).
+
+        // If too few probes support this outcome so far, probe again soon. Normally only
+        // consecutive probes with the same outcome support it. A warning lies between up and down,
+        // so it is supported by all probes since the last confirmed result, whatever their outcomes
+        // (M19).
         let is_between = outcome == ProbeOutcome::Warning && keeps(MonitorRule::MixedStreak);
-        let supporting = if is_between { self.unconfirmed } else { seen };
+        let supporting = if is_between { self.unconfirmed } else { streak_length };
         if supporting < results_needed(check, before, outcome) {
-            self.streak = Some((outcome, seen));
+            self.streak = Some(Streak { outcome, length: streak_length });
             self.next = Some(now.local.after(check.confirm));
             return None;
         }
-        // A dependency that has failed too briefly to be down may still explain a failure (M5).
+
+        // Detect a success that follows a brief, unconfirmed failure. The observation must reflect
+        // such a failure, because it may explain why a dependent check failed at the same time
+        // (M5).
+        //
+        // `unconfirmed` includes the current probe, so a value above 1 means that an unconfirmed
+        // probe came before it.
         let has_failed_briefly =
             self.unconfirmed > 1 && outcome.is_up() && keeps(MonitorRule::BriefFailure);
         self.unconfirmed = 0;
+
+        // `since` is when this outcome began, and `confirmed` is when it was confirmed. If the
+        // outcome is unchanged, keep both times from the previous observation. After a brief
+        // failure, however, `confirmed` starts afresh: other code relies on no probe having failed
+        // since then.
         let mut confirmed = began.local;
         let mut since = self.streak_began;
-        if let Some(known) = &self.confirmed
-            && known.result.outcome == outcome
+        if let Some(previous) = &self.confirmed
+            && previous.result.outcome == outcome
         {
-            since = known.since;
+            since = previous.since;
             if !has_failed_briefly {
-                confirmed = known.confirmed;
+                confirmed = previous.confirmed;
             }
         }
+
         let result =
             Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });
         self.confirmed = Some(Observation { result, probed: began.local, confirmed, since });
+
+        // Schedule the next regular probe, unless an early probe is due before it.
         let turn = self.next_turn(check, now);
         self.next = Some(self.next.map_or(turn, |early| early.min(turn)));
         self.observation()
     }
 
-    /// The present interval between the probes of this node.
+    /// Returns the current interval between this node's probes.
     pub fn interval(&self, check: &CheckPolicy) -> Duration {
         self.failing_interval().map_or(check.every, |interval| interval.min(check.every))
     }
 
-    /// The longest interval, if this node reports a failure and may look for its end early (M31).
-    /// The interval grows by doubling, so that the nodes keep their places within it.
+    /// Returns the maximum probe interval while the check is failing. Probing more often lets the
+    /// node notice a recovery sooner (M31). Returns `None` if the check is not failing, or if extra
+    /// probes would be harmful.
+    ///
+    /// The interval grows as the failure lasts. It grows by doubling, so that the nodes arrive at
+    /// the same value and their probes stay evenly spaced.
     fn failing_interval(&self) -> Option<Duration> {
         let Observation { result, probed, confirmed, .. } = self.confirmed.as_ref()?;
         let is_costly = result.keeps_interval && keeps(MonitorRule::CostlyProbes);
@@ -179,6 +236,8 @@ impl ProbeSchedule {
             return None;
         }
 
+        // Choose the longest interval from the series 30 s, 60 s, 120 s, … that is at most the
+        // duration of the failure divided by `INTERVALS_PER_AGE`.
         let limit = probed.since(*confirmed) / INTERVALS_PER_AGE;
         let mut interval = FAILING_INTERVAL;
         while interval * 2 <= limit && keeps(MonitorRule::GrowingInterval) {
@@ -187,12 +246,20 @@ impl ProbeSchedule {
         Some(interval)
     }
 
-    /// This node's next place in the interval. One that is less than a tenth of the interval away
-    /// is skipped: the probe that has just ended serves for it.
+    /// Returns the time of this node's next regular probe. A turn that is less than a tenth of the
+    /// interval away is skipped, because the probe that has just ended is recent enough.
     fn next_turn(&self, check: &CheckPolicy, now: Now) -> LocalTime {
+        // A node's turns to probe follow the wall clock, which all nodes share. The nodes are
+        // spread evenly over the interval: with three nodes and 30 s, their turns are shifted by 0,
+        // 10 and 20 s (M1).
         let every_ms = as_ms(self.interval(check)).max(1);
-        let share_ms = every_ms * self.place / check.nodes.len() as u64;
-        let left_ms = every_ms - (now.wall.0 + self.offset_ms + share_ms) % every_ms;
+        let shift_ms = every_ms * self.node_index / check.nodes.len() as u64;
+        let since_last_turn_ms = (now.wall.0 + self.offset_ms + shift_ms) % every_ms;
+        let left_ms = every_ms - since_last_turn_ms;
+
+        // Skip the next regular probe if it is less than a tenth of the interval away. While the
+        // check is failing, however, the wait for the next probe must not exceed
+        // `failing_interval`. Do not skip if it would.
         let may_skip =
             self.failing_interval().is_none_or(|limit| left_ms + every_ms <= as_ms(limit));
         let skipped_ms = if may_skip && left_ms < every_ms / 10 { every_ms } else { 0 };
@@ -200,12 +267,15 @@ impl ProbeSchedule {
     }
 }
 
-/// How many results in a row confirm a change from `before` to `outcome` (M2).
+/// Returns how many consecutive results are needed to confirm a change from `before` to `outcome`
+/// (M2).
 fn results_needed(check: &CheckPolicy, before: Option<ProbeOutcome>, outcome: ProbeOutcome) -> u32 {
     if before == Some(outcome) || !keeps(MonitorRule::Confirm) {
         return 1;
     }
+
     match outcome {
+        // A warning after an outage is a recovery, because the target works again.
         ProbeOutcome::Warning if before == Some(ProbeOutcome::Down) => check.rises,
         ProbeOutcome::Down | ProbeOutcome::Warning => check.fails,
         ProbeOutcome::Up => check.rises,

@@ -1,4 +1,4 @@
-//! The state of delivery to one contact: its open messages, their attempts, and its failures.
+//! The delivery state of a contact: its pending messages, their attempts, and past failures.
 
 use std::sync::Arc;
 
@@ -9,63 +9,74 @@ use serde::{Deserialize, Serialize};
 use crate::message::SendFailure;
 use crate::record::{NoticeKind, is_default};
 
-/// Identifies an attempt to deliver: the term of its master, and a count within that term.
+/// Identifies a delivery attempt by the term of the master that started it, and a counter within
+/// that term.
 pub type AttemptId = (u64, u64);
 
-/// The state of delivery to one contact.
+/// The delivery state of one contact.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContactState {
     pub name: Name,
-    /// The messages that are being sent, or are about to pass to another voter.
+    /// The messages that are being sent, or are about to be handed to another voter.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<OpenMessage>,
-    /// The notices of all `messages`. Release 0.6 knows one message at a time, and reads and writes
-    /// only this field and the next two.
+    /// The notices of all `messages`, each given by its incident number and its kind. This field
+    /// exists for release 0.6, which supports only one message at a time. That release reads
+    /// `sending`, `attempt` and `is_repetition` instead of `messages`.
     pub sending: Vec<(u64, NoticeKind)>,
-    /// The attempt that carries exactly these notices, if there is one.
+    /// The delivery attempt in progress, if it covers exactly the notices in `sending`.
     pub attempt: Option<AttemptId>,
-    /// Whether another attempt may have delivered them.
+    /// Whether another attempt may already have delivered the notices in `sending`.
     pub is_repetition: bool,
-    /// When the last message was delivered. Releases before 0.10 store several times, oldest first.
+    /// When the last message was delivered. This release stores at most one time. The field is a
+    /// list for compatibility with releases before 0.10, which store several times, oldest first.
     pub delivered: Vec<WallTime>,
-    /// When an attempt that was only to connect last succeeded (N17).
+    /// When a connection test, which sends no message, last succeeded (N17).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connected: Option<WallTime>,
-    /// The rounds in which no voter could deliver, since the last success (N3).
+    /// The failed delivery rounds since the last success (N3). A round has failed if no voter could
+    /// deliver.
     pub failures: Option<FailureStreak>,
-    /// The voters whose last attempt failed, the latest last (N8).
+    /// The voters whose last attempt to send to this contact failed, ordered by the time of the
+    /// failure, oldest first (N8).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unable: Vec<UnableSender>,
-    /// The mail addresses that the server did not accept last time (N10).
+    /// The mail addresses that the server did not accept in the last attempt (N10).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<AddressFailure>,
-    /// How many notices were given up.
+    /// The number of notices whose delivery was abandoned.
     pub given_up: u64,
 }
 
 impl ContactState {
-    /// The plan for its next message.
+    /// Returns how the waiting notices are to be sent in this contact's next message.
     pub fn plan(&self) -> BacklogPlan {
         self.failures.as_ref().map(|failures| failures.plan).unwrap_or_default()
     }
 
-    /// Derives the fields that release 0.6 reads from `messages`.
+    /// Updates the compatibility fields for release 0.6 from `messages`.
     pub(crate) fn summarize(&mut self) {
+        // Release 0.6 cannot parse the kind `Acknowledged`.
         let all = self.messages.iter().flat_map(|message| &message.notices).copied();
         self.sending = all.filter(|(_, kind)| *kind != NoticeKind::Acknowledged).collect();
+
         if let [only] = &self.messages[..]
             && only.notices == self.sending
         {
             self.attempt = only.attempt.as_ref().map(|it| it.id);
             self.is_repetition = only.is_repetition;
         } else {
+            // Release 0.6 reads the two fields below. It can only describe a single message without
+            // acknowledgements, which is not what is being sent here. So record no attempt. If a
+            // node on release 0.6 becomes master, it then sends the pending notices again, marked
+            // as a repetition.
             self.attempt = None;
             self.is_repetition = !self.sending.is_empty();
         }
     }
 
-    /// Its times, all of which are past.
+    /// Returns mutable references to all timestamps in this state. They all refer to past events.
     pub(super) fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
         let streaks =
             self.addresses.iter_mut().map(|it| &mut it.failures).chain(&mut self.failures);
@@ -77,56 +88,69 @@ impl ContactState {
     }
 }
 
-/// Notices that are sent together. They stay the same from one voter to the next, and so does the
-/// id of their message (N8).
+/// A set of notices that are sent together. The set stays the same when another voter takes over
+/// the delivery, so the id of the message stays the same too (N8).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OpenMessage {
-    /// By incident number.
+    /// The notices, each given by its incident number and its kind.
     pub notices: Vec<(u64, NoticeKind)>,
-    /// The one mail address that it is for, if the others have these notices.
+    /// If set, the mail goes only to this address. The contact's other addresses have already
+    /// received these notices.
     pub only: Option<String>,
-    /// Whether an earlier attempt may have delivered them (N2).
+    /// Whether an earlier attempt may have delivered these notices (N2).
     pub is_repetition: bool,
-    /// The senders of its earlier attempts, and the most specific of their failures.
+    /// The voters that have already tried and failed to send this message.
     pub failed_on: Vec<Name>,
+    /// The most informative failure of the earlier attempts. For example, an error response from
+    /// the provider is preferred over a failure to connect.
     pub failure: Option<SendFailure>,
-    /// The attempt whose outcome is not known yet.
+    /// The attempt that is in progress, if any.
     pub attempt: Option<SendAttempt>,
-    /// The plan that it carries out, if its contact is failing.
+    /// How the notices that wait for this contact are sent: for example, all in one message, or in
+    /// parts. The plan is chosen when this message is created. It only matters while deliveries to
+    /// the contact are failing.
     #[serde(skip_serializing_if = "is_default")]
     pub plan: BacklogPlan,
 }
 
-/// How the notices that wait for a failing contact are sent next, if it combines them (N17).
+/// How to send the backlog of notices to a contact whose deliveries are failing (N17). This only
+/// applies to contacts that combine several notices into one message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BacklogPlan {
-    /// The server was unreachable. The sender only connects, so that the nodes can probe again
-    /// before the message is written. A sender of an earlier release sends the message instead.
+    /// Only test the connection, because the server was unreachable. After a successful test, the
+    /// nodes get time to probe again, so that the message reports current states. A sender that
+    /// runs an older release skips the test and sends the message.
     Connect,
-    /// In one message, since the last failure had nothing to do with its content.
+    /// Send all notices in one message, because the last failure was unrelated to the content.
     Whole,
-    /// One voter tries them in one message. If that fails, a part follows at once.
+    /// Let one voter try to send all notices in one message. If that fails, immediately send a
+    /// message with only some of them.
     WholeThenParts,
-    /// In parts, which separates a notice that the provider cannot take from the others (N10).
+    /// Split the notices into several messages, to isolate a notice that the provider does not
+    /// accept (N10).
     #[default]
     #[serde(other)]
     Parts,
 }
 
+/// One voter's attempt to send one message.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct SendAttempt {
     pub id: AttemptId,
-    /// The voter that makes it; empty if that was a master of release 0.6.
+    /// The voter that sends the message. Empty if a master of release 0.6 started the attempt.
     pub sender: Name,
-    /// How long it may take to reach the server, if another voter could try next.
+    /// The timeout for reaching the server, in milliseconds. It is only set if another voter is
+    /// available to try next.
     pub reach_within_ms: Option<u64>,
-    /// The same for the whole request, if an earlier voter has waited for an answer in vain.
+    /// The timeout for the whole request, in milliseconds. It is only set if another voter has
+    /// already tried to send this message and received no response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer_within_ms: Option<u64>,
 }
 
+/// A voter whose last attempt to deliver to a contact failed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UnableSender {
     pub node: Name,
@@ -134,10 +158,12 @@ pub struct UnableSender {
     pub reason: Arc<str>,
 }
 
+/// A mail address that the server has deferred or rejected.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AddressFailure {
     pub address: String,
-    /// Whether it was refused for good. It is then only tried with the next notice.
+    /// Whether the server rejected the address permanently. If so, the address is not tried again
+    /// until there is a new notice.
     pub is_refused: bool,
     pub failures: FailureStreak,
 }
@@ -145,18 +171,19 @@ pub struct AddressFailure {
 /// Consecutive failures to deliver to one contact.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FailureStreak {
-    /// When the first one was.
+    /// When the first failure occurred.
     pub since: WallTime,
-    /// When the last one was.
+    /// When the last failure occurred.
     pub last: WallTime,
-    /// How many there were.
+    /// The number of consecutive failures.
     pub count: u32,
-    /// The pause after the last one, in milliseconds.
+    /// The retry delay after the last failure, in milliseconds.
     pub pause_ms: u64,
-    /// The part of it that the provider has asked for, which new notices wait for too.
+    /// The pause that the provider has requested, in milliseconds. `pause_ms` is at least this
+    /// long. Unlike an ordinary retry pause, a requested pause also blocks new notices.
     #[serde(default)]
     pub asked_ms: u64,
-    /// The reason of the last one.
+    /// The error message of the last failure.
     pub reason: Arc<str>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub plan: BacklogPlan,

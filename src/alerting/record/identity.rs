@@ -1,9 +1,25 @@
-//! Which check or contact is which, from one revision of cluster.yaml to the next (M16, M17).
+//! Tracks the identity of checks and contacts across edits of cluster.yaml (M16, M17).
 //!
-//! The record has a fingerprint of each entry. If one name disappears and another appears with the
-//! same fingerprint, the entry was renamed; the key `was` states that where more has changed. This
-//! needs only the record and the present revision, so any master, and any reader, finds the same
-//! renames, however many revisions it has missed.
+//! The replicated record stores a fingerprint (a hash of the settings) of each check and contact.
+//! If one name disappears and another appears with the same fingerprint, the entry was renamed. If
+//! an edit changes more than the name, the operator gives the old name in the key `was`.
+//!
+//! Detecting a rename needs only the record and the current revision of cluster.yaml. So all nodes
+//! find the same renames, even if they have missed some revisions.
+//!
+//! The uptime history of a check is stored under a *history name*, which a rename does not change.
+//!
+//! One edit may remove a check and give its name to another check. To keep their incidents apart,
+//! the incidents of the removed check are tagged with its history name before any rename is
+//! applied.
+//!
+//! Begin reading at `Record::apply_config_edits`. The child module `detection` finds the renames,
+//! and `archive` looks up histories and archived incidents.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
+
+mod archive;
+mod detection;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -16,16 +32,19 @@ use crate::config::{CheckMode, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{CheckState, Incident, Record, Subject};
 
-/// What identifies an entry of cluster.yaml, apart from its name.
+use detection::find_renames;
+
+/// The properties, other than the name, that identify a check or contact in cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Definition {
-    /// A hash of its keys, without those that name other entries or only affect how it is shown.
+    /// A hash of the entry's settings. It excludes settings that refer to other entries, and
+    /// settings that only affect how the entry is displayed.
     pub fingerprint: u32,
-    /// Its previous name, if the entry states one.
+    /// The previous name of the entry, if cluster.yaml gives one in the key `was`.
     pub was: Option<Name>,
 }
 
-/// Something for each check and each contact, by name.
+/// One value for each check and each contact, keyed by name.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ByEntry<T> {
     pub checks: BTreeMap<Name, T>,
@@ -46,32 +65,36 @@ impl<T> Default for ByEntry<T> {
     }
 }
 
-/// What the record knows of an entry.
+/// The identity of a check or contact, as stored in the record.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EntryIdentity {
     fingerprint: u32,
-    /// The `was` of the entry, which has been applied already.
+    /// The entry's previous name, from its `was` key in cluster.yaml. That rename has already been
+    /// applied to the record.
     #[serde(skip_serializing_if = "Option::is_none")]
     was: Option<Name>,
-    /// The name under which the uptime history has this check, if that is not its present name.
+    /// The name under which the uptime history of this check is stored, if it differs from the
+    /// check's current name.
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<Name>,
+    /// Whether the check waits for heartbeats from a job instead of probing a target.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_beat: bool,
 }
 
-/// The names with which an incident began, where they differ from the present ones.
+/// The names that an incident's subject and contacts had when the incident began. A name is only
+/// stored if it has changed since then.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FirstNames {
     #[serde(skip_serializing_if = "Option::is_none")]
     subject: Option<Subject>,
-    /// By the present name of each recipient.
+    /// The original name of each renamed recipient, keyed by its current name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     contacts: BTreeMap<Name, Name>,
-    /// The name under which the uptime history has the check. It is set when the incident is
-    /// archived, or the check is removed.
+    /// The name under which the uptime history of the incident's check is stored. This field is set
+    /// when the incident is archived or the check is removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<Name>,
 }
@@ -82,11 +105,11 @@ impl FirstNames {
     }
 }
 
-/// New names by old names.
+/// Maps the old name of each renamed check and contact to its new name.
 pub type Renames = ByEntry<Name>;
 
 impl Renames {
-    /// The present name of `subject`.
+    /// Returns `subject` with these renames applied.
     pub(crate) fn of(&self, subject: &Subject) -> Subject {
         let mut subject = subject.clone();
         match &mut subject {
@@ -102,7 +125,7 @@ impl Renames {
         subject
     }
 
-    /// Moves the values of the renamed subjects to their present names.
+    /// Applies these renames to the keys of `map`.
     pub(crate) fn apply_to<V>(&self, map: &mut BTreeMap<Subject, V>) {
         rename_keys(map, |old| {
             let new = self.of(old);
@@ -112,16 +135,19 @@ impl Renames {
 }
 
 impl Incident {
-    /// Its subject under the name with which it began. Receivers know it by that name.
+    /// Returns the subject as it was named when the incident began. External alert receivers keep
+    /// identifying the incident by that name.
     pub fn first_subject(&self) -> &Subject {
         self.first_names.subject.as_ref().unwrap_or(&self.subject)
     }
 
-    /// The name that `contact` had when it became a recipient.
+    /// Returns the name that `contact` had when it became a recipient of this incident.
     pub fn first_name_of<'a>(&'a self, contact: &'a Name) -> &'a Name {
         self.first_names.contacts.get(contact).unwrap_or(contact)
     }
 
+    /// Replaces the incident's subject with `subject`, and keeps the original subject in
+    /// `first_names`.
     fn rename(&mut self, subject: Subject) {
         if subject != self.subject {
             let old = mem::replace(&mut self.subject, subject);
@@ -133,152 +159,126 @@ impl Incident {
 }
 
 impl Record {
-    /// Follows the edits that have led to `config`: renames, and checks that have become beats or
-    /// ceased to be. Returns the renames, or `None` if the record was up to date.
-    pub fn follow_edits(&mut self, config: &MonitorConfig, now: WallTime) -> Option<Renames> {
-        if self.follows(config) {
+    /// Updates the record after cluster.yaml was edited. Applies renames, and resets checks that
+    /// have switched between probing a target and waiting for heartbeats.
+    ///
+    /// Returns the renames, or `None` if the record already matched `config`.
+    pub fn apply_config_edits(&mut self, config: &MonitorConfig, now: WallTime) -> Option<Renames> {
+        if self.matches_config(config) {
             return None;
         }
-        let known = mem::take(&mut self.identities);
-        let wanted = &config.definitions;
+
+        let previous = mem::take(&mut self.identities);
+        let current = &config.definitions;
         let renames = Renames {
-            checks: find_renames(&known.checks, &wanted.checks),
-            contacts: find_renames(&known.contacts, &wanted.contacts),
+            checks: find_renames(&previous.checks, &current.checks),
+            contacts: find_renames(&previous.contacts, &current.contacts),
         };
-        // The incidents of a removed check are not those of the next check with its name.
+
+        self.tie_incidents_to_history(&previous.checks, &current.checks, &renames.checks);
+        self.rename(&renames);
+
+        self.identities.contacts =
+            current.contacts.iter().map(|(name, it)| (name.clone(), identity(it))).collect();
+        let added = self.rebuild_check_identities(previous.checks, config, &renames, now);
+        self.assign_history_names(&added, now);
+
+        Some(renames)
+    }
+
+    /// Detaches the incidents of removed checks, so that a new check with the same name does not
+    /// inherit them. Each such incident is tagged with the name under which the removed check's
+    /// uptime history was stored.
+    ///
+    /// `previous` and `current` list the checks before and after this configuration change. A check
+    /// that is missing from `previous` was removed by an earlier change, and its incidents are
+    /// tagged too.
+    fn tie_incidents_to_history(
+        &mut self,
+        previous: &BTreeMap<Name, EntryIdentity>,
+        current: &BTreeMap<Name, Definition>,
+        renames: &BTreeMap<Name, Name>,
+    ) {
         for incident in &mut self.incidents {
             let Some(name) = incident.subject.check() else { continue };
-            let is_kept = wanted.checks.contains_key(name) || renames.checks.contains_key(name);
-            let before = known.checks.get(name);
+            let is_kept = current.contains_key(name) || renames.contains_key(name);
+            let before = previous.get(name);
             if before.is_none() || !is_kept {
                 let history = before.and_then(|it| it.history.as_ref()).unwrap_or(name);
                 incident.first_names.history.get_or_insert_with(|| history.clone());
             }
         }
-        self.rename(&renames);
-        self.identities.contacts =
-            wanted.contacts.iter().map(|(name, it)| (name.clone(), identity(it))).collect();
-        let mut known = known.checks;
-        let mut new = Vec::new();
-        for (old, identity) in &mut known {
-            identity.history.get_or_insert_with(|| old.clone());
+    }
+
+    /// Stores an identity for each check in `config`, and resets the checks that have switched
+    /// between probing and waiting for heartbeats. Returns the names of the new checks.
+    fn rebuild_check_identities<'a>(
+        &mut self,
+        mut previous: BTreeMap<Name, EntryIdentity>,
+        config: &'a MonitorConfig,
+        renames: &Renames,
+        now: WallTime,
+    ) -> Vec<&'a Name> {
+        // Move each previous identity to its check's new name. The check's uptime history stays
+        // stored under the old name, so first remember that name in `history`, unless the field is
+        // already set.
+        for (old_name, entry) in &mut previous {
+            entry.history.get_or_insert_with(|| old_name.clone());
         }
-        rename_keys(&mut known, |name| renames.checks.get(name).cloned());
-        for (name, definition) in &wanted.checks {
+        rename_keys(&mut previous, |name| renames.checks.get(name).cloned());
+
+        let mut added = Vec::new();
+        for (name, definition) in &config.definitions.checks {
             let mut entry =
                 EntryIdentity { is_beat: is_beat(config, name), ..identity(definition) };
-            match known.remove(name) {
+            match previous.remove(name) {
                 Some(before) => {
+                    // The history name is only stored if it differs from the current name.
                     entry.history = before.history.filter(|history| history != name);
                     if before.is_beat != entry.is_beat && keeps(MonitorRule::BeatsStartAnew) {
                         self.change_kind(name, now);
                     }
                 }
-                None => new.push(name),
+                None => added.push(name),
             }
             self.identities.checks.insert(name.clone(), entry);
         }
-        self.give_histories(&new, now);
-        Some(renames)
+        added
     }
 
-    /// Whether [`Self::follow_edits`] has nothing to do.
-    pub fn follows(&self, config: &MonitorConfig) -> bool {
+    /// Returns whether the record matches `config`, so that [`Self::apply_config_edits`] has
+    /// nothing to do.
+    pub fn matches_config(&self, config: &MonitorConfig) -> bool {
         are_same_entries(&self.identities.checks, &config.definitions.checks)
             && are_same_entries(&self.identities.contacts, &config.definitions.contacts)
     }
 
-    /// The subject under which the uptime history has `subject`.
-    pub fn history_of(&self, subject: &Subject) -> Subject {
-        if let Subject::Check(name, node) = subject
-            && let Some(history) = self.history_name(name)
-        {
-            return Subject::Check(history.clone(), node.clone());
-        }
-        subject.clone()
-    }
-
-    /// `incident` as the history keeps it: it still finds its check after later renames.
-    pub fn archived(&self, incident: &Incident) -> Incident {
-        let mut kept = Incident { recipients: Vec::new(), ..incident.clone() };
-        kept.first_names.contacts.clear();
-        if kept.first_names.history.is_none()
-            && let Some(check) = incident.subject.check()
-        {
-            kept.first_names.history = self.history_name(check).cloned();
-        }
-        kept
-    }
-
-    /// The incidents of this record and the `archived` ones, each once, oldest first, and with the
-    /// present names of their checks. Those of a removed check are left out once its name is taken.
-    pub fn with_archived(&self, mut archived: Vec<Incident>) -> Vec<Incident> {
-        let checks = &self.identities.checks;
-        let present: BTreeMap<&Name, &Name> =
-            checks.iter().map(|(name, it)| (it.history.as_ref().unwrap_or(name), name)).collect();
-        archived.retain(|it| self.incident(it.number).is_none());
-        archived.retain_mut(|it| self.follow_history(it, &present));
-        let mut own = self.incidents.clone();
-        own.retain_mut(|it| it.first_names.history.is_none() || self.follow_history(it, &present));
-        archived.append(&mut own);
-        archived.sort_by_key(|incident| incident.number);
-        archived
-    }
-
-    /// Gives `incident` the present name of its check, which `present` has by the name of its
-    /// history. Returns false if the check was removed, and another check has taken its name.
-    fn follow_history(&self, incident: &mut Incident, present: &BTreeMap<&Name, &Name>) -> bool {
-        let mut subject = incident.subject.clone();
-        let (Subject::Check(name, _) | Subject::Unwatched(name, _)) = &mut subject else {
-            return true;
-        };
-        let history = incident.first_names.history.as_ref().unwrap_or(name);
-        let Some(&new) = present.get(history) else {
-            return !self.identities.checks.contains_key(name);
-        };
-        name.clone_from(new);
-        incident.rename(subject);
-        true
-    }
-
-    /// The present name of the check that was called `old`: at first, before its last stated
-    /// rename, or when one of these `incidents` began.
-    pub fn renamed<'a>(&'a self, old: &str, incidents: &'a [Incident]) -> Option<&'a Name> {
-        let checks = &self.identities.checks;
-        let latest = incidents.iter().rfind(|it| is_called(it.first_subject().check(), old));
-        if let Some(incident) = latest
-            && let Some(name) = incident.subject.check()
-            && checks.contains_key(name)
-        {
-            return Some(name);
-        }
-        checks
-            .iter()
-            .find(|(_, it)| is_called(it.history.as_ref(), old) || is_called(it.was.as_ref(), old))
-            .map(|(name, _)| name)
-    }
-
-    fn history_name(&self, check: &Name) -> Option<&Name> {
-        self.identities.checks.get(check)?.history.as_ref()
-    }
-
-    /// Replaces the names in every part of the record.
+    /// Applies `renames` to every part of the record.
     fn rename(&mut self, renames: &Renames) {
         renames.apply_to(&mut self.states);
+
         let silenced = self.silences.iter_mut().filter_map(|silence| silence.check.as_mut());
         let noted = self.notes.iter_mut().filter_map(|note| note.check.as_mut());
         for name in silenced.chain(noted) {
             rename(name, &renames.checks);
         }
+
+        // If a renamed contact takes the name of a removed contact, drop the removed contact's
+        // state first.
         self.contacts.retain(|state| !is_replaced(&state.name, &renames.contacts));
         for state in &mut self.contacts {
             rename(&mut state.name, &renames.contacts);
         }
         self.contacts.sort_by(|one, other| one.name.cmp(&other.name));
+
         for incident in &mut self.incidents {
             incident.rename(renames.of(&incident.subject));
-            // A removed contact may have left a recipient of the same name behind.
+
+            // If a renamed contact takes the name of a removed contact, first drop the removed
+            // contact from the recipients.
             incident.recipients.retain(|it| !is_replaced(&it.contact, &renames.contacts));
+
+            // Rename the recipients, and remember the name that each had at first (M16).
             let before = mem::take(&mut incident.first_names.contacts);
             for recipient in &mut incident.recipients {
                 let first = before.get(&recipient.contact).unwrap_or(&recipient.contact).clone();
@@ -290,8 +290,11 @@ impl Record {
         }
     }
 
-    /// A check has become a beat, or a probe. An outage lasts until the new kind ends it; otherwise
-    /// the time for the first beat begins now (M17).
+    /// Resets the state of a check that has switched between probing a target and waiting for
+    /// heartbeats (M17).
+    ///
+    /// A check that is down stays down until it succeeds in its new mode. Any other check becomes
+    /// unknown. The wait for a first heartbeat starts at `now`.
     fn change_kind(&mut self, name: &Name, now: WallTime) {
         if let Some(state) = self.states.get_mut(&Subject::Check(name.clone(), None)) {
             state.beat = None;
@@ -300,6 +303,7 @@ impl Record {
             state.beat_log = None;
             state.beat_bound = None;
             state.warning.is_raised = false;
+
             if !state.is_failing && state.state != CheckState::Paused {
                 state.state = CheckState::Unknown;
                 state.since = now;
@@ -307,12 +311,18 @@ impl Record {
         }
     }
 
-    /// Gives each new check a history of its own, since an earlier check may have had its name. The
-    /// name of that history contains a line feed, which no name of a check does. A check that has a
-    /// state keeps its history: it only looks new because release 0.6 recorded no identities.
-    fn give_histories(&mut self, new: &[&Name], now: WallTime) {
-        let judged: BTreeSet<&Name> = self.states.keys().filter_map(Subject::check).collect();
-        for &name in new.iter().filter(|it| !judged.contains(**it)) {
+    /// Gives each new check a unique *history name*, under which its uptime history is stored. A
+    /// new check thus does not inherit the history of an earlier check with the same name.
+    ///
+    /// A history name consists of the check's name, a line feed and a timestamp. Check names
+    /// contain no line feed, so the two kinds of name cannot collide.
+    ///
+    /// Release 0.6 stored no identities, so after an upgrade its checks all appear in `added`.
+    /// These checks are recognized by their recorded state, and are skipped.
+    fn assign_history_names(&mut self, added: &[&Name], now: WallTime) {
+        let checks_with_state: BTreeSet<&Name> =
+            self.states.keys().filter_map(Subject::check).collect();
+        for &name in added.iter().filter(|it| !checks_with_state.contains(**it)) {
             if let Some(identity) = self.identities.checks.get_mut(name) {
                 identity.history = Some(format!("{name}\n{}", now.0).into());
             }
@@ -321,81 +331,20 @@ impl Record {
 }
 
 fn are_same_entries(
-    known: &BTreeMap<Name, EntryIdentity>,
-    wanted: &BTreeMap<Name, Definition>,
+    previous: &BTreeMap<Name, EntryIdentity>,
+    current: &BTreeMap<Name, Definition>,
 ) -> bool {
-    let known = known.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
-    let wanted = wanted.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
-    known.eq(wanted)
+    let previous = previous.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
+    let current = current.iter().map(|(name, it)| (name, it.fingerprint, &it.was));
+    previous.eq(current)
 }
 
-/// Whether `name` is `wanted`, apart from the second line that the name of a history may have.
-fn is_called(name: Option<&Name>, wanted: &str) -> bool {
-    name.is_some_and(|it| it.lines().next() == Some(wanted))
-}
-
-/// Whether the entry `name` was removed, and a renamed entry takes its name.
+/// Returns whether the entry `name` was removed and another entry is being renamed to `name`.
 fn is_replaced(name: &Name, renames: &BTreeMap<Name, Name>) -> bool {
     !renames.contains_key(name) && renames.values().any(|new| new == name)
 }
 
-/// The names that have disappeared and appeared with one fingerprint.
-#[derive(Default)]
-struct AlikeEntries<'a> {
-    old: Vec<&'a Name>,
-    new: Vec<&'a Name>,
-}
-
-/// The new names of the entries that were renamed, by their old names.
-fn find_renames(
-    known: &BTreeMap<Name, EntryIdentity>,
-    wanted: &BTreeMap<Name, Definition>,
-) -> BTreeMap<Name, Name> {
-    let mut renames = BTreeMap::new();
-    if !keeps(MonitorRule::Renames) {
-        return renames;
-    }
-    // A `was` has its effect once: it may stay in the entry, also through a further rename.
-    let applied: BTreeSet<&Name> = known.values().filter_map(|it| it.was.as_ref()).collect();
-    for (name, definition) in wanted {
-        if let Some(was) = &definition.was
-            && known.contains_key(was)
-            && !applied.contains(was)
-        {
-            renames.insert(was.clone(), name.clone());
-        }
-    }
-    // No entry takes the name of a known entry, unless that entry is renamed too.
-    while let Some(old) = renames
-        .iter()
-        .find(|(_, new)| known.contains_key(*new) && !renames.contains_key(*new))
-        .map(|(old, _)| old.clone())
-    {
-        renames.remove(&old);
-    }
-    let mut alike: BTreeMap<u32, AlikeEntries<'_>> = BTreeMap::new();
-    for (name, identity) in known {
-        if !wanted.contains_key(name) && !renames.contains_key(name) {
-            alike.entry(identity.fingerprint).or_default().old.push(name);
-        }
-    }
-    let taken: BTreeSet<Name> = renames.values().cloned().collect();
-    for (name, definition) in wanted {
-        if !known.contains_key(name) && !taken.contains(name) {
-            alike.entry(definition.fingerprint).or_default().new.push(name);
-        }
-    }
-    // A fingerprint shows a rename only if it is unambiguous.
-    for entries in alike.values() {
-        if let [old] = entries.old[..]
-            && let [new] = entries.new[..]
-        {
-            renames.insert(Name::clone(old), Name::clone(new));
-        }
-    }
-    renames
-}
-
+/// Creates the identity for a definition. The `history` field is left unset.
 fn identity(Definition { fingerprint, was }: &Definition) -> EntryIdentity {
     EntryIdentity { fingerprint: *fingerprint, was: was.clone(), ..EntryIdentity::default() }
 }
@@ -410,14 +359,19 @@ fn rename(name: &mut Name, renames: &BTreeMap<Name, Name>) {
     }
 }
 
-/// Moves each value for whose key `new` returns another one, all at once.
+/// Renames the keys of `map`. `new` returns the new key for an old key, or `None` to keep it. All
+/// keys change simultaneously, so two keys can be swapped.
 pub(crate) fn rename_keys<K: Ord, V>(map: &mut BTreeMap<K, V>, new: impl Fn(&K) -> Option<K>) {
     let mut moved = Vec::new();
     for (key, value) in mem::take(map) {
         match new(&key) {
             Some(key) => moved.push((key, value)),
-            None => drop(map.insert(key, value)),
+            None => {
+                map.insert(key, value);
+            }
         }
     }
+
+    // Insert the moved values last, so that they replace any value that already has their new key.
     map.extend(moved);
 }

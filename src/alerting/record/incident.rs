@@ -1,4 +1,4 @@
-//! An incident: one outage or one warning of one subject.
+//! The type `Incident`, which describes one outage or one warning from its beginning to its end.
 
 use std::iter;
 use std::sync::Arc;
@@ -11,91 +11,104 @@ use crate::config::{CheckPolicy, MonitorConfig, Severity};
 use crate::record::identity::FirstNames;
 use crate::record::{CheckState, Recipient, Subject, is_default};
 
-/// One outage or one warning of one subject.
+/// One outage or one warning that affects one subject, such as a check or a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Incident {
-    /// Identifies it within the cluster (N2).
+    /// The number of the incident, which is unique within the cluster (N2).
     pub number: u64,
-    /// What is down.
+    /// The check, node or other subject that is affected.
     pub subject: Subject,
-    /// The names in its keys, if its subject or a recipient was renamed (M16).
+    /// The original names of the subject and the recipients, if they were renamed. The keys that
+    /// identify the incident to alert receivers keep using these names (M16).
     #[serde(default, skip_serializing_if = "FirstNames::is_empty")]
     pub first_names: FirstNames,
-    /// When it began for the rules: for a check, at the verdict. People read [`Self::began`].
+    /// The start time that the alerting rules use. For a check, this is when the cluster declared
+    /// it down. Users are shown [`Self::began`] instead, which may be earlier.
     pub since: WallTime,
-    /// When its first probe failed, if that was earlier. Releases up to 0.11 drop it.
+    /// The time of the first failed probe, if that was before `since`. Releases up to 0.11 discard
+    /// this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_failure: Option<WallTime>,
-    /// Why, in one line.
+    /// A one-line description of the cause.
     pub reason: Arc<str>,
-    /// What happened in a few words, if its subject does not say that. Releases up to 0.10 drop it.
+    /// A short headline, if the subject alone does not explain what happened. Releases up to 0.10
+    /// discard this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<Arc<str>>,
-    /// The next step for an operator. Releases up to 0.10 have it in the reason.
+    /// The recommended next step for an operator. Releases up to 0.10 include this text in
+    /// `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<Arc<str>>,
-    /// The nodes that saw it begin.
+    /// The nodes that observed the problem when the incident began.
     pub seen_by: Vec<Name>,
-    /// When it ended.
+    /// When the incident ended, or `None` while it is open.
     pub ended: Option<WallTime>,
-    /// Whether it ended because its subject was removed or paused.
+    /// Whether the incident ended because its subject was removed or paused.
     pub is_withdrawn: bool,
-    /// Whether its subject keeps changing between up and down (M5).
+    /// Whether the subject keeps changing between up and down (M5).
     pub is_flapping: bool,
-    /// Who acknowledged it, and when (N5).
+    /// The user who acknowledged the incident, and the time of the acknowledgement (N5).
     pub acknowledged: Option<(Arc<str>, WallTime)>,
-    /// The contacts that were told of it, or are due to be told.
+    /// The contacts that have been notified of the incident, or are due to be notified.
     pub recipients: Vec<Recipient>,
-    /// Whether it is a warning, and no outage (M19).
+    /// Whether the incident is a warning rather than an outage (M19).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_warning: bool,
-    /// The severity never changes, since receivers identify an alert by its labels.
+    /// The severity of the incident. It never changes, because alert receivers identify an alert by
+    /// its labels, and the severity is one of them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub severity: Severity,
-    /// The state of its check before it began, unless that was up.
+    /// The state of the check before the incident began, or `None` if the check was up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_before: Option<CheckState>,
-    /// The state of its check after it ended, unless that was up.
+    /// The state of the check after the incident ended, or `None` if the check was up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_after: Option<CheckState>,
-    /// The votes when it began, and when it ended.
+    /// How many nodes reported success and failure when the incident began.
     #[serde(default, skip_serializing_if = "is_default")]
     pub opening: ReportCounts,
+    /// How many nodes reported success and failure when the incident ended.
     #[serde(default, skip_serializing_if = "is_default")]
     pub closing: ReportCounts,
-    /// Whether it began during planned work, and has not outlasted that (M22).
+    /// Whether the incident began during planned work (a maintenance window or a silence) and has
+    /// not lasted beyond the end of that work (M22).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_planned: bool,
-    /// Whether an outage of the uplink explains it (M28). Releases up to 0.11 drop it.
+    /// Whether the incident is explained by an outage of the cluster's own uplink (M28). Releases
+    /// up to 0.11 discard this field.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_behind_uplink: bool,
-    /// The end of the planned work during which the incident began, if it lasted beyond that.
+    /// When the planned work ended, if the incident began during that work and lasted beyond it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overran: Option<WallTime>,
-    /// For a flapping incident: when its last failure ended. None during a failure (M5).
+    /// When the most recent failure of a flapping check ended. `None` while the check is failing
+    /// (M5).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered: Option<WallTime>,
-    /// The causes that it has had, if it can have several (M32). Releases up to 0.11 drop them.
+    /// The causes seen so far, for the kinds of incident that can have several (M32). Releases up
+    /// to 0.11 discard this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<IncidentCause>,
-    /// When it last spread from some nodes to most (M4), or got a new cause (M32).
+    /// When the incident last got worse: the failure spread from some nodes to a majority (M4), or
+    /// a new cause appeared (M32).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spread: Option<WallTime>,
 }
 
-/// One of the causes that share an incident.
+/// One cause of an incident that can have several.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct IncidentCause {
-    /// Identifies it within that incident.
+    /// Identifies the cause within its incident.
     pub key: u64,
-    /// The node that it is about.
+    /// The node that the cause concerns, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Name>,
+    /// Whether the cause has disappeared.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_over: bool,
 }
 
-/// How many nodes saw the problem of an incident, and how many did not.
+/// How many nodes observed the problem behind an incident (`failing`), and how many did not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ReportCounts {
     pub passing: u16,
@@ -103,7 +116,7 @@ pub struct ReportCounts {
 }
 
 impl Incident {
-    /// An open incident without recipients.
+    /// Creates an open incident without recipients.
     pub fn new(number: u64, subject: Subject, reason: Arc<str>, since: WallTime) -> Self {
         Self {
             number,
@@ -135,12 +148,14 @@ impl Incident {
         }
     }
 
-    /// When it began, as all output shows it.
+    /// Returns the start time that is shown in all output: the time of the first failed probe if
+    /// that is known, and otherwise `since`.
     pub fn began(&self) -> WallTime {
         self.first_failure.map_or(self.since, |first| first.min(self.since))
     }
 
-    /// The next step, for as long as it is open (R271).
+    /// Returns the recommended next step for an operator, or `None` once the incident has ended
+    /// (R271).
     pub fn next_step(&self) -> Option<&str> {
         if self.ended.is_some() {
             return None;
@@ -148,7 +163,8 @@ impl Incident {
         self.advice.as_deref()
     }
 
-    /// Its reason and its next step, for output that has only one field for both.
+    /// Returns the reason followed by the next step, for output formats that have only one field
+    /// for both.
     pub fn explanation(&self) -> String {
         match self.next_step() {
             Some(step) => format!("{}; {step}", self.reason),
@@ -156,45 +172,56 @@ impl Incident {
         }
     }
 
-    /// Its key, which stays the same through failovers, recoveries and renames (N2, M16).
+    /// Returns the key that identifies the incident to alert receivers. The key stays the same
+    /// across failovers, recoveries and renames (N2, M16).
     pub fn key(&self, cluster: &str) -> String {
         format!("{cluster}/{}/{}", self.first_subject(), self.number)
     }
 
-    /// Makes it an outage or a warning of `check`, with the severity that follows.
+    /// Marks the incident as an outage or a warning, and sets its severity from `check`. The
+    /// severity of a warning is at most `Severity::Warning`.
     pub(crate) fn classify(&mut self, check: &CheckPolicy, is_warning: bool) {
         let highest = if is_warning { Severity::Warning } else { Severity::Critical };
         self.is_warning = is_warning;
         self.severity = check.severity.min(highest);
     }
 
-    /// The state that it stands for.
+    /// Returns the check state that corresponds to this incident.
     pub fn state(&self) -> CheckState {
         if self.is_warning { CheckState::Warning } else { CheckState::Down }
     }
 
-    /// When its subject began to fail outside planned work (M22), and when it stopped. None if all of
-    /// it was planned, if the uplink explains it (M28), or if its only failure has got an incident of
-    /// its own (M5).
+    /// Returns the start and the end of the time in which the subject failed outside planned work
+    /// (M22). The end is `None` while the failure continues.
+    ///
+    /// Returns `None` in these cases:
+    /// - The whole incident happened during planned work.
+    /// - An outage of the nodes' own network connection (the uplink) explains the incident (M28).
+    /// - This is a flapping incident with only one failure, and that failure lasted long enough to
+    ///   get an incident of its own, which accounts for the time (M5).
     pub fn unplanned_span(&self) -> Option<(WallTime, Option<WallTime>)> {
         if self.is_planned || self.is_behind_uplink {
             return None;
         }
+
         let since = self.overran.unwrap_or(self.since);
+        // Only the time after `since` counts. If this is a flapping incident whose last failure had
+        // already ended by then (`recovered`), nothing is left to count.
         if self.recovered.is_some_and(|recovered| recovered <= since) {
             return None;
         }
+
         let from = self.overran.unwrap_or(self.began());
         let until = self.recovered.or(self.ended);
         Some((from, until))
     }
 
-    /// What `contact` knows of it.
+    /// Returns the delivery status for `contact`, if that contact is a recipient of the incident.
     pub fn recipient(&self, contact: &Name) -> Option<&Recipient> {
         self.recipients.iter().find(|recipient| recipient.contact == *contact)
     }
 
-    /// Makes `contact` a recipient, unless it is one.
+    /// Adds `contact` as a recipient, unless it already is one.
     pub(crate) fn add_recipient(&mut self, contact: &Name, now: WallTime) {
         if self.recipient(contact).is_none() {
             let new = Recipient { contact: contact.clone(), at: now, ..Recipient::default() };
@@ -202,7 +229,8 @@ impl Incident {
         }
     }
 
-    /// Adds the default contacts to an incident that has ended before it became known.
+    /// Adds the default contacts as recipients of an incident that was only detected after it had
+    /// ended. A contact is skipped if the incident was shorter than the contact's `after` delay.
     pub(crate) fn add_recipients_of_ended(&mut self, config: &MonitorConfig, now: WallTime) {
         let lasted = self.ended.unwrap_or(now).since(self.since);
         for name in &config.watch.notify {
@@ -212,13 +240,13 @@ impl Incident {
         }
     }
 
-    /// Ends the incident without a recovery, because its subject is no longer watched.
+    /// Ends the incident without a recovery, because its subject is no longer monitored.
     pub(crate) fn withdraw(&mut self, now: WallTime) {
         self.ended.get_or_insert(now);
         self.is_withdrawn = true;
     }
 
-    /// The past times on which its messages depend.
+    /// Returns the past timestamps that determine when messages about this incident are sent.
     pub(super) fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
         iter::once(&mut self.since)
             .chain(&mut self.ended)

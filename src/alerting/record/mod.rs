@@ -1,7 +1,12 @@
-//! The incident record: states, incidents, and what each contact was told. It is replicated with
-//! cluster.yaml, but is none of its revisions (N1).
+//! The incident record, which holds the monitoring state that a new master takes over.
 //!
-//! Its serialized form is stored and sent between releases: a new field needs a default.
+//! The record contains the states of the checks, the incidents, and the notifications that each
+//! contact has received. It is replicated together with cluster.yaml, but a change of the record
+//! does not create a new revision of cluster.yaml (N1).
+//!
+//! Different releases read each other's serialized records, so a new field needs a default.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 mod subject;
 mod state;
@@ -35,41 +40,47 @@ pub use recipient::{NoticeKind, Recipient, Retry};
 pub use state::{CheckState, Reach, SubjectState, WarningState};
 pub use subject::{Subject, WHOLE_CLUSTER};
 
-/// Most open outages, and most open warnings. A further one is opened when there is room.
+/// The maximum number of open outages, and separately of open warnings. A further incident is
+/// opened only when there is room again.
 pub(crate) const OPEN_MAX: usize = 1000;
-/// Most ended incidents whose notices still wait for a contact.
+/// The maximum number of ended incidents that still have undelivered notices.
 pub(crate) const UNDELIVERED_MAX: usize = 1000;
-/// How many ended incidents are kept beyond those, for people.
+/// How many ended incidents are kept for display, in addition to those with undelivered notices.
 pub(crate) const ENDED_KEPT: usize = 50;
 
-/// Everything that a master takes over from its predecessor. Large fields that seldom change come
-/// first: on disk, everything behind the first change moves, and is written again.
+/// The monitoring state that a master takes over from its predecessor.
+///
+/// Large fields that seldom change come first. When a field changes its length, all bytes after it
+/// move and must be written to disk again.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
-    /// The checks and contacts that the names in this record refer to (M16).
+    /// The identities of the checks and contacts that this record names. They are used to detect
+    /// renames (M16).
     #[serde(skip_serializing_if = "ByEntry::is_empty")]
     pub identities: ByEntry<EntryIdentity>,
-    /// The state of each subject that has been judged.
+    /// The state of each subject that has been evaluated.
     pub states: BTreeMap<Subject, SubjectState>,
-    /// Open and recent incidents, in the order of their numbers.
+    /// The open and the recently ended incidents, sorted by number.
     pub incidents: Vec<Incident>,
-    /// The highest number of an incident or a note.
+    /// The highest number that has been assigned to an incident or a note.
     pub last_number: u64,
-    /// The state of delivery to each contact.
+    /// The delivery state of each contact.
     pub contacts: Vec<ContactState>,
-    /// The silences of `quorate silence`.
+    /// The silences that were created with `quorate silence`.
     pub silences: Vec<Silence>,
-    /// The notes of `quorate note`, oldest first.
+    /// The notes that were created with `quorate note`, oldest first.
     pub notes: Vec<Note>,
-    /// The nodes whose own network is down (M3).
+    /// The nodes whose probes fail because their own network connection is down (M3).
     pub isolated: Vec<Name>,
+    /// The state needed to monitor the cluster itself.
     #[serde(skip_serializing_if = "WatchRecord::is_empty")]
     pub watch: WatchRecord,
-    /// The number of the last change in the record of jobs that was reported (R130).
+    /// The sequence number of the last job start or job result that alerting has processed (R130).
     #[serde(skip_serializing_if = "is_default")]
     pub job_changes: u64,
-    /// Whether a voter was last seen with a release that knows no warnings (M21).
+    /// Whether warnings count as outages, because a voter was last seen running a release that does
+    /// not support warnings (M21).
     #[serde(skip_serializing_if = "is_default")]
     pub warnings_are_outages: bool,
 }
@@ -78,57 +89,65 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// A time without messages about a check (N5).
+/// A period during which notifications are suppressed (N5).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Silence {
-    /// The check or voter; none for everything.
+    /// The check or voter that is silenced, or `None` if everything is silenced.
     pub check: Option<Name>,
-    /// When it ends.
+    /// When the silence ends.
     pub until: WallTime,
-    /// Who asked for it.
+    /// The user who requested the silence.
     pub by: Arc<str>,
 }
 
-/// An operator's words for the visitors of the public page.
+/// A message from an operator that is shown on the public status page.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Note {
-    /// Identifies it.
+    /// The unique number of the note.
     pub number: u64,
-    /// The check that it is about, if it is about one.
+    /// The check that the note refers to, if any.
     pub check: Option<Name>,
-    /// When it was written.
+    /// When the note was written.
     pub at: WallTime,
     pub text: Arc<str>,
 }
 
 impl Record {
-    /// The verdict on `subject`.
+    /// Returns the current state of `subject`, or `Unknown` if none is recorded.
     pub fn state_of(&self, subject: &Subject) -> CheckState {
-        self.states.get(subject).map(|known| known.state).unwrap_or_default()
+        self.states.get(subject).map(|recorded| recorded.state).unwrap_or_default()
     }
 
-    /// The state of a check that has one for all nodes. It is added if the check is new.
+    /// Returns the cluster-wide state of `check` (as opposed to a per-node state), and creates that
+    /// state if it is missing.
     pub(crate) fn state_mut(&mut self, check: &Name, now: WallTime) -> &mut SubjectState {
         self.states
             .entry(Subject::Check(check.clone(), None))
             .or_insert_with(|| SubjectState { since: now, ..SubjectState::default() })
     }
 
-    /// When a voter last connected to a contact in order to send later (N17).
+    /// Returns when a voter last made a successful test connection to any contact's server. A test
+    /// only connects, and sends no message (N17).
     pub fn last_connection(&self) -> Option<WallTime> {
         self.contacts.iter().filter_map(|contact| contact.connected).max()
     }
 
-    /// The checks whose incidents have outlasted planned work since the `earlier` record (M22).
+    /// Returns the checks that have overrun their planned work since `earlier`, an older version of
+    /// this record. A check *overruns* if its incident began during planned work and is still open
+    /// when that work ends (M22).
     pub fn overrun_since(&self, earlier: &Self) -> BTreeSet<&Name> {
-        let is_new = |incident: &&Incident| {
-            incident.overran.is_some()
-                && earlier.incident(incident.number).is_none_or(|known| known.overran.is_none())
-        };
-        self.open_incidents().filter(is_new).filter_map(|it| it.subject.check()).collect()
+        let mut checks = BTreeSet::new();
+        for incident in self.open_incidents().filter(|it| it.overran.is_some()) {
+            let had_overrun =
+                earlier.incident(incident.number).is_some_and(|it| it.overran.is_some());
+            if !had_overrun && let Some(check) = incident.subject.check() {
+                checks.insert(check);
+            }
+        }
+        checks
     }
 
-    /// The incidents that have not ended.
+    /// Returns the incidents that have not ended.
     pub fn open_incidents(&self) -> impl Iterator<Item = &Incident> {
         self.incidents.iter().filter(|incident| incident.ended.is_none())
     }
@@ -153,7 +172,8 @@ impl Record {
         self.incidents.last_mut().expect("it was just added")
     }
 
-    /// How many more outages may be opened. Warnings take none of that room (M20).
+    /// Returns how many more outages may be opened. Open warnings do not count towards this limit
+    /// (M20).
     pub(crate) fn room_for_outages(&self) -> usize {
         let outages = self
             .open_incidents()
@@ -161,69 +181,79 @@ impl Record {
         OPEN_MAX.saturating_sub(outages.count())
     }
 
-    /// The checks under planned work: those in `windows`, and the silenced ones. A silence does not
-    /// turn an outage that has begun already into planned work. A check that is unreachable only
-    /// because of such work is part of it (M22).
+    /// Returns the checks that count as being under planned work (M22):
+    /// - the checks in `windows`, which are in a maintenance window;
+    /// - the silenced checks, except those whose outage began before the silence;
+    /// - the checks that are unreachable only because a dependency is under planned work.
     pub fn planned_work(
         &self,
         config: &MonitorConfig,
-        mut windows: BTreeSet<Name>,
+        windows: BTreeSet<Name>,
         now: WallTime,
     ) -> BTreeSet<Name> {
+        let mut planned = windows;
         let mut silenced = BTreeSet::new();
         for silence in self.silences.iter().filter(|it| now < it.until) {
             match &silence.check {
-                Some(name) => silenced.extend([name]),
+                Some(name) => {
+                    silenced.insert(name);
+                }
                 None => silenced.extend(self.states.keys().filter_map(Subject::check)),
             }
         }
+
+        // A silence does not turn an outage that has already begun into planned work.
         for outage in self.open_incidents().filter(|it| !it.is_warning && !it.is_planned) {
             if let Subject::Check(name, _) = &outage.subject {
                 silenced.remove(name);
             }
         }
-        windows.extend(silenced.into_iter().cloned());
-        let down = self.unplanned_checks_in(CheckState::Down, &windows);
-        let mut behind = self.unplanned_checks_in(CheckState::Unreachable, &windows);
-        behind.retain(|name| {
+        planned.extend(silenced.into_iter().cloned());
+
+        // Add the checks that are unreachable only because of the planned work.
+        let down = self.unplanned_checks_in(CheckState::Down, &planned);
+        let mut unreachable = self.unplanned_checks_in(CheckState::Unreachable, &planned);
+        unreachable.retain(|name| {
             let Some(check) = config.checks.get(*name) else { return false };
-            let needs_planned_check = check.needs.iter().any(|it| windows.contains(it));
+            let needs_planned_check = check.needs.iter().any(|it| planned.contains(it));
             let has_other_cause =
                 down.contains(name) || check.needs.iter().any(|it| down.contains(it));
             needs_planned_check && !has_other_cause
         });
-        windows.extend(behind.into_iter().cloned());
-        windows
+        planned.extend(unreachable.into_iter().cloned());
+        planned
     }
 
-    /// The checks that have a subject in `state`, except for the `planned` ones.
+    /// Returns the checks that are in `state`, cluster-wide or on some node, except for the
+    /// `planned` checks.
     fn unplanned_checks_in(&self, state: CheckState, planned: &BTreeSet<Name>) -> BTreeSet<&Name> {
         self.states
             .iter()
-            .filter(|(_, known)| known.state == state)
+            .filter(|(_, recorded)| recorded.state == state)
             .filter_map(|(subject, _)| subject.check())
             .filter(|name| !planned.contains(*name))
             .collect()
     }
 
-    /// The incident with that number.
+    /// Returns the incident with the given number.
     pub fn incident(&self, number: u64) -> Option<&Incident> {
         self.index_of(number).map(|index| &self.incidents[index])
     }
 
-    /// The attempts whose outcome is not known.
+    /// Returns the send attempts that are in progress, each with its contact and its message.
     pub fn attempts(&self) -> impl Iterator<Item = (&ContactState, &OpenMessage, &SendAttempt)> {
         self.contacts.iter().flat_map(|state| {
             state.messages.iter().filter_map(move |it| Some((state, it, it.attempt.as_ref()?)))
         })
     }
 
-    /// Whether an incident about `contact` is open (N3).
+    /// Returns whether an incident about failed deliveries to `contact` is open (N3).
     pub fn is_failing(&self, contact: &Name) -> bool {
         self.open_incidents().any(|incident| incident.subject.is_contact(contact))
     }
 
-    /// Takes over the messages that a master of release 0.6 has left.
+    /// Converts the in-flight messages of a master that ran release 0.6, which stores them in the
+    /// legacy fields of `ContactState`.
     pub(crate) fn adopt_messages(&mut self) {
         for state in &mut self.contacts {
             if state.messages.is_empty() && !state.sending.is_empty() {
@@ -241,7 +271,8 @@ impl Record {
         self.incidents.binary_search_by_key(&number, |incident| incident.number).ok()
     }
 
-    /// The longest silence of `quorate silence` that covers `check` at `now`.
+    /// Returns the silence that covers `check` at `now`. If several do, returns the silence that
+    /// ends last.
     pub fn silence_of(&self, check: &str, now: WallTime) -> Option<&Silence> {
         self.silences
             .iter()
@@ -250,22 +281,31 @@ impl Record {
             .max_by_key(|it| it.until)
     }
 
-    /// A number that was never used. It follows the wall clock, so that a cluster that was restored
-    /// from an old backup does not repeat keys, which receivers would drop as duplicates (N2).
+    /// Allocates an unused number for an incident or a note.
+    ///
+    /// The number is at least the current wall-clock time. A plain counter would repeat its numbers
+    /// after a restore from an old backup, and alert receivers would drop the new alerts as
+    /// duplicates (N2).
     pub(crate) fn next_number(&mut self, now: WallTime) -> u64 {
         self.last_number = self.last_number.saturating_add(1).max(now.0);
         self.last_number
     }
 
-    /// The latest time of a past event. The present is not before it (M15).
+    /// Returns the time of the most recent event in the record. The current time cannot be earlier,
+    /// so this is a lower bound for the cluster's clock (M15).
     pub fn latest_time(&self) -> WallTime {
         let mut latest = WallTime(0);
+        // Clone the record, because `past_times` visits the timestamps through mutable references.
         self.clone().past_times(|time| latest = latest.max(*time));
         latest
     }
 
-    /// Moves past events that are dated after `now` to `now`. Cluster time goes back that far only
-    /// when the clocks have long contradicted the record (M15); such times would delay messages.
+    /// Resets each timestamp that lies too far in the future to `now`. Such a timestamp would delay
+    /// messages.
+    ///
+    /// Such timestamps remain after cluster time has jumped backward. That happens if the nodes'
+    /// clocks stay behind the record for a long time, because the cluster then accepts them as
+    /// correct (M15).
     pub(crate) fn limit_times(&mut self, now: WallTime) {
         self.past_times(|time| {
             if time.since(now) > clock::TOLERANCE * 2 {
@@ -274,6 +314,7 @@ impl Record {
         });
     }
 
+    /// Calls `visit` for each timestamp of a past event.
     fn past_times(&mut self, mut visit: impl FnMut(&mut WallTime)) {
         self.states.values_mut().flat_map(SubjectState::times_mut).for_each(&mut visit);
         self.watch.times_mut().for_each(&mut visit);

@@ -1,4 +1,5 @@
-//! The recorded state of a subject: its verdict, its recent changes and its last beat.
+//! The recorded state of a monitored subject: whether it is up, when that last changed, and its
+//! last heartbeat.
 
 use std::iter;
 use std::sync::Arc;
@@ -10,30 +11,30 @@ use serde::{Deserialize, Serialize};
 use crate::observation::ProbeOutcome;
 use crate::record::is_default;
 
-/// The cluster's verdict on a subject.
+/// The state of a subject, as decided from the probe results of all nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CheckState {
-    /// No node sees it down.
+    /// No node sees the target down.
     Up,
-    /// It is up, but a majority warns of it (M19).
+    /// The target is up, but a majority of the nodes reports a warning (M19).
     Warning,
-    /// Some nodes see it down, but too few (M4).
+    /// Some nodes see the target down, but they are not a majority (M4).
     Partly,
-    /// A majority sees it down (M3).
+    /// A majority of the nodes sees the target down (M3).
     Down,
-    /// It fails while something that it needs is down (M5).
+    /// The check fails while one of its dependencies is down (M5).
     Unreachable,
-    /// It is not probed.
+    /// The check is paused, so its target is not probed.
     Paused,
-    /// No node can judge it.
+    /// No node is able to determine the state.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
 impl CheckState {
-    /// Its name in all output.
+    /// Returns the name that is used for this state in all output.
     pub fn word(self) -> &'static str {
         match self {
             Self::Up => "up",
@@ -47,57 +48,65 @@ impl CheckState {
     }
 }
 
+/// The recorded state of one subject. The `beat` fields apply to checks that wait for heartbeats
+/// from a job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SubjectState {
     pub state: CheckState,
-    /// When the subject entered that state.
+    /// When the subject entered `state`.
     pub since: WallTime,
-    /// Whether it has gone down and not come up since, whatever is known of it now.
+    /// Whether the subject has gone down and has not recovered since. This stays true if `state`
+    /// becomes unknown in the meantime.
     pub is_failing: bool,
     /// The last few times at which `is_failing` changed, oldest first (M5).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<WallTime>,
-    /// When its present failure began, if a dependency explained that at first (R255).
+    /// When the current failure began, if it was at first attributed to a failed dependency (R255).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreachable_since: Option<WallTime>,
-    /// When it was last found to work although a dependency was down (M5).
+    /// When the check last succeeded although one of its dependencies was down (M5).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worked_alone: Option<WallTime>,
-    /// The last recorded beat. Of frequent beats, one in ten minutes is recorded.
+    /// The time of the last recorded heartbeat. If heartbeats are frequent, only one is recorded
+    /// every ten minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat: Option<WallTime>,
-    /// A time since which no master has had a beat, recorded or not (M29).
+    /// An upper bound on the time of the job's last heartbeat. It may be later than the recorded
+    /// heartbeat, because a master does not record every one (M29).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_bound: Option<WallTime>,
-    /// The failure that the last recorded beat reported.
+    /// The error message of the last recorded heartbeat, if it reported a failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_failure: Option<Arc<str>>,
-    /// When its job started, until that has a result (M24).
+    /// When the current run of the job started. This is cleared when the run reports a result
+    /// (M24).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_started: Option<WallTime>,
-    /// The last line that its job has logged since its last start.
+    /// The last line that the job has logged since it last started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_log: Option<Arc<str>>,
     #[serde(skip_serializing_if = "is_default")]
     pub warning: WarningState,
-    /// The nodes that have ever reached its target; none if no master has recorded that (M27).
+    /// The nodes that have ever reached the check's target, or `None` if no master has recorded
+    /// them (M27).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reach: Option<Reach>,
 }
 
 impl SubjectState {
-    /// Whether the subject has a warning (if `is_warning`) or an outage (if not) at present.
+    /// Returns whether the subject currently has a warning or an outage. `is_warning` selects which
+    /// of the two is meant.
     pub(crate) fn has_problem(&self, is_warning: bool) -> bool {
         if is_warning { self.warning.is_raised } else { self.is_failing }
     }
 
-    /// The last few times at which [`Self::has_problem`] changed, oldest first.
+    /// Returns the last few times at which [`Self::has_problem`] changed, oldest first.
     pub(crate) fn problem_changes(&self, is_warning: bool) -> &[WallTime] {
         if is_warning { &self.warning.changes } else { &self.changes }
     }
 
-    /// Its times, all of which are past.
+    /// Returns all timestamps of this state. Each of them marks a past event.
     pub(super) fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
         iter::once(&mut self.since)
             .chain(&mut self.unreachable_since)
@@ -109,7 +118,7 @@ impl SubjectState {
             .chain(&mut self.warning.changes)
     }
 
-    /// The outcome that agrees with the last decisions.
+    /// Returns the recorded outage and warning flags in the form of a probe outcome.
     pub fn verdict(&self) -> ProbeOutcome {
         match (self.is_failing, self.warning.is_raised) {
             (true, _) => ProbeOutcome::Down,
@@ -122,12 +131,14 @@ impl SubjectState {
 /// The nodes that have ever reached the target of a check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reach {
-    /// See [`crate::config::CheckPolicy::target`]. Release 0.10 forgets the nodes if it differs.
+    /// The hash of the target, from [`crate::config::CheckPolicy::target`]. It is stored for
+    /// compatibility with release 0.10. A master on that release discards `nodes` unless this hash
+    /// matches the configured target.
     pub target: u32,
     pub nodes: Arc<[Name]>,
 }
 
-/// The warning of a subject. An outage leaves it as it is (M20).
+/// The warning state of a subject. It does not change during an outage (M20).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WarningState {

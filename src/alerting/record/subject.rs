@@ -1,4 +1,4 @@
-//! The subjects of states and incidents, and the text under which each is stored.
+//! The type `Subject`, which names what a state or an incident is about, and its serialized form.
 
 use std::{fmt, slice};
 
@@ -8,46 +8,53 @@ use serde::{Deserialize, Serialize};
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::record::finding_id::FindingId;
 
-/// Stands for the cluster itself where silences name checks and nodes. No name is empty, so only a
-/// silence of everything covers it.
+/// The name of the cluster as a whole, for matching against silences. It is empty so that it
+/// differs from the name of every check and node. Only a silence that covers everything matches it.
 pub const WHOLE_CLUSTER: &str = "";
 
-/// What can be down.
+/// Something that can be down and can have an incident.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(into = "String", from = "String")]
 pub enum Subject {
-    /// A check, and the node if each has a state of its own.
+    /// A check. The second name is a node, if the check has a separate state for each node.
     Check(Name, Option<Name>),
     /// A contact to which nothing can be delivered (N3).
     Contact(Name),
     /// A voter that does not respond (M8).
     Node(Name),
-    /// The change of master after one was lost (M8).
+    /// A change of master after the previous master was lost (M8).
     Failover,
-    /// The quorum, as missed by this voter and those that it reaches (M10).
+    /// The loss of the quorum, as observed by the named voter and the voters that it can reach
+    /// (M10).
     Quorum(Name),
-    /// The monitoring of a check that has no verdict, and the node if each has its own (M11).
+    /// A check that is effectively not monitored, because its state is unknown (M11). The second
+    /// name is a node, if the check has a separate state for each node.
     Unwatched(Name, Option<Name>),
-    /// A service that runs nowhere, or has failed.
+    /// A service that has failed or is not running on any node.
     Service(Name),
-    /// A job that has no `beat` check of its name (R130).
+    /// A job that has its own incidents. This is not used if a heartbeat check (`beat`) has the
+    /// same name as the job, because that check then reports the job's failures (R130).
     Job(Name),
-    /// A lasting finding about the cluster, by its [`FindingId`] (M25).
+    /// A persistent problem that the cluster has diagnosed in itself, identified by a [`FindingId`]
+    /// (M25).
     Finding(Name),
 }
 
 impl Subject {
-    /// The subjects of one check.
+    /// Returns the subjects of one check: one for each node if the check has per-node states, and
+    /// otherwise a single subject.
     pub fn all_of<'a>(name: &'a Name, check: &'a CheckPolicy) -> impl Iterator<Item = Self> + 'a {
-        let (shared, nodes): (_, &[Name]) = match check.mode {
-            CheckMode::EachNode => (None, &check.nodes),
-            CheckMode::Majority | CheckMode::Beat(_) => {
-                (Some(Self::Check(name.clone(), None)), &[])
-            }
+        let nodes: &[Name] = if check.mode == CheckMode::EachNode { &check.nodes } else { &[] };
+        let per_node = nodes.iter().map(|node| Self::Check(name.clone(), Some(node.clone())));
+
+        let cluster_wide = match check.mode {
+            CheckMode::EachNode => None,
+            CheckMode::Majority | CheckMode::Beat(_) => Some(Self::Check(name.clone(), None)),
         };
-        nodes.iter().map(|node| Self::Check(name.clone(), Some(node.clone()))).chain(shared)
+        per_node.chain(cluster_wide)
     }
 
+    /// Returns the name of the check, if the subject belongs to a check.
     pub fn check(&self) -> Option<&Name> {
         match self {
             Self::Check(name, _) | Self::Unwatched(name, _) => Some(name),
@@ -61,7 +68,7 @@ impl Subject {
         }
     }
 
-    /// The node of its check, if each has a state of its own.
+    /// Returns the node, if the subject belongs to a check that has a separate state for each node.
     pub fn node(&self) -> Option<&Name> {
         match self {
             Self::Check(_, node) | Self::Unwatched(_, node) => node.as_ref(),
@@ -75,12 +82,16 @@ impl Subject {
         }
     }
 
-    /// The nodes that vote on it, if `check` is its check.
+    /// Returns the nodes whose probe results decide the state of this subject. `check` must be the
+    /// subject's check.
     pub fn nodes<'a>(&'a self, check: &'a CheckPolicy) -> &'a [Name] {
         self.node().map_or(&check.nodes, slice::from_ref)
     }
 
-    /// The contacts that cluster.yaml names for it; none for a contact, which concerns the others.
+    /// Returns the contacts that cluster.yaml configures for alerts about this subject.
+    ///
+    /// Returns `None` if the subject is a failing contact, because the recipients of such an alert
+    /// are chosen among the other contacts.
     pub fn contacts<'a>(&self, config: &'a MonitorConfig) -> Option<&'a [Name]> {
         match self {
             Self::Check(name, _) | Self::Unwatched(name, _) => {
@@ -96,7 +107,8 @@ impl Subject {
         }
     }
 
-    /// The name under which silences and maintenance windows cover it, if they do.
+    /// Returns the name under which this subject is silenced, by a silence or by a maintenance
+    /// window. Returns `None` if the subject cannot be silenced.
     pub fn silence_name(&self) -> Option<&str> {
         match self {
             Self::Check(name, _)
@@ -109,12 +121,12 @@ impl Subject {
         }
     }
 
-    /// Whether `quorate ack NAME` means it.
+    /// Returns whether `quorate ack` with the argument `name` refers to this subject.
     pub fn is_named(&self, name: &Name) -> bool {
         self.silence_name() == Some(name) || self.is_contact(name)
     }
 
-    /// Whether it is the contact of that name.
+    /// Returns whether this subject is the contact with the given name.
     pub(crate) fn is_contact(&self, name: &Name) -> bool {
         matches!(self, Self::Contact(own) if own == name)
     }
@@ -138,8 +150,19 @@ impl fmt::Display for Subject {
     }
 }
 
-/// Keys of JSON are text. No name is empty, contains a tab, or ends in a space. Releases before 0.7
-/// read a subject that does end in one as a check that was removed, and withdraw its incident.
+/// Encodes a subject as a string, because subjects are used as keys of JSON objects.
+///
+/// | subject | encoding |
+/// |---|---|
+/// | a check | `"web"` |
+/// | a check on one node | `"web\talpha"` |
+/// | a contact | `"\tpager"` |
+/// | an unwatched check on one node | `"monitoring of web \talpha"` |
+/// | any other subject | its displayed form and a space, such as `"node alpha "` |
+///
+/// The encoding is unambiguous, because a name is never empty, never contains a tab, and never ends
+/// in a space. Releases before 0.7 mistake a subject that ends in a space for a removed check, and
+/// withdraw its incident.
 impl From<Subject> for String {
     fn from(subject: Subject) -> Self {
         match subject {
@@ -162,36 +185,39 @@ impl From<Subject> for String {
 
 impl From<String> for Subject {
     fn from(text: String) -> Self {
-        let (first, node) = match text.split_once('\t') {
+        // A tab separates the node from the rest. A leading tab marks a contact.
+        let (head, node) = match text.split_once('\t') {
             None => (text.as_str(), None),
             Some(("", name)) => return Self::Contact(name.into()),
-            Some((first, node)) => (first, Some(Name::from(node))),
+            Some((head, node)) => (head, Some(Name::from(node))),
         };
-        if let Some(name) = name_after("monitoring of ", first) {
+
+        if let Some(name) = name_after("monitoring of ", head) {
             return Self::Unwatched(name, node);
         }
         if node.is_some() {
-            return Self::Check(first.into(), node);
+            return Self::Check(head.into(), node);
         }
-        if let Some(name) = name_after("service ", first) {
+
+        if let Some(name) = name_after("service ", head) {
             Self::Service(name)
-        } else if let Some(name) = name_after("job ", first) {
+        } else if let Some(name) = name_after("job ", head) {
             Self::Job(name)
-        } else if let Some(id) = name_after("finding ", first) {
+        } else if let Some(id) = name_after("finding ", head) {
             Self::Finding(id)
-        } else if let Some(name) = name_after("node ", first) {
+        } else if let Some(name) = name_after("node ", head) {
             Self::Node(name)
-        } else if let Some(name) = name_after("quorum at ", first) {
+        } else if let Some(name) = name_after("quorum at ", head) {
             Self::Quorum(name)
-        } else if first == "master " {
+        } else if head == "master " {
             Self::Failover
         } else {
-            Self::Check(first.into(), None)
+            Self::Check(head.into(), None)
         }
     }
 }
 
-/// The name between `prefix` and the final space of a stored subject.
+/// Returns the name from `stored` if it has the form `"{prefix}{name} "`, with a trailing space.
 fn name_after(prefix: &str, stored: &str) -> Option<Name> {
     stored.strip_prefix(prefix)?.strip_suffix(' ').map(Name::from)
 }

@@ -1,4 +1,5 @@
-//! What the record keeps about the cluster itself: clean stops, and the times without a master.
+//! The part of the incident record that tracks the cluster itself: clean shutdowns of voters, and
+//! periods without a master.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,18 +8,20 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use serde::{Deserialize, Serialize};
 
-/// The part of the record that is about the cluster itself. Releases before 0.7 drop it.
+/// The state needed to monitor the cluster itself. Releases before 0.7 discard it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WatchRecord {
-    /// Whether all voters were seen with a release that knows these incidents (M9).
+    /// Whether incidents about the cluster itself are enabled. They are enabled once all voters
+    /// have been seen running a release that supports them (M9).
     pub is_active: bool,
-    /// The silent voters that stopped cleanly, and when.
+    /// The unreachable voters that were shut down cleanly, with the time of each shutdown.
     pub stopped: BTreeMap<Name, WallTime>,
-    /// The last master, while failovers are reported.
+    /// The most recent master. This is tracked only if alerts about failovers are enabled.
     pub master: Option<Name>,
-    /// The latest times without a lease holder, oldest first. One whose beginning is not known begins
-    /// where the one before it ends, or at zero.
+    /// The start and end of the most recent periods in which no node held the master's lease,
+    /// oldest first. An unknown start is stored as the end of the previous period, or as time zero
+    /// if there is no previous period.
     pub vacancies: Vec<(WallTime, WallTime)>,
 }
 
@@ -32,8 +35,11 @@ impl WatchRecord {
         self.stopped.values_mut().chain(vacancies)
     }
 
-    /// For how long nothing was judged between two times.
+    /// Returns the total time between `from` and `until` in which no node held the master's lease.
+    /// Monitoring was interrupted for that time.
     pub(crate) fn vacant_within(&self, from: WallTime, until: WallTime) -> Duration {
+        // Add up the part of each period without a master (vacancy) that lies between `from` and
+        // `until`. For a vacancy outside that range, `since` saturates to zero.
         self.vacancies.iter().map(|&(began, ended)| ended.min(until).since(began.max(from))).sum()
     }
 }

@@ -1,16 +1,57 @@
-//! Delivery to one contact: which notices go into the next message, and when (N2, N4, N10, N17).
-//! `outcome` records what became of them.
+//! Decides which notices go into the next message for a contact, and when that message is sent (N2,
+//! N4, N10, N17). The module `outcome` records the result of each attempt.
+//!
+//! A *notice* reports one event of one incident, such as its beginning. A *message* carries one or
+//! more notices. A contact with the `combine` option gets its notices batched into one text, and
+//! any other contact gets each notice separately. The *backlog* is all the notices that wait for a
+//! contact.
 //!
 //! ```text
 //! due ──► message ──► attempt (committed) ──► delivered (committed)
 //!  ▲         ▲           │ failed
 //!  │         └───────────┤ another voter can try the same message (N8)
-//!  └── after a pause ────┘ none can: each notice waits for itself (N3)
+//!  └── after a pause ────┘ all voters have failed: each notice is retried later (N3)
 //! ```
 //!
-//! Notices that have failed and new ones go into different messages, and a message that takes long
-//! has others beside it. So only an earlier notice of its own incident holds up a notice.
-//! While the whole contact is failing, it is first offered all waiting notices in one message.
+//! New notices and retries go into separate messages, and a slow message does not block the next
+//! one. So a notice can be held up only by an earlier notice of the same incident. The exception is
+//! a contact whose deliveries all fail: its whole backlog is first tried as one message.
+//!
+//! Begin reading at `Outbox::next_message`. It works in three steps:
+//!
+//! 1. `ready_notices` collects the notices that may be sent now.
+//! 2. The first of these messages that is due is built: one with new notices, a retry of failed
+//!    notices, or a mail to one address that has missed notices (`missed_addresses`).
+//! 3. `apply_plan` may add the rest of the backlog to the message, and sets its `BacklogPlan`.
+//!
+//! The waits below are independent. A notice is sent when none of them applies, so they overlap
+//! and do not add up. If only the new notices have to wait, a retry may go first.
+//!
+//! | what waits | for what | function |
+//! |---|---|---|
+//! | everything | a pause by the operator or provider | `is_suspended` (called by `dispatch`) |
+//! | everything | a connection test in flight | `next_message` |
+//! | an incident | the end of a silence | `due` |
+//! | an incident | its message in flight, or a limit on noise | `waiting` |
+//! | an incident | news after connectivity has returned | the child module `reconnection` |
+//! | new notices | the `combine` period | `new_message` |
+//! | new notices | the contact's pause, up to `NEW_PAUSE_MAX` | `new_message` |
+//! | all retries | the steps before and after a connection test | `does_plan_delay_retries` |
+//! | all retries | the contact's pause | `does_pause_delay_retry` |
+//! | one retry | the notice's own pause | `is_retry_due` |
+//!
+//! Both kinds of pause are set by `outcome` after a failed round: the contact's pause in
+//! `FailureStreak`, and the notice's own pause in `Retry`.
+//!
+//! The child module `fallback` decides when another contact is alerted too, and `content` builds
+//! what is sent.
+//!
+//! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
+
+mod reconnection;
+mod fallback;
+mod missed_addresses;
+mod content;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,108 +60,216 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 
 use crate::config::{ContactPolicy, MonitorConfig};
-use crate::message::{ContactMessage, Notice, SEPARATE_MAX};
+use crate::message::SEPARATE_MAX;
 use crate::mutant::{MonitorRule, keeps};
 use crate::policy::noise::RecentIncidents;
 use crate::policy::{causes, silences};
 use crate::record::{
     BacklogPlan, ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry,
 };
-use crate::sending::outcome::{QUICK_COPIES, RETRY_FOR, TOGETHER_FOR};
-use crate::sending::{cuts, notify};
+use crate::sending::notify;
+use crate::sending::outcome::{QUICK_COPIES, TOGETHER_FOR};
 
-/// `otherwise` gets what has failed for this long (N12). Of the three minutes in which an alert has
-/// to arrive, the rest is for detection (30 s), the first attempt (15 s), the voters that cannot
-/// reach the fallback (24 s), and a failover.
-const OTHERWISE_AFTER: Duration = Duration::from_secs(90);
-/// How long a failure delays new notices at most, unless the provider asks for more (N10).
+pub use content::{message, refresh};
+
+/// The longest time for which a failed delivery delays new notices, unless the provider requests a
+/// longer pause (N10).
 const NEW_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// How long an open outage is retried together with other notices at most (N10). Rounds alone are no
-/// limit: with several voters that time out, three of them take minutes.
+/// How long the alert about an open outage may be retried together with other notices before their
+/// message is split (N10).
+///
+/// Other messages are split after three failed rounds of attempts. An outage alert cannot wait for
+/// that, because three rounds take minutes if several voters time out.
 const TOGETHER_MAX: Duration = Duration::from_secs(30);
-/// The shortest time in which the nodes probe again after a server has become reachable (N17).
+/// The minimum wait between a contact's server becoming reachable again and the next message. The
+/// nodes use this time to probe their targets again (N17).
 pub(crate) const PROBING_MIN: Duration = Duration::from_secs(5);
-/// A connection that takes longer, with the commits around it, has probably waited for the line.
-const CONNECTION_WITHIN: Duration = Duration::from_secs(5);
-/// Alertmanager expects a resolved alert again for this long (its `docs/alerts_api.md`).
-const RESOLVED_REFRESHED_FOR: Duration = Duration::from_secs(5 * 60);
 
-/// Gives each contact of `config` its state, and drops those of removed contacts.
-pub(crate) fn follow_config(record: &mut Record, config: &MonitorConfig) {
+/// Creates a delivery state for each new contact in `config`, and drops the states of removed
+/// contacts.
+pub(crate) fn sync_contact_states(record: &mut Record, config: &MonitorConfig) {
     if record.contacts.iter().map(|state| &state.name).eq(config.contacts.keys()) {
         return;
     }
+
     let mut states = Vec::new();
     for name in config.contacts.keys() {
         states.push(match record.contacts.iter().find(|state| state.name == *name) {
-            Some(known) => known.clone(),
+            Some(existing) => existing.clone(),
             None => ContactState { name: name.clone(), ..ContactState::default() },
         });
     }
     record.contacts = states;
 }
 
-/// What may be sent to one contact at one moment.
+/// A snapshot from which the next message for one contact is chosen.
 pub(crate) struct Outbox<'a> {
     pub(crate) record: &'a Record,
     pub(crate) state: &'a ContactState,
     pub(crate) contact: &'a ContactPolicy,
     /// The checks that are in a maintenance window.
     pub(crate) windows: &'a BTreeSet<Name>,
-    /// The number of the open outage of the uplink.
+    /// The incident number of the uplink outage, if the cluster's uplink is currently down.
     pub(crate) uplink_outage: Option<u64>,
     pub(crate) now: WallTime,
 }
 
-/// The notices of one incident that are due, in order.
-struct Waiting<'a> {
+/// The notices of one incident that are due to be sent to one contact.
+struct DueNotices<'a> {
     incident: &'a Incident,
     recipient: &'a Recipient,
+    /// The due notices, in the order in which they must be sent. This list is never empty.
     kinds: Vec<NoticeKind>,
+    /// The earliest time at which one of the notices became due.
     since: WallTime,
-    /// The failures of the first of them.
+    /// The retry state of the first notice, if it has failed before.
     retry: Option<&'a Retry>,
 }
 
-impl Waiting<'_> {
-    fn may_have_arrived(&self, kind: NoticeKind) -> bool {
-        self.recipient.unconfirmed.is_some_and(|last| last >= kind)
-    }
+/// The notices of one incident that are due for a retry. `retry` is the retry state of the first
+/// notice.
+#[derive(Clone, Copy)]
+struct DueRetry<'a> {
+    notices: &'a DueNotices<'a>,
+    retry: &'a Retry,
+}
 
-    fn is_open_outage(&self) -> bool {
-        self.incident.ended.is_none() && self.kinds[0] == NoticeKind::Down
-    }
-
-    fn is_new_reminder(&self) -> bool {
-        self.kinds[0] == NoticeKind::StillDown
-            && self.retry.is_none()
-            && causes::untold(self.incident, self.recipient).is_none()
-    }
-
-    fn is_repetition(&self) -> bool {
-        self.may_have_arrived(self.kinds[0])
-    }
-
-    /// Whether these notices may go into a message of the whole backlog (N17). They may not if they
-    /// have failed while others arrived, or if their copies are limited (N11).
-    fn may_join_backlog(&self) -> bool {
-        let Some(retry) = self.retry else { return true };
-        retry.pause_ms.is_some() && !retry.is_overtaken && retry.copies < QUICK_COPIES
-    }
-
-    /// Whether these notices have failed, and get one more try in front of the `new` ones. That
-    /// keeps the incidents of one subject in order.
-    fn precedes(&self, new: &Waiting<'_>) -> bool {
-        let Some(retry) = self.retry else { return false };
-        let is_earlier = self.incident.subject == new.incident.subject
-            && self.incident.number < new.incident.number;
-        is_earlier && !self.is_repetition() && retry.pause_ms.is_some() && retry.last <= new.since
-    }
+/// The reason why a message is sent now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trigger {
+    NewNotices,
+    Retry,
 }
 
 impl<'a> Outbox<'a> {
-    /// Whether the provider has asked for a pause that still lasts, or an operator has.
-    pub(crate) fn is_closed(&self) -> bool {
+    /// Returns the next message to send, if one is due.
+    pub(crate) fn next_message(&self) -> Option<OpenMessage> {
+        let waiting = self.ready_notices();
+
+        // In production, a failed notice does not block the others. This branch only runs if a
+        // mutation test disables that rule.
+        if !keeps(MonitorRule::NoticesApart) && waiting.first()?.retry.is_some() {
+            let failed = self.retry_message(&waiting[..1])?;
+            return Some(self.apply_plan(BacklogPlan::Parts, failed, Trigger::Retry, &waiting));
+        }
+
+        // Start no further message while a connection test is in progress. If the test cannot reach
+        // the server, a message could not either.
+        let contact_plan = self.contact_plan();
+        if contact_plan == BacklogPlan::Connect && self.has_connection_test_in_flight() {
+            return None;
+        }
+
+        if let Some(new) = self.new_message(&waiting) {
+            return Some(self.apply_plan(contact_plan, new, Trigger::NewNotices, &waiting));
+        }
+
+        if !self.does_plan_delay_retries(contact_plan)
+            && let Some(failed) = self.retry_message(&waiting)
+        {
+            return Some(self.apply_plan(contact_plan, failed, Trigger::Retry, &waiting));
+        }
+
+        self.missed_address_message(&waiting)
+    }
+
+    /// Returns the waiting notices, except those that may be outdated because connectivity has just
+    /// returned.
+    fn ready_notices(&self) -> Vec<DueNotices<'a>> {
+        let mut waiting = self.waiting();
+        self.hold_back_after_partition(&mut waiting);
+        // `awaits_probes` is true for a short time after a successful connection test.
+        if self.awaits_probes() {
+            self.hold_back_after_connection_test(&mut waiting);
+        }
+        waiting
+    }
+
+    /// Returns how to send the contact's waiting notices. The plan was chosen when a delivery last
+    /// failed. It is always `Parts` if deliveries to the contact work, or if the contact lacks the
+    /// `combine` option.
+    fn contact_plan(&self) -> BacklogPlan {
+        let is_combined = self.contact.combine.is_some() && keeps(MonitorRule::WholeBacklog);
+        if is_combined { self.state.plan() } else { BacklogPlan::Parts }
+    }
+
+    fn has_connection_test_in_flight(&self) -> bool {
+        self.state.messages.iter().any(|message| message.plan == BacklogPlan::Connect)
+    }
+
+    /// Returns whether retries have to wait under `contact_plan`.
+    fn does_plan_delay_retries(&self, contact_plan: BacklogPlan) -> bool {
+        match contact_plan {
+            // Start the connection test only after the messages in flight have finished. If they
+            // fail, their notices can then be retried together with all other waiting notices.
+            BacklogPlan::Connect => !self.state.messages.is_empty(),
+            // The plan `Whole` sends all waiting notices in one message, and follows a successful
+            // connection test. The network may have only just come back, so first let the nodes
+            // probe their targets again.
+            BacklogPlan::Whole => self.awaits_probes(),
+            BacklogPlan::WholeThenParts | BacklogPlan::Parts => false,
+        }
+    }
+
+    /// Builds the next message for the contact, and sets the message's `plan` (N17).
+    ///
+    /// The message carries either `part`, the notices that the caller has selected, or the
+    /// *backlog*, which is all notices that wait for the contact. The choice depends on
+    /// `contact_plan`:
+    ///
+    /// | `contact_plan` | condition | content | plan of the message |
+    /// |---|---|---|---|
+    /// | `Parts` | | `part` | `Parts` |
+    /// | `WholeThenParts` | the backlog is only `part` | `part` | `Parts` |
+    /// | `WholeThenParts` | otherwise | backlog | `WholeThenParts` |
+    /// | `Whole` | | backlog | `Whole` |
+    /// | `Connect` | a retry, and an incident is open | backlog | `Connect` |
+    /// | `Connect` | otherwise | backlog | `Whole` |
+    ///
+    /// If `needs_connection_test` is true for an alert in the message, the message's plan is always
+    /// `Connect`. No other function sets the plan of a message.
+    fn apply_plan(
+        &self,
+        contact_plan: BacklogPlan,
+        part: OpenMessage,
+        trigger: Trigger,
+        waiting: &[DueNotices<'_>],
+    ) -> OpenMessage {
+        let in_part: BTreeSet<_> = part.notices.iter().map(|(number, _)| *number).collect();
+        let backlog: Vec<_> = waiting
+            .iter()
+            .filter(|it| in_part.contains(&it.incident.number) || it.may_join_backlog())
+            .collect();
+        let adds_nothing = backlog.len() == in_part.len();
+
+        // Decide whether to test the connection before sending. If the network has just come back,
+        // a test gives the nodes time to probe again, so that the message can say which open
+        // incidents have ended. Since the test delays the message, use it only for retries, and
+        // only if some incident is still open.
+        let is_test_useful = trigger == Trigger::Retry
+            && backlog.iter().any(|it| it.incident.ended.is_none())
+            && keeps(MonitorRule::ConnectFirst);
+
+        let (content, usual_plan) = match contact_plan {
+            BacklogPlan::Parts => (part, BacklogPlan::Parts),
+            BacklogPlan::WholeThenParts if adds_nothing => (part, BacklogPlan::Parts),
+            BacklogPlan::WholeThenParts => (self.message_of(backlog), BacklogPlan::WholeThenParts),
+            BacklogPlan::Whole => (self.message_of(backlog), BacklogPlan::Whole),
+            BacklogPlan::Connect if is_test_useful => {
+                (self.message_of(backlog), BacklogPlan::Connect)
+            }
+            BacklogPlan::Connect => (self.message_of(backlog), BacklogPlan::Whole),
+        };
+
+        let needs_test = waiting.iter().any(|it| self.needs_connection_test(&content, it))
+            && keeps(MonitorRule::ConnectFirst);
+        let plan = if needs_test { BacklogPlan::Connect } else { usual_plan };
+        OpenMessage { plan, ..content }
+    }
+
+    /// Returns whether sending is suspended, because an operator has paused the contact or because
+    /// the provider has requested a pause that has not expired yet.
+    pub(crate) fn is_suspended(&self) -> bool {
         if self.contact.is_paused {
             return true;
         }
@@ -128,101 +277,26 @@ impl<'a> Outbox<'a> {
         as_ms(self.now.since(failures.last)) < failures.asked_ms
     }
 
-    /// Whether a silence has begun for one of the notices of `message`.
+    /// Returns whether `message` contains a notice that is currently silenced, or whose incident no
+    /// longer exists.
     pub(crate) fn is_withheld(&self, message: &OpenMessage) -> bool {
         message.notices.iter().any(|(number, kind)| {
-            self.record.incident(*number).is_none_or(|it| self.is_silenced(it, *kind))
+            self.record.incident(*number).is_none_or(|incident| self.is_silenced(incident, *kind))
         })
     }
 
-    /// The message to begin now, if any.
-    pub(crate) fn next_message(&self) -> Option<OpenMessage> {
-        let mut waiting = self.waiting();
-        let is_held = |it: &Waiting<'_>| {
-            cuts::awaits_other_side(self.record, it.incident, it.recipient, self.now)
-        };
-        // The whole backlog waits, so that it shares one message with the other side's recovery.
-        if self.contact.combine.is_some() && waiting.iter().any(is_held) {
-            waiting.retain(|it| it.retry.is_none());
-        }
-        waiting.retain(|it| !is_held(it));
-
-        // A server behind the uplink is reached at the very moment when that outage ends (M28). The
-        // loss of a voter may have the same cause, which a slow connection reveals (M10).
-        if self.awaits_probes() {
-            let usual = self.contact.combine.unwrap_or_default() + CONNECTION_WITHIN;
-            let first_due =
-                waiting.iter().filter(|it| self.may_be_cut(it)).map(|it| it.since).min();
-            let was_slow =
-                first_due.is_some_and(|due| self.state.connected > Some(due.after(usual)));
-            waiting.retain(|it| !(self.is_about_uplink(it) || was_slow && self.may_be_cut(it)));
-        }
-        let mut message = self.choose(&waiting)?;
-        let needs_connection = |it: &Waiting<'_>| {
-            (self.is_about_uplink(it) || self.may_be_cut(it))
-                && message.notices.contains(&(it.incident.number, NoticeKind::Down))
-                && self.state.connected.is_none_or(|connected| connected < it.incident.since)
-        };
-        if message.only.is_none()
-            && waiting.iter().any(needs_connection)
-            && keeps(MonitorRule::ConnectFirst)
-        {
-            message.plan = BacklogPlan::Connect;
-        }
-        Some(message)
-    }
-
-    fn is_about_uplink(&self, notices: &Waiting<'_>) -> bool {
-        self.contact.combine.is_some() && self.uplink_outage == Some(notices.incident.number)
-    }
-
-    /// Whether these notices report an open outage that may end with the return of the line.
-    fn may_be_cut(&self, notices: &Waiting<'_>) -> bool {
-        notices.is_open_outage() && cuts::may_be_due_to_cut(self.record, notices.incident)
-    }
-
-    /// Whether a voter has only just connected, so that the nodes are still probing (N17).
-    fn awaits_probes(&self) -> bool {
-        let wait = self.contact.combine.unwrap_or_default().max(PROBING_MIN);
-        self.state.connected.is_some_and(|time| self.now.since(time) < wait)
-    }
-
-    /// New notices go first, then failed ones, then those that a mail address has missed.
-    fn choose(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
-        if !keeps(MonitorRule::NoticesApart) && waiting.first()?.retry.is_some() {
-            return self.of_failed(&waiting[..1]);
-        }
-        let is_combined = self.contact.combine.is_some() && keeps(MonitorRule::WholeBacklog);
-        let plan = if is_combined { self.state.plan() } else { BacklogPlan::Parts };
-        // A further message could not arrive sooner than the connection that is being tried.
-        if plan == BacklogPlan::Connect && self.state.messages.iter().any(|it| it.plan == plan) {
-            return None;
-        }
-        if let Some(new) = self.of_new(waiting) {
-            // A new notice does not wait for another probe.
-            let plan = if plan == BacklogPlan::Connect { BacklogPlan::Whole } else { plan };
-            return Some(self.with_backlog(new, waiting, plan));
-        }
-        let has_to_wait = match plan {
-            // The notices of the open messages are going to join the others.
-            BacklogPlan::Connect => !self.state.messages.is_empty(),
-            BacklogPlan::Whole => self.awaits_probes(),
-            BacklogPlan::WholeThenParts | BacklogPlan::Parts => false,
-        };
-        if !has_to_wait && let Some(failed) = self.of_failed(waiting) {
-            return Some(self.with_backlog(failed, waiting, plan));
-        }
-        self.of_missed(waiting)
-    }
-
-    /// Adds the ends of its incidents to a combined message that has not reached the provider, and
-    /// passes to another voter. It would otherwise report an outage that is over (N17).
-    pub(crate) fn add_ends(&self, message: &mut OpenMessage) {
+    /// Updates a combined message before another voter retries it. For each of its incidents that
+    /// has ended in the meantime, a recovery notice is added. The message would otherwise report an
+    /// outage that is already over (N17).
+    ///
+    /// The message is left unchanged if the provider may already have seen it.
+    pub(crate) fn add_recoveries(&self, message: &mut OpenMessage) {
         let is_unread = message.failure.as_ref().is_some_and(|it| it.is_unread);
         if !is_unread || message.is_repetition || self.contact.combine.is_none() {
             return;
         }
-        let ends: Vec<_> = message
+
+        let recoveries: Vec<_> = message
             .notices
             .iter()
             .filter_map(|(number, _)| self.record.incident(*number))
@@ -230,88 +304,82 @@ impl<'a> Outbox<'a> {
             .filter(|due| due.kinds.contains(&NoticeKind::Up))
             .map(|due| (due.incident.number, NoticeKind::Up))
             .collect();
-        message.notices.extend(ends);
+        message.notices.extend(recoveries);
         message.notices.sort();
         message.notices.dedup();
     }
 
-    /// The incidents that the contact has failed to get for too long (N12).
-    pub(crate) fn overdue(&self) -> Vec<u64> {
-        if self.contact.is_paused || !keeps(MonitorRule::Otherwise) {
-            return Vec::new();
-        }
-        let all = self.record.incidents.iter().filter_map(|it| self.due(it));
-        // The streak of a contact begins only when all voters have failed, which may take a minute.
-        let has_old_retry = all
-            .clone()
-            .filter_map(|it| it.retry)
-            .any(|retry| !retry.is_overtaken && self.is_time_for_fallback(retry.since));
-        let has_old_streak =
-            self.state.failures.as_ref().is_some_and(|it| self.is_time_for_fallback(it.since));
-        let is_broken = has_old_streak || (has_old_retry && keeps(MonitorRule::FirstFailureCounts));
-        let overdue = all.filter(|it| match it.kinds[0] {
-            NoticeKind::Acknowledged => false,
-            NoticeKind::Down if is_broken => true,
-            NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Up => it
-                .retry
-                .is_some_and(|retry| retry.is_rejected || self.is_time_for_fallback(retry.since)),
-        });
-        overdue.map(|it| it.incident.number).collect()
-    }
-
-    fn is_time_for_fallback(&self, failing_since: WallTime) -> bool {
-        self.now.since(failing_since) >= OTHERWISE_AFTER
-    }
-
-    /// Whether that notice about `incident` must not be sent at present.
+    /// Returns whether a notice of the given `kind` about `incident` must currently be suppressed.
     fn is_silenced(&self, incident: &Incident, kind: NoticeKind) -> bool {
+        // Two notices are suppressed even without a silence, because they would be misleading:
+        // - a reminder about a warning during an outage, or about a flapping check that is up;
+        // - the end of a flapping incident, while the check is failing.
         if kind == NoticeKind::StillDown && notify::is_dormant(self.record, incident) {
             return true;
         }
         if kind == NoticeKind::Up && notify::awaits_success(self.record, incident) {
             return true;
         }
-        // A receiver that keeps alerts open goes on escalating until it is told otherwise, so a
-        // silence holds back only what raises an alert (N5).
+
+        // A receiver such as PagerDuty keeps escalating an alert until it gets an acknowledgement
+        // or a recovery. So a silence does not suppress these two notices for such a receiver (N5).
         if self.contact.keeps_alerts && matches!(kind, NoticeKind::Acknowledged | NoticeKind::Up) {
             return false;
         }
         silences::is_silenced(self.record, incident, self.windows, self.now)
     }
 
-    fn due(&self, incident: &'a Incident) -> Option<Waiting<'a>> {
+    /// Returns the notices about `incident` that are due for this contact, if there are any.
+    fn due(&self, incident: &'a Incident) -> Option<DueNotices<'a>> {
         let recipient = incident.recipient(&self.state.name)?;
+
+        // The notices of one incident are sent in order, so stop at the first that has to wait.
         let due = notify::pending(incident, recipient, self.contact)
             .take_while(|(kind, due)| *due <= self.now && !self.is_silenced(incident, *kind));
         let (kinds, times): (Vec<_>, Vec<_>) = due.unzip();
         let since = times.into_iter().min()?;
+
+        // A retry state that belongs to another notice does not apply.
         let retry = recipient.retry.as_ref().filter(|retry| retry.kind == kinds[0]);
-        Some(Waiting { incident, recipient, kinds, since, retry })
+        Some(DueNotices { incident, recipient, kinds, since, retry })
     }
 
+    /// Returns the numbers of the incidents that have a notice in a message in flight.
     fn being_sent(&self) -> BTreeSet<u64> {
         self.state.messages.iter().flat_map(|it| &it.notices).map(|(number, _)| *number).collect()
     }
 
-    /// What is due and in no message, in the order of the incidents.
-    fn waiting(&self) -> Vec<Waiting<'a>> {
+    /// Returns the notices that are due and not part of a message in flight, sorted by incident.
+    fn waiting(&self) -> Vec<DueNotices<'a>> {
         let being_sent = self.being_sent();
-        let free = self.record.incidents.iter().filter(|it| !being_sent.contains(&it.number));
-        let mut waiting: Vec<_> = free.filter_map(|incident| self.due(incident)).collect();
-        if self.contact.combine.is_some() && !waiting.is_empty() {
-            waiting.retain(|it| it.incident.ended.is_none() || !self.is_superseded(it.incident));
-            let recent = RecentIncidents::of(self.record, &self.state.name, self.now);
-            waiting.retain(|it| recent.next_summary(it.incident).is_none_or(|due| due <= self.now));
-            if self.was_reminded() && keeps(MonitorRule::RemindersTogether) {
-                waiting.retain(|it| !it.is_new_reminder());
-            }
+        let unsent = self.record.incidents.iter().filter(|it| !being_sent.contains(&it.number));
+        let mut waiting: Vec<_> = unsent.filter_map(|incident| self.due(incident)).collect();
+
+        // The filters below only apply to contacts whose messages are read by people. These are the
+        // contacts with `combine` set.
+        if self.contact.combine.is_none() || waiting.is_empty() {
+            return waiting;
+        }
+
+        // Hold back the recoveries that would be mistaken for the end of a later outage.
+        waiting.retain(|it| it.incident.ended.is_none() || !self.is_superseded(it.incident));
+
+        // Hold back the notices that exceed the hourly limit until the next summary is due (N4).
+        let recent = RecentIncidents::of(self.record, &self.state.name, self.now);
+        waiting.retain(|it| recent.next_summary(it.incident).is_none_or(|due| due <= self.now));
+
+        if self.was_reminded() && keeps(MonitorRule::RemindersTogether) {
+            waiting.retain(|it| !it.is_new_reminder());
         }
         waiting
     }
 
-    /// Whether the contact knows of an open incident with the subject of the `ended` one. People
-    /// would take the late end of the earlier outage for that of the present one. They do need that
-    /// end if only a warning is left (M20).
+    /// Returns whether the subject of `ended` has failed again, and the contact has already been
+    /// alerted to that new incident. A late recovery notice for `ended` would then be mistaken for
+    /// the end of the new incident.
+    ///
+    /// Returns false if `ended` was an outage and the new incident is only a warning, because the
+    /// contact needs to learn that the outage has ended (M20).
     fn is_superseded(&self, ended: &Incident) -> bool {
         self.record.open_incidents().filter(|open| open.subject == ended.subject).any(|open| {
             let is_milder =
@@ -320,8 +388,9 @@ impl<'a> Outbox<'a> {
         })
     }
 
-    /// Whether the contact has got a reminder within its `repeat`. The next ones then wait, and
-    /// share a message, however many incidents are open (N4).
+    /// Returns whether the contact has received any reminder within the last `repeat` interval.
+    /// Further reminders then wait, so that the reminders about all incidents go out in one message
+    /// (N4).
     fn was_reminded(&self) -> bool {
         let Some(repeat) = self.contact.repeat else { return false };
         self.record
@@ -330,97 +399,107 @@ impl<'a> Outbox<'a> {
             .any(|it| it.told == Some(NoticeKind::StillDown) && self.now.since(it.at) < repeat)
     }
 
-    /// Whether the pause after the last failure still lasts, if it is cut to `longest`.
+    /// Returns whether the pause after the contact's last failed delivery is still running. The
+    /// pause is capped at `longest`.
     fn is_pausing(&self, longest: Duration) -> bool {
         let Some(failures) = &self.state.failures else { return false };
         as_ms(self.now.since(failures.last)) < failures.pause_ms.min(as_ms(longest))
     }
 
-    /// The message that replaces `part` according to `plan` (N17).
-    fn with_backlog(
-        &self,
-        part: OpenMessage,
-        waiting: &[Waiting<'_>],
-        plan: BacklogPlan,
-    ) -> OpenMessage {
-        let numbers: BTreeSet<_> = part.notices.iter().map(|(number, _)| *number).collect();
-        let all: Vec<_> = waiting
-            .iter()
-            .filter(|it| numbers.contains(&it.incident.number) || it.may_join_backlog())
-            .collect();
-        let may_be_over =
-            all.iter().any(|it| it.incident.ended.is_none()) && keeps(MonitorRule::ConnectFirst);
-        let plan = match plan {
-            BacklogPlan::Parts => return part,
-            BacklogPlan::WholeThenParts if all.len() == numbers.len() => return part,
-            BacklogPlan::Connect if !may_be_over => BacklogPlan::Whole,
-            BacklogPlan::Connect | BacklogPlan::Whole | BacklogPlan::WholeThenParts => plan,
-        };
-        OpenMessage { plan, ..self.message_of(all) }
-    }
-
-    /// A message of notices that have not failed yet.
-    fn of_new(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
+    /// Returns a message with the notices that have not failed yet, or `None` if there are none or
+    /// they have to wait.
+    fn new_message(&self, waiting: &[DueNotices<'_>]) -> Option<OpenMessage> {
         let new: Vec<_> = waiting.iter().filter(|it| it.retry.is_none()).collect();
         let oldest = new.iter().map(|it| it.since).min()?;
+
+        // A contact with `combine` collects notices for a while after the first one is due (N4).
         let is_early = self.contact.combine.is_some_and(|span| self.now.since(oldest) < span);
         if is_early && keeps(MonitorRule::Combine) {
             return None;
         }
+
         if self.is_pausing(NEW_PAUSE_MAX) {
             return None;
         }
+
+        // Include the failed notices that must precede a new notice about the same subject.
         let chosen = waiting
             .iter()
             .filter(|it| it.retry.is_none() || new.iter().any(|new| it.precedes(new)));
         Some(self.message_of(chosen.collect()))
     }
 
-    /// A message of notices whose pause is over. The longer they fail, the fewer go together: that
-    /// separates one that the provider cannot take from the others, and spares a provider that is
-    /// down. Open outages go first, and among them the one that has waited longest (N10).
-    fn of_failed(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
+    /// Returns a message with failed notices that are due for a retry (N10).
+    ///
+    /// The longer the notices keep failing, the fewer of them share a message. This isolates a
+    /// notice that the provider cannot accept, and reduces the load on a provider that is down.
+    fn retry_message(&self, waiting: &[DueNotices<'_>]) -> Option<OpenMessage> {
+        let mut due = self.due_retries_by_priority(waiting);
+        let first = *due.first()?;
+        if self.does_pause_delay_retry(first) {
+            return None;
+        }
+
+        if self.must_split(first, waiting) {
+            due.retain(|other| other.may_share_part_with(first));
+            due.truncate(size_of_part(due.len(), first.retry.rounds));
+        }
+
+        due.sort_by_key(|it| it.notices.incident.number);
+        Some(self.message_of(due.into_iter().map(|it| it.notices).collect()))
+    }
+
+    /// Returns the `waiting` notices that are due for a retry, with the alerts about open outages
+    /// first. Apart from that, they are sorted by the time of their last failure, oldest first.
+    fn due_retries_by_priority<'w>(&self, waiting: &'w [DueNotices<'w>]) -> Vec<DueRetry<'w>> {
         let mut due = Vec::new();
         for notices in waiting {
             if let Some(retry) = notices.retry
                 && self.is_retry_due(notices.recipient, retry)
             {
-                due.push((retry, notices));
+                due.push(DueRetry { notices, retry });
             }
         }
-        due.sort_by_key(|(retry, it)| (!it.is_open_outage(), retry.last));
-        let &(first_retry, first) = due.first()?;
-        let is_open_outage = first.is_open_outage();
-        let rounds = first_retry.rounds;
 
-        // New notices that keep failing renew the pause. An open outage waits out only one.
-        let waited_ms = as_ms(self.now.since(first_retry.last));
-        let has_waited = self.state.failures.as_ref().is_none_or(|it| waited_ms >= it.pause_ms);
-        let pause_max = if is_open_outage && has_waited { NEW_PAUSE_MAX } else { Duration::MAX };
-        if self.is_pausing(pause_max) {
-            return None;
-        }
-
-        let mut retries = waiting.iter().filter_map(|it| it.retry);
-        let is_late = is_open_outage && self.now.since(first_retry.since) >= TOGETHER_MAX;
-        let is_split = is_late || retries.any(|it| it.rounds >= TOGETHER_FOR);
-        // Without a failed round since the contact has recovered, no notice is under suspicion.
-        if is_split && rounds > 0 && keeps(MonitorRule::SplitMessages) {
-            let halvings = rounds.saturating_sub(TOGETHER_FOR) + 1;
-            due.retain(|(retry, it)| {
-                it.is_open_outage() == is_open_outage && retry.rounds == rounds
-            });
-            due.truncate(due.len().checked_shr(halvings).unwrap_or(0).max(1));
-        }
-        due.sort_by_key(|(_, it)| it.incident.number);
-        Some(self.message_of(due.into_iter().map(|(_, it)| it).collect()))
+        due.sort_by_key(|it| (!it.notices.is_open_outage(), it.retry.last));
+        due
     }
 
-    /// Whether the pause after the last failure of a notice is over.
+    /// Returns whether the contact's pause delays a retry whose most urgent notice is `first`.
+    fn does_pause_delay_retry(&self, first: DueRetry<'_>) -> bool {
+        // Retries wait for the contact's pause, which restarts whenever any notice to the contact
+        // fails. If new notices keep failing, the alert about an open outage would thus never be
+        // retried. So once that alert has waited for the length of one full pause, shorten the
+        // pause to at most `NEW_PAUSE_MAX`.
+        let waited_ms = as_ms(self.now.since(first.retry.last));
+        let has_waited = self.state.failures.as_ref().is_none_or(|it| waited_ms >= it.pause_ms);
+        let is_shortened = first.notices.is_open_outage() && has_waited;
+        self.is_pausing(if is_shortened { NEW_PAUSE_MAX } else { Duration::MAX })
+    }
+
+    /// Returns whether a retry must be split into smaller messages, to isolate a notice that makes
+    /// the whole message fail. `first` is the most urgent notice of the retry.
+    fn must_split(&self, first: DueRetry<'_>, waiting: &[DueNotices<'_>]) -> bool {
+        if !has_counted_round(first.retry) || !keeps(MonitorRule::SplitMessages) {
+            return false;
+        }
+
+        let is_outage_late =
+            first.notices.is_open_outage() && self.now.since(first.retry.since) >= TOGETHER_MAX;
+        let has_any_failed_often =
+            waiting.iter().filter_map(|it| it.retry).any(|retry| retry.rounds >= TOGETHER_FOR);
+        is_outage_late || has_any_failed_often
+    }
+
+    /// Returns whether the pause after the last failure of a notice has expired. Returns false if
+    /// no further try is scheduled (see `is_scheduled`).
     fn is_retry_due(&self, recipient: &Recipient, retry: &Retry) -> bool {
         let Some(pause_ms) = retry.pause_ms else { return false };
         let mut last = retry.last;
-        // A notice that was given up only tests whether the contact works, as any attempt does.
+
+        // The last notice to `recipient` may have been given up. It is then retried only to test
+        // whether the contact works again, which is pointless right after another message to the
+        // contact has failed. So count the pause from whichever failure is more recent.
         if recipient.is_given_up
             && let Some(failures) = &self.state.failures
         {
@@ -429,15 +508,18 @@ impl<'a> Outbox<'a> {
         as_ms(self.now.since(last)) >= pause_ms
     }
 
-    /// The message for `chosen`, which is not empty. Notices that are sent one by one share a
-    /// message only if all or none of them are repetitions.
-    fn message_of(&self, chosen: Vec<&Waiting<'_>>) -> OpenMessage {
+    /// Builds the message for the `chosen` notices, of which there must be at least one.
+    ///
+    /// A notice is a repetition if an earlier attempt may have delivered it. For a contact without
+    /// `combine`, a message contains either only repetitions or none.
+    fn message_of(&self, chosen: Vec<&DueNotices<'_>>) -> OpenMessage {
         let is_combined = self.contact.combine.is_some();
         let is_repetition = if is_combined {
             chosen.iter().any(|it| it.is_repetition())
         } else {
             chosen[0].is_repetition()
         };
+
         let mut notices = Vec::new();
         for waiting in chosen {
             for &kind in &waiting.kinds {
@@ -447,101 +529,100 @@ impl<'a> Outbox<'a> {
                 notices.push((waiting.incident.number, kind));
             }
         }
+
         if !is_combined {
             notices.truncate(SEPARATE_MAX);
         }
         OpenMessage { notices, is_repetition, ..OpenMessage::default() }
     }
+}
 
-    /// A mail for one address, with what only the other addresses have got (N10).
-    fn of_missed(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
-        if self.is_pausing(Duration::MAX) || !keeps(MonitorRule::EachAddress) {
-            return None;
-        }
-        let mut excluded = self.being_sent();
-        excluded.extend(waiting.iter().map(|it| it.incident.number));
-        let mut missed = Vec::new();
-        for incident in &self.record.incidents {
-            let Some(recipient) = incident.recipient(&self.state.name) else { continue };
-            let Some(kind) = recipient.told else { continue };
-            if recipient.missed_by.is_empty() || excluded.contains(&incident.number) {
-                continue;
-            }
-            let is_current = incident.ended.is_none() || self.now.since(recipient.at) < RETRY_FOR;
-            if is_current && !self.is_silenced(incident, kind) {
-                missed.push((&recipient.missed_by, (incident.number, kind)));
-            }
-        }
-        let address = missed
-            .iter()
-            .flat_map(|(addresses, _)| *addresses)
-            .find(|address| self.may_retry_address(address))?;
-        let notices = missed
-            .iter()
-            .filter(|(addresses, _)| addresses.contains(address))
-            .map(|(_, notice)| *notice)
-            .collect();
-        Some(OpenMessage { notices, only: Some(address.clone()), ..OpenMessage::default() })
+impl DueNotices<'_> {
+    /// Returns the kind of the notice that must be sent first.
+    fn first_kind(&self) -> NoticeKind {
+        self.kinds[0]
     }
 
-    /// Whether the server has not refused `address` for good, and the pause for it is over.
-    fn may_retry_address(&self, address: &str) -> bool {
-        self.state.addresses.iter().filter(|it| it.address == address).all(|it| {
-            !it.is_refused && as_ms(self.now.since(it.failures.last)) >= it.failures.pause_ms
-        })
+    /// Returns whether an earlier attempt may have delivered the notice `kind` without a
+    /// confirmation.
+    fn may_have_arrived(&self, kind: NoticeKind) -> bool {
+        // `unconfirmed` is the latest notice that may have arrived. Notices are sent in the order
+        // of `NoticeKind`, so any earlier kind may have arrived too.
+        self.recipient.unconfirmed.is_some_and(|last| last >= kind)
+    }
+
+    /// Returns whether the first notice is the alert about an incident that is still open.
+    fn is_open_outage(&self) -> bool {
+        self.incident.ended.is_none() && self.first_kind() == NoticeKind::Down
+    }
+
+    /// Returns whether the first notice is a routine reminder, and no attempt to send it has
+    /// failed. A reminder is not routine if it reports that the incident has got worse.
+    fn is_new_reminder(&self) -> bool {
+        self.first_kind() == NoticeKind::StillDown
+            && self.retry.is_none()
+            && causes::unreported_spread(self.incident, self.recipient).is_none()
+    }
+
+    fn is_repetition(&self) -> bool {
+        self.may_have_arrived(self.first_kind())
+    }
+
+    /// Returns whether these notices may be included when all waiting notices are sent as one
+    /// message (N17).
+    ///
+    /// They are left out in these cases:
+    /// - No further try is scheduled.
+    /// - They have failed while other messages were delivered.
+    /// - They were sent several times without a response, so further resends are limited (N11).
+    fn may_join_backlog(&self) -> bool {
+        let Some(retry) = self.retry else { return true };
+        is_scheduled(retry) && !retry.is_overtaken && retry.copies < QUICK_COPIES
+    }
+
+    /// Returns whether these notices, which have failed before, should be retried at the front of
+    /// the message that carries `new`. The contact then receives the incidents of one subject in
+    /// order.
+    fn precedes(&self, new: &DueNotices<'_>) -> bool {
+        let Some(retry) = self.retry else { return false };
+        let is_earlier = self.incident.subject == new.incident.subject
+            && self.incident.number < new.incident.number;
+
+        // The failed notices may go ahead of `new` only once. If they have failed again since `new`
+        // became due, they have already had that chance.
+        let failed_before_new = retry.last <= new.since;
+        is_earlier && !self.is_repetition() && is_scheduled(retry) && failed_before_new
     }
 }
 
-/// What is sent for `open`. Every voter derives the same from the committed record (N8).
-pub fn message(
-    record: &Record,
-    state: &ContactState,
-    open: &OpenMessage,
-    now: WallTime,
-) -> ContactMessage {
-    let notices = open.notices.iter().filter_map(|(number, kind)| {
-        let mut notice = notice(record.incident(*number)?, *kind, &state.name);
-        if open.only.is_some() {
-            // The other addresses have got this reminder, so it is counted already.
-            notice.reminders = notice.reminders.saturating_sub(1);
-        }
-        Some(notice)
-    });
-    let recent = RecentIncidents::of(record, &state.name, now);
-    let mut incidents = open.notices.iter().filter_map(|(number, _)| record.incident(*number));
-    // Deliveries are dated only for a contact that combines notices, and only that has a limit.
-    let is_summary =
-        !state.delivered.is_empty() && incidents.all(|it| recent.next_summary(it).is_some());
-    ContactMessage {
-        contact: state.name.clone(),
-        notices: notices.collect(),
-        is_repetition: open.is_repetition && keeps(MonitorRule::MarkRepetition),
-        is_summary,
-        only_connects: open.plan == BacklogPlan::Connect,
-        only: open.only.clone(),
+impl DueRetry<'_> {
+    /// Returns whether these notices stay in the same part as `first` when a message is split. They
+    /// must have the same number of failed rounds. Alerts about open outages are also kept apart
+    /// from all other notices.
+    fn may_share_part_with(self, first: DueRetry<'_>) -> bool {
+        self.notices.is_open_outage() == first.notices.is_open_outage()
+            && self.retry.rounds == first.retry.rounds
     }
 }
 
-/// The incidents that `contact` believes to be open or to have just ended, for a receiver that
-/// forgets them unless they are sent again and again.
-pub fn refresh(record: &Record, contact: &Name, now: WallTime) -> Option<ContactMessage> {
-    let mut notices = Vec::new();
-    for incident in &record.incidents {
-        let Some(recipient) = incident.recipient(contact) else { continue };
-        let Some(told) = recipient.told else { continue };
-        if told == NoticeKind::Up && now.since(recipient.at) < RESOLVED_REFRESHED_FOR {
-            notices.push(notice(incident, NoticeKind::Up, contact));
-        } else if incident.ended.is_none() {
-            notices.push(notice(incident, NoticeKind::Down, contact));
-        }
-    }
-    if notices.is_empty() {
-        return None;
-    }
-    Some(ContactMessage::new(contact.clone(), notices))
+/// Returns whether a retry of a failed notice is scheduled. If not, the notice was given up, and is
+/// only retried once the contact works again (N13).
+fn is_scheduled(retry: &Retry) -> bool {
+    retry.pause_ms.is_some()
 }
 
-fn notice(incident: &Incident, kind: NoticeKind, contact: &Name) -> Notice {
-    let reminders = incident.recipient(contact).map_or(0, |recipient| recipient.reminders);
-    Notice { kind, reminders, incident: incident.clone() }
+/// Returns whether a notice has at least one failed round (in which no voter could deliver it). The
+/// count is reset when the contact seems to work again.
+fn has_counted_round(retry: &Retry) -> bool {
+    retry.rounds > 0
+}
+
+/// Returns how many of `count` incidents go into the next message when a failing message is split.
+/// `rounds` is the number of failed rounds.
+///
+/// While `rounds` is at most `TOGETHER_FOR`, the result is half of `count`. Each further round
+/// halves it again, down to a single incident (N10).
+fn size_of_part(count: usize, rounds: u32) -> usize {
+    let halvings = rounds.saturating_sub(TOGETHER_FOR) + 1;
+    count.checked_shr(halvings).unwrap_or(0).max(1)
 }

@@ -1,4 +1,9 @@
-//! Jobs with a schedule, and jobs that report their start (M23, M24); beats through restarts (M29).
+//! Tests of heartbeat checks: jobs with a schedule (M23), jobs that report their start (M24), and
+//! heartbeats across restarts of the master (M29).
+//!
+//! Times are seconds since the start of the simulation. `world.notices_for(0)` lists the notices
+//! that the first contact has received, and `t0000` is the job's check. `shows(rules, scene)` runs
+//! `scene`, and also asserts that it fails if any one of `rules` is disabled.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +20,11 @@ use crate::tests::sim::edits::Rename;
 use crate::tests::sim::watching::{self, WatchedWorld};
 use crate::tests::sim::world::{World, check_name, config, true_time};
 
+/// How many seconds after its scheduled time a job's heartbeat may arrive.
 const GRACE_S: u64 = 60;
 
-/// Every so many seconds since the world began.
+/// A schedule that fires at a fixed interval, given in seconds and counted from the start of the
+/// simulation.
 #[derive(Debug)]
 struct Every(u64);
 
@@ -27,20 +34,24 @@ impl Calendar for Every {
     }
 }
 
+/// Returns a cluster of three nodes with one check and one contact. `change` turns the check into a
+/// heartbeat check.
 fn with_job(change: impl FnOnce(&mut CheckPolicy)) -> World {
     let mut config = config(0, 1, 1);
     change(check(&mut config, 0));
     settled(3, config)
 }
 
+/// Returns a cluster that monitors a job which is scheduled to run every `every_s` seconds.
 fn scheduled(every_s: u64) -> World {
     scheduled_with_grace(every_s, GRACE_S)
 }
 
 fn scheduled_with_grace(every_s: u64, grace_s: u64) -> World {
     with_job(|job| {
-        (job.mode, job.every) =
-            (CheckMode::Beat(Duration::from_secs(grace_s)), Duration::from_secs(every_s));
+        job.mode = CheckMode::Beat(Duration::from_secs(grace_s));
+        job.every = Duration::from_secs(every_s);
+
         let expression = format!("@every {every_s}");
         let zone = "UTC".into();
         let calendar = Some(Arc::new(Every(every_s)) as Arc<dyn Calendar>);
@@ -50,32 +61,39 @@ fn scheduled_with_grace(every_s: u64, grace_s: u64) -> World {
             scheduler: JobScheduler::Cron,
             calendar,
         }));
-        (job.beat.run_max, job.beat.is_run_max_stated) = (Duration::from_secs(300), true);
+
+        job.beat.run_max = Duration::from_secs(300);
+        job.beat.is_run_max_stated = true;
     })
 }
 
-/// A job with this period that may run for 100 s, and has just succeeded.
+/// Returns a cluster that expects a job's heartbeat every `period_s` seconds. The job may run for
+/// 100 s, and has just succeeded.
 fn periodic(period_s: u64) -> World {
     let mut world = with_job(|job| {
         job.mode = CheckMode::Beat(Duration::from_secs(period_s));
-        (job.beat.run_max, job.beat.is_run_max_stated) = (Duration::from_secs(100), true);
+        job.beat.run_max = Duration::from_secs(100);
+        job.beat.is_run_max_stated = true;
     });
     world.beat();
     world
 }
 
 impl World {
+    /// Reports a successful run of the job, and lets one second pass.
     fn beat(&mut self) {
         self.command(MonitorCommand::Beat { check: self.check(0), failure: None });
         self.run_for(1);
     }
 
+    /// Reports the start of the job, and lets one second pass.
     fn start(&mut self) {
         self.command(MonitorCommand::JobStart(self.check(0)));
         self.run_for(1);
     }
 
-    fn is_at(&mut self, second: u64, state: CheckState) {
+    /// Runs the simulation until `second`, and asserts that the job's check is then in `state`.
+    fn assert_state_at(&mut self, second: u64, state: CheckState) {
         self.run_for(second - self.second);
         assert_eq!(
             self.committed.state_of(&Subject::Check(self.check(0), None)),
@@ -84,6 +102,7 @@ impl World {
         );
     }
 
+    /// Returns the reason of the latest incident.
     fn reason(&self) -> &str {
         &self.committed.incidents.last().unwrap().reason
     }
@@ -91,75 +110,94 @@ impl World {
 
 /// M23
 #[test]
-fn a_scheduled_job_is_late_a_grace_after_its_time_and_a_clock_that_is_ahead_does_no_harm() {
+fn a_scheduled_job_may_report_early_and_is_down_when_its_grace_period_expires() {
     let mut world = scheduled(1000);
-    world.is_at(997, CheckState::Unknown);
+    // The heartbeat for the run scheduled at second 1000 arrives three seconds early.
+    world.assert_state_at(997, CheckState::Unknown);
     world.beat();
-    world.is_at(1500, CheckState::Up);
+
+    // An extra heartbeat between two scheduled runs does not count for the run at second 2000.
+    world.assert_state_at(1500, CheckState::Up);
     world.beat();
-    world.is_at(2000 + GRACE_S - 2, CheckState::Up);
-    world.is_at(2000 + GRACE_S + 5, CheckState::Down);
+
+    world.assert_state_at(2000 + GRACE_S - 2, CheckState::Up);
+    world.assert_state_at(2000 + GRACE_S + 5, CheckState::Down);
     assert_eq!(world.reason(), "no beat for a scheduled run (@every 1000 UTC)");
+
     world.beat();
-    world.is_at(3000, CheckState::Up);
-    assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+    world.assert_state_at(3000, CheckState::Up);
+    assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
 }
 
 /// M23
 #[test]
-fn a_job_whose_clock_is_ahead_is_in_time_and_its_skipped_run_is_told() {
+fn a_job_whose_clock_is_ahead_counts_as_on_time_and_a_skipped_run_is_reported() {
     shows(&[MonitorRule::EarlyBeat], || {
-        for (grace, lead) in [(45, 20), (45, 29), (10, 9), (100, 10)] {
+        for (grace, early_by) in [(45, 20), (45, 29), (10, 9), (100, 10)] {
             let mut world = scheduled_with_grace(120, grace);
             for slot in [120, 240, 360] {
-                world.run_for(slot - lead - world.second);
+                world.run_for(slot - early_by - world.second);
                 world.beat();
             }
-            world.is_at(480 + grace - 2, CheckState::Up);
-            assert_eq!(world.told(0), NOTHING, "{lead} s early, with a grace of {grace} s");
-            world.is_at(480 + grace + 5, CheckState::Down);
+
+            // The job skips its run at second 480.
+            world.assert_state_at(480 + grace - 2, CheckState::Up);
+            assert_eq!(
+                world.notices_for(0),
+                NOTHING,
+                "{early_by} s early, with a grace of {grace} s"
+            );
+            world.assert_state_at(480 + grace + 5, CheckState::Down);
         }
     });
 }
 
 /// M23
 #[test]
-fn the_first_run_is_expected_although_the_check_was_added_just_before_its_slot() {
+fn the_first_run_is_expected_even_if_the_check_starts_just_before_it_is_due() {
     let mut world = scheduled_with_grace(1000, 300);
     world.run_for(900 - world.second);
+
+    // Pausing and resuming the check makes it start afresh.
     for is_paused in [true, false] {
         world.edit(|config| check(config, 0).is_paused = is_paused);
         world.run_for(5);
     }
-    world.is_at(1000 + 300 + 5, CheckState::Down);
+
+    world.assert_state_at(1000 + 300 + 5, CheckState::Down);
 }
 
 /// M23
 #[test]
-fn a_late_beat_does_not_count_for_the_next_slot() {
+fn a_late_heartbeat_does_not_count_for_the_next_scheduled_run() {
+    // The job is scheduled every 120 s. Its run at second 120 reports `delay` seconds late, and its
+    // run at second 240 is skipped.
     for (grace, delay) in [(45, 40), (10, 105), (45, 85), (45, 100), (100, 95), (120, 110)] {
         let mut world = scheduled_with_grace(120, grace);
         world.run_for(120 + delay - world.second);
         world.beat();
-        world.is_at(240 + grace - 2, CheckState::Up);
-        world.is_at(240 + grace + 5, CheckState::Down);
+
+        world.assert_state_at(240 + grace - 2, CheckState::Up);
+        world.assert_state_at(240 + grace + 5, CheckState::Down);
     }
 }
 
 /// M23
 #[test]
-fn an_early_job_is_in_time_again_after_a_skipped_run() {
+fn an_early_job_counts_as_on_time_again_after_a_skipped_run() {
     let mut world = scheduled_with_grace(120, 45);
+    // The job always reports 20 s early, and skips its run at second 240.
     for slot in [120, 360, 480, 600] {
         world.run_for(slot - 20 - world.second);
         world.beat();
     }
-    world.is_at(720, CheckState::Up);
-    assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+
+    world.assert_state_at(720, CheckState::Up);
+    assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
 }
 
 #[test]
-fn a_job_that_fails_anew_gets_the_new_reason_and_no_second_alert() {
+fn a_second_failure_of_a_job_updates_the_reason_without_a_second_alert() {
     let mut world = periodic(1000);
     for reason in ["exit code 1", "exit code 2"] {
         let failure = Some(reason.into());
@@ -167,97 +205,112 @@ fn a_job_that_fails_anew_gets_the_new_reason_and_no_second_alert() {
         world.run_for(10);
         assert_eq!(world.reason(), reason);
     }
-    assert_eq!(world.told(0), ["t0000 down"]);
+
+    assert_eq!(world.notices_for(0), ["t0000 down"]);
 }
 
 /// M23
 #[test]
-fn a_new_master_knows_whether_the_job_has_run_although_a_beat_came_shortly_before_its_time() {
+fn a_new_master_can_tell_a_scheduled_run_from_an_extra_heartbeat_before_it() {
     shows(&[MonitorRule::ScheduledBeatRecorded], || {
         for (has_run, state) in [(true, CheckState::Up), (false, CheckState::Down)] {
             let mut world = scheduled(2000);
             world.run_for(1900 - world.second);
             world.beat();
-            world.is_at(2010, CheckState::Up);
+            world.assert_state_at(2010, CheckState::Up);
+
             if has_run {
                 world.beat();
             }
             world.run_for(5);
+
+            // A master records at most one routine heartbeat in 600 s. The last recorded one is
+            // from second 1900, so the new master must assume that more may have arrived until
+            // second 2500. It can detect a missed run only after that time plus the grace period.
             world.fail_over();
-            world.is_at(1900 + 600 + GRACE_S + 5, state);
+            world.assert_state_at(1900 + 600 + GRACE_S + 5, state);
         }
     });
 }
 
 #[test]
-fn a_frequent_schedule_is_not_committed_each_time_and_survives_a_failover() {
+fn frequent_heartbeats_are_not_all_committed_and_the_deadline_survives_a_failover() {
     let mut world = scheduled(60);
     world.beat();
     world.run_for(5);
     let recorded = world.committed.clone();
+
     for minute in 1..=6 {
-        world.is_at(minute * 60 + 1, CheckState::Up);
+        world.assert_state_at(minute * 60 + 1, CheckState::Up);
         world.beat();
     }
     assert_eq!(world.committed, recorded);
+
     world.fail_over();
-    world.is_at(7 * 60 + GRACE_S - 2, CheckState::Up);
-    world.is_at(7 * 60 + GRACE_S + 5, CheckState::Down);
+    world.assert_state_at(7 * 60 + GRACE_S - 2, CheckState::Up);
+    world.assert_state_at(7 * 60 + GRACE_S + 5, CheckState::Down);
 }
 
 #[test]
-fn a_master_without_the_time_zone_reports_that() {
+fn a_scheduled_check_is_down_if_the_master_lacks_its_time_zone() {
     let mut world = scheduled(1000);
     world.beat();
     check(&mut world.config, 0).beat.schedule.as_mut().unwrap().calendar = None;
-    world.is_at(30, CheckState::Down);
+
+    world.assert_state_at(30, CheckState::Down);
     assert!(world.reason().contains("no time zone UTC"));
 }
 
 /// M24
 #[test]
-fn a_run_that_outlasts_its_limit_is_down_until_a_result_also_after_a_failover_and_a_rename() {
+fn a_run_that_exceeds_its_time_limit_is_down_despite_a_failover_and_a_rename() {
     shows(&[MonitorRule::StartRecorded], || {
         let mut world = periodic(86_400);
         let began = world.second;
         world.start();
         world.command(MonitorCommand::JobLog { check: world.check(0), line: "copying".into() });
         world.run_for(40);
+
         world.fail_over();
         world.rename_check(0, Rename::Plain);
-        world.is_at(began + 95, CheckState::Up);
-        world.is_at(began + 105, CheckState::Down);
+        world.assert_state_at(began + 95, CheckState::Up);
+        world.assert_state_at(began + 105, CheckState::Down);
         assert!(world.reason().ends_with("1m 40s of the job's start; its last log line: copying"));
+
+        // Another start does not end the outage, but a result does.
         world.start();
-        world.is_at(began + 150, CheckState::Down);
+        world.assert_state_at(began + 150, CheckState::Down);
         world.beat();
-        world.is_at(began + 400, CheckState::Up);
+        world.assert_state_at(began + 400, CheckState::Up);
     });
 }
 
 /// M24
 #[test]
-fn a_run_that_has_ended_is_not_awaited_by_the_next_master() {
+fn a_new_master_does_not_wait_for_a_run_that_has_already_ended() {
     let mut world = periodic(86_400);
     world.start();
     world.run_for(50);
     world.beat();
     world.run_for(5);
+
     world.fail_over();
     world.run_for(200);
-    assert_eq!(world.told(0), NOTHING);
+    assert_eq!(world.notices_for(0), NOTHING);
 }
 
 /// M24
 #[test]
-fn a_running_job_is_not_late_but_starts_and_log_lines_replace_no_result() {
+fn a_running_job_is_not_late_but_starts_and_logs_do_not_count_as_results() {
     let mut world = scheduled(1000);
     world.beat();
-    world.is_at(1001, CheckState::Up);
+    world.assert_state_at(1001, CheckState::Up);
     world.start();
-    world.is_at(1250, CheckState::Up);
+    world.assert_state_at(1250, CheckState::Up);
     world.beat();
-    world.is_at(2000, CheckState::Up);
+    world.assert_state_at(2000, CheckState::Up);
+
+    // A job that keeps starting and logging without ever reporting a result is down.
     shows(&[MonitorRule::FirstStartCounts], || {
         let mut world = periodic(60);
         for _ in 0..20 {
@@ -265,37 +318,40 @@ fn a_running_job_is_not_late_but_starts_and_log_lines_replace_no_result() {
             world.command(MonitorCommand::JobLog { check: world.check(0), line: "again".into() });
             world.run_for(9);
         }
-        assert_eq!(world.told(0), ["t0000 down"]);
+        assert_eq!(world.notices_for(0), ["t0000 down"]);
     });
 }
 
 /// M24
 #[test]
-fn a_job_has_an_hour_from_its_first_start() {
+fn a_job_times_out_an_hour_after_its_first_start_by_default() {
     shows(&[MonitorRule::RunningIsNotLate, MonitorRule::FirstStartCounts], || {
         let mut world = with_job(|job| job.mode = CheckMode::Beat(Duration::from_secs(600)));
         world.beat();
+
         for second in [100, 500, 3690] {
-            world.is_at(second, CheckState::Up);
+            world.assert_state_at(second, CheckState::Up);
             world.start();
         }
-        world.is_at(3710, CheckState::Down);
+        world.assert_state_at(3710, CheckState::Down);
     });
 }
 
 /// R255
 #[test]
-fn a_late_job_recovers_with_a_beat_and_not_with_a_longer_period() {
+fn a_late_job_recovers_on_a_heartbeat_but_not_when_its_period_is_extended() {
     let mut world = periodic(60);
-    world.is_at(100, CheckState::Down);
+    world.assert_state_at(100, CheckState::Down);
+
     world.edit(|config| check(config, 0).mode = CheckMode::Beat(Duration::from_secs(600)));
-    world.is_at(120, CheckState::Down);
+    world.assert_state_at(120, CheckState::Down);
+
     world.beat();
-    world.is_at(130, CheckState::Up);
+    world.assert_state_at(130, CheckState::Up);
 }
 
 #[test]
-fn frequent_starts_cause_few_commits_and_a_pause_forgets_a_run() {
+fn frequent_starts_cause_few_commits_and_pausing_a_check_discards_the_current_run() {
     let mut world = periodic(60);
     let mut commits = 0;
     for step in [World::start, World::beat].iter().cycle().take(400) {
@@ -303,20 +359,27 @@ fn frequent_starts_cause_few_commits_and_a_pause_forgets_a_run() {
         step(&mut world);
         commits += usize::from(world.committed != before);
     }
+    // At most ten starts are recorded in ten minutes. Each causes two commits, one for the start
+    // and one for the result. The limit of 22 is these 20 commits plus a margin of two.
     assert!((1..=22).contains(&commits), "{commits}");
+
+    // A run that was in progress when the check was paused does not time out.
     world.start();
     world.edit(|config| check(config, 0).is_paused = true);
     world.run_for(200);
     world.edit(|config| check(config, 0).is_paused = false);
     world.run_for(30);
-    assert_eq!(world.told(0), NOTHING);
+    assert_eq!(world.notices_for(0), NOTHING);
 }
 
-/// Three voters, and a job with a period of 100 s that has just succeeded.
+/// Returns a cluster of three voters that expects a job's heartbeat every 100 s. The job has just
+/// succeeded.
 fn watched_job() -> WatchedWorld {
     let mut config = watching::config(3, 1);
     let job = check(&mut config, 0);
-    (job.mode, job.nodes) = (CheckMode::Beat(Duration::from_secs(100)), [].into());
+    job.mode = CheckMode::Beat(Duration::from_secs(100));
+    job.nodes = [].into();
+
     let mut world = WatchedWorld::new(config);
     world.run_for(10);
     world.beat_and_run_for(10);
@@ -339,10 +402,13 @@ impl WatchedWorld {
 
 /// M29
 #[test]
-fn only_the_first_restart_postpones_a_missing_beat_once_all_voters_are_upgraded() {
+fn only_the_first_restart_extends_a_heartbeat_deadline_if_all_voters_are_upgraded() {
     shows(&[MonitorRule::BeatBound], || {
         for (is_outdated, state) in [(false, CheckState::Down), (true, CheckState::Unknown)] {
             let mut world = watched_job();
+            // The cluster restarts three times, 40 s apart, and the job's heartbeat is due within
+            // 100 s. Normally only the first restart extends that deadline. If a voter runs an
+            // older release, every restart does, so the check never goes down.
             world.watchers[2].is_outdated = is_outdated;
             (0..3).for_each(|_| world.restart_all_and_run_for(40));
             assert_eq!(world.state(0), state);
@@ -352,36 +418,38 @@ fn only_the_first_restart_postpones_a_missing_beat_once_all_voters_are_upgraded(
 
 /// M29
 #[test]
-fn a_job_that_beats_between_restarts_is_never_late() {
+fn a_job_that_sends_heartbeats_between_cluster_restarts_is_never_late() {
     shows(&[MonitorRule::BeatLiftsBound], || {
         let mut world = watched_job();
         for _ in 0..8 {
             world.restart_all_and_run_for(30);
             world.beat_and_run_for(30);
         }
-        assert_eq!((world.state(0), world.told.len()), (CheckState::Up, 0));
+        assert_eq!((world.state(0), world.received_notices.len()), (CheckState::Up, 0));
     });
 }
 
 /// M29
 #[test]
-fn a_beat_that_became_overdue_while_no_node_ran_is_unknown_and_then_down() {
+fn a_heartbeat_that_became_overdue_while_all_nodes_were_off_is_unknown_then_down() {
     shows(&[MonitorRule::AssumedBeatIsUnknown], || {
         let mut world = watched_job();
         (0..3).for_each(|node| world.crash(node));
         world.run_for(200);
         world.restart_all_and_run_for(10);
         assert_eq!(world.state(0), CheckState::Unknown);
+
         world.run_for(110);
         assert_eq!(world.state(0), CheckState::Down);
+
         world.restart_all_and_run_for(10);
-        assert_eq!((world.state(0), world.told.len()), (CheckState::Down, 1));
+        assert_eq!((world.state(0), world.received_notices.len()), (CheckState::Down, 1));
     });
 }
 
 /// M29
 #[test]
-fn a_frequent_beat_stays_up_through_a_failover() {
+fn a_check_with_frequent_heartbeats_stays_up_across_a_failover() {
     let mut world = watched_job();
     (0..5).for_each(|_| world.beat_and_run_for(40));
     world.crash(0);
@@ -391,16 +459,19 @@ fn a_frequent_beat_stays_up_through_a_failover() {
 
 /// M29
 #[test]
-fn a_missing_beat_behind_a_failed_dependency_stays_unreachable_through_a_failover() {
+fn a_late_job_with_a_failed_dependency_stays_unreachable_across_a_failover() {
     shows(&[MonitorRule::AssumedBeatIsUnknown], || {
         let mut config = config(3, 2, 1);
         let job = check(&mut config, 0);
-        (job.mode, job.nodes) = (CheckMode::Beat(Duration::from_secs(60)), [].into());
+        job.mode = CheckMode::Beat(Duration::from_secs(60));
+        job.nodes = [].into();
         job.needs = [check_name(1)].into();
+
         let mut world = settled(3, config);
         world.beat();
         world.down_for(1, 100);
         world.fail_over();
+
         world.run_for(20);
         assert_eq!(world.state(0), CheckState::Unreachable);
     });

@@ -1,4 +1,15 @@
-//! An alert finds a way out: through any voter, and past notices that fail (N8-N13).
+//! Tests that an alert is delivered even if some voters cannot send, or other notices keep failing
+//! (N8-N13).
+//!
+//! The tests use these helpers of the simulator:
+//!
+//! - `config(nodes, checks, contacts)` creates a configuration. Node 0 is the first master.
+//! - `world.down_for(target, seconds)` takes a target down and lets the time pass. The target stays
+//!   down until `up_for` is called.
+//! - `world.notices_for(contact)` lists the notices that a contact has received, such as
+//!   `t0000 down` for the first target. A repetition ends in `again`.
+//! - `shows(rules, scene)` runs `scene`, and also asserts that it fails if any one of `rules` is
+//!   disabled.
 
 use std::time::Duration;
 
@@ -14,29 +25,35 @@ use crate::sending::delivery;
 use crate::tests::sim::watching::{self, WatchedWorld};
 use crate::tests::sim::world::{Provider, Route, World, check_name, config, contact_name};
 
-/// One contact, which people read.
+/// Returns a cluster with one contact, which gets its notices combined into one message.
 fn combining(nodes: usize, checks: usize) -> World {
     let mut config = config(nodes, checks, 1);
     contact(&mut config, 0).combine = Some(Duration::from_secs(5));
     settled(nodes, config)
 }
 
-fn until_due(world: &mut World) {
+/// Takes the first target down, and runs until an attempt to send the alert is committed.
+fn fail_and_await_attempt(world: &mut World) {
     world.targets[0].is_down = true;
     world.run_until(|world| world.committed.attempts().next().is_some());
 }
 
 /// N8
 #[test]
-fn what_the_master_cannot_deliver_another_voter_sends_within_thirty_seconds() {
+fn another_voter_sends_within_thirty_seconds_if_the_master_cannot_deliver() {
     shows(&[MonitorRule::AnyVoterSends, MonitorRule::UnableLast], || {
         for route in [Route::Missing, Route::Dropped, Route::Swallowed] {
             let mut world = settled(3, config(3, 2, 1));
             world.machines[..2].iter_mut().for_each(|it| it.sender.route = route);
-            until_due(&mut world);
+
+            fail_and_await_attempt(&mut world);
             world.run_for(30);
+            // With `Route::Swallowed`, the sender gets no response and cannot rule out a delivery.
+            // The next attempt is therefore marked as a repetition.
             let mark = if route == Route::Swallowed { " again" } else { "" };
-            assert_eq!(world.told(0), [format!("t0000 down{mark}")], "{route:?}");
+            assert_eq!(world.notices_for(0), [format!("t0000 down{mark}")], "{route:?}");
+
+            // The next alert goes directly to the voter that was able to send.
             world.down_for(1, 15);
             assert_eq!(world.arrivals.iter().map(|it| it.node).collect::<Vec<_>>(), [2, 2]);
             assert!(world.term == 1 && world.committed.contacts[0].failures.is_none());
@@ -51,25 +68,31 @@ fn the_timeouts_of_several_voters_do_not_add_up() {
         for route in [Route::Dropped, Route::Swallowed] {
             let mut world = settled(5, config(5, 1, 1));
             world.machines[..4].iter_mut().for_each(|it| it.sender.route = route);
-            until_due(&mut world);
-            // Each commit and each claim takes a whole second here.
+
+            fail_and_await_attempt(&mut world);
+            // The four failing voters may take 30 s in total. Allow two extra seconds for each of
+            // them: in the simulator, the master needs one second to commit the attempt, and the
+            // voter needs one to take it on.
             world.run_for(30 + 4 * 2);
-            assert_eq!(world.told(0).len(), 1, "{route:?}");
+            assert_eq!(world.notices_for(0).len(), 1, "{route:?}");
         }
     });
 }
 
 /// N8
 #[test]
-fn the_notices_behind_one_that_hangs_pass_to_the_next_voter_with_it() {
+fn notices_queued_behind_a_timed_out_notice_pass_to_the_next_voter_with_it() {
     shows(&[MonitorRule::UntriedPassOn], || {
         let mut config = config(3, 3, 1);
         contact(&mut config, 0).after = Duration::from_secs(5);
         let mut world = settled(3, config);
         world.machines[0].sender.route = Route::Dropped;
+
+        // A maintenance window holds three alerts back, so that they become due together.
         world.windows.extend((0..3).map(check_name));
         (0..3).for_each(|target| world.down_for(target, 15));
         world.windows.clear();
+
         world.run_for(30);
         let sizes: Vec<_> = world.arrivals.iter().map(|it| it.message.notices.len()).collect();
         assert_eq!(sizes, [3]);
@@ -78,11 +101,13 @@ fn the_notices_behind_one_that_hangs_pass_to_the_next_voter_with_it() {
 
 /// N8
 #[test]
-fn a_voter_that_the_master_reaches_only_through_a_peer_sends_too() {
+fn a_voter_that_the_master_reaches_only_through_a_peer_can_send_alerts() {
     shows(&[MonitorRule::SenderBehindPeer], || {
         let mut world = WatchedWorld::new(watching::config(3, 1));
         world.machines[..2].iter_mut().for_each(|it| it.sender.route = Route::Missing);
-        (world.machines[2].is_behind_peer, world.targets[0].is_down) = (true, true);
+        world.machines[2].is_behind_peer = true;
+        world.targets[0].is_down = true;
+
         world.run_for(40);
         assert_eq!(world.arrivals.iter().map(|it| it.node).collect::<Vec<_>>(), [2]);
     });
@@ -90,20 +115,23 @@ fn a_voter_that_the_master_reaches_only_through_a_peer_sends_too() {
 
 /// N8
 #[test]
-fn a_voter_that_is_lost_or_too_old_to_send_is_passed_over() {
+fn a_voter_that_is_down_or_runs_an_old_release_is_skipped_as_sender() {
     shows(&[MonitorRule::LostSender], || {
+        // Stop node 2 at different moments of the delivery.
         for seconds in 0..12 {
             let mut world = settled(4, config(4, 1, 1));
-            (world.machines[0].sender.route, world.machines[1].sender.is_old) =
-                (Route::Missing, true);
-            until_due(&mut world);
+            world.machines[0].sender.route = Route::Missing;
+            world.machines[1].sender.is_old = true;
+
+            fail_and_await_attempt(&mut world);
             world.run_for(seconds);
             world.machines[2].is_stopped = true;
             world.run_for(30);
-            let told = world.told(0);
+
+            let received = world.notices_for(0);
             assert!(
-                told[0].starts_with("t0000 down")
-                    && told[1..].iter().all(|it| it.ends_with("again"))
+                received[0].starts_with("t0000 down")
+                    && received[1..].iter().all(|it| it.ends_with("again"))
             );
         }
     });
@@ -114,11 +142,13 @@ fn a_voter_that_is_lost_or_too_old_to_send_is_passed_over() {
 fn a_voter_that_restarts_does_not_begin_its_attempt_again() {
     shows(&[MonitorRule::ClaimOnce], || {
         let mut world = settled(3, config(3, 1, 1));
-        (world.machines[0].sender.route, world.targets[0].is_down) = (Route::Missing, true);
+        world.machines[0].sender.route = Route::Missing;
+        world.targets[0].is_down = true;
         world.run_until(|world| !world.arrivals.is_empty());
+
         world.restart(1);
         world.run_for(30);
-        assert_eq!(world.told(0), ["t0000 down", "t0000 down again"]);
+        assert_eq!(world.notices_for(0), ["t0000 down", "t0000 down again"]);
     });
 }
 
@@ -126,24 +156,28 @@ fn a_voter_that_restarts_does_not_begin_its_attempt_again() {
 #[test]
 fn a_voter_sends_nothing_once_the_lease_of_its_master_has_ended() {
     let mut world = settled(3, config(3, 1, 1));
-    (world.machines[0].sender.route, world.targets[0].is_down) = (Route::Missing, true);
+    world.machines[0].sender.route = Route::Missing;
+    world.targets[0].is_down = true;
     world.run_until(|world| world.committed.attempts().any(|(.., it)| &*it.sender == "n1"));
+
     world.end_mastership();
     world.run_for(60);
-    assert_eq!(world.told(0), NOTHING);
+    assert_eq!(world.notices_for(0), NOTHING);
 }
 
 /// N10
 #[test]
-fn a_notice_that_always_fails_holds_up_no_other_incident() {
+fn a_notice_that_always_fails_does_not_delay_other_incidents() {
     shows(&[MonitorRule::NoticesApart], || {
         let mut world = settled(1, config(1, 2, 1));
         world.providers[0] = Provider::FailsAtRecoveries;
         world.down_for(0, 20);
         world.up_for(0, 600);
+
         world.down_for(1, 20);
         world.down_for(0, 20);
-        assert_eq!(world.told(0), ["t0000 down", "t0001 down", "t0000 down"]);
+        assert_eq!(world.notices_for(0), ["t0000 down", "t0001 down", "t0000 down"]);
+
         world.run_for(600);
         assert!(!world.committed.is_failing(&contact_name(0)));
     });
@@ -151,13 +185,14 @@ fn a_notice_that_always_fails_holds_up_no_other_incident() {
 
 /// N10
 #[test]
-fn a_combined_message_that_fails_for_one_notice_is_split() {
+fn a_combined_message_is_split_if_one_of_its_notices_makes_it_fail() {
     shows(&[MonitorRule::SplitMessages], || {
         let mut world = combining(1, 8);
         world.providers[0] = Provider::FailsAbout(0);
         world.targets.iter_mut().for_each(|target| target.is_down = true);
         world.run_for(150);
-        assert_eq!(world.told(0).len(), 7);
+        // The alerts about all targets except the first one arrive.
+        assert_eq!(world.notices_for(0).len(), 7);
     });
 }
 
@@ -166,43 +201,54 @@ fn a_combined_message_that_fails_for_one_notice_is_split() {
 fn an_outage_does_not_wait_for_a_series_of_notices_that_always_fail() {
     let mut world = combining(3, 2);
     world.providers[0] = Provider::FailsAbout(0);
+
     for round in 0..5 {
+        // The second target goes down in round 3. By then, several notices about the first target
+        // are failing to be delivered.
         world.targets[1].is_down = round >= 3;
         world.down_for(0, 30);
         world.up_for(0, 30);
     }
-    assert_eq!(world.told(0), ["t0001 down"]);
+    assert_eq!(world.notices_for(0), ["t0001 down"]);
 }
 
-/// N10: each recovery that fails renews the pause of the contact.
+/// N10: each failed recovery notice restarts the contact's retry pause. The alert about the outage
+/// must get its retry nevertheless.
 #[test]
 fn failing_new_notices_do_not_starve_the_retry_of_an_outage() {
     let mut world = settled(1, config(1, 12, 1));
     (1..12).for_each(|target| world.down_for(target, 15));
     world.arrivals.clear();
+
+    // The alert about the first target fails, and so do the recoveries of five others.
     world.providers[0] = Provider::Fails;
     world.down_for(0, 60);
     (1..6).for_each(|target| world.up_for(target, 15));
+
+    // From here on, the provider accepts alerts but still fails every recovery notice. The stream
+    // of failing recoveries must not keep the alert about target 0 from being retried.
     world.providers[0] = Provider::FailsAtRecoveries;
     (6..12).for_each(|target| world.up_for(target, 15));
-    assert_eq!(world.told(0), ["t0000 down"]);
+    assert_eq!(world.notices_for(0), ["t0000 down"]);
 }
 
-/// N10: four voters time out in each round.
+/// N10: retries are slow here, because four of the five voters time out in each round of attempts.
 #[test]
-fn slow_rounds_do_not_keep_an_outage_beside_a_failing_notice() {
+fn an_alert_is_soon_separated_from_a_failing_notice_even_if_retries_are_slow() {
     let mut world = combining(5, 2);
     world.down_for(1, 30);
+
     world.providers[0] = Provider::FailsAtRecoveries;
     world.machines[1..].iter_mut().for_each(|it| it.sender.route = Route::Dropped);
     world.targets[1].is_down = false;
+
     world.down_for(0, 90);
-    assert_eq!(world.told(0), ["t0001 down", "t0000 down"]);
+    assert_eq!(world.notices_for(0), ["t0001 down", "t0000 down"]);
 }
 
 /// N17
 #[test]
-fn what_has_waited_for_a_contact_arrives_as_one_message() {
+fn the_backlog_of_a_failing_contact_arrives_as_one_message() {
     shows(&[MonitorRule::WholeBacklog], || {
         for provider in [Provider::Unreachable, Provider::Fails, Provider::Rejects] {
             let mut world = combining(3, 12);
@@ -213,8 +259,10 @@ fn what_has_waited_for_a_contact_arrives_as_one_message() {
                 let state = &world.committed.contacts[0];
                 state.messages.is_empty() && state.plan() != BacklogPlan::Parts
             });
+
             world.providers[0] = Provider::Accepts;
             world.run_for(1000);
+            // The message has twelve alerts and one recovery.
             let sizes = world.arrivals.iter().map(|it| it.message.notices.len());
             assert_eq!(sizes.filter(|size| *size > 0).collect::<Vec<_>>(), [13], "{provider:?}");
         }
@@ -223,24 +271,26 @@ fn what_has_waited_for_a_contact_arrives_as_one_message() {
 
 /// N17
 #[test]
-fn a_notice_that_always_fails_does_not_keep_a_backlog_from_a_server_that_has_returned() {
+fn a_notice_that_always_fails_does_not_block_the_rest_of_the_backlog() {
     let mut world = combining(3, 8);
     world.providers[0] = Provider::Unreachable;
     (0..8).for_each(|target| world.down_for(target, 20));
+
     world.providers[0] = Provider::FailsAbout(0);
     world.run_for(400);
-    assert_eq!(world.told(0).len(), 7);
+    // The alerts about all targets except the first one arrive.
+    assert_eq!(world.notices_for(0).len(), 7);
 }
 
 /// N10
 #[test]
-fn a_slow_answer_holds_up_no_other_incident() {
+fn a_slow_response_from_the_provider_does_not_delay_other_incidents() {
     shows(&[MonitorRule::Overtake], || {
         let mut world = combining(3, 2);
         world.providers[0] = Provider::Dawdles;
         world.down_for(0, 20);
         world.down_for(1, 20);
-        assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);
+        assert_eq!(world.notices_for(0), ["t0000 down", "t0001 down"]);
     });
 }
 
@@ -251,8 +301,9 @@ fn a_deferred_address_gets_the_mail_later_and_the_others_only_once() {
         let mut world = combining(3, 1);
         world.providers[0] = Provider::Defers;
         world.down_for(0, 300);
-        assert_eq!(world.told(0), ["t0000 down"]);
+        assert_eq!(world.notices_for(0), ["t0000 down"]);
         assert_eq!(world.committed.contacts[0].addresses[0].address, "ann@example.net");
+
         world.providers[0] = Provider::Accepts;
         world.run_for(300);
         let delivered = world.arrivals.iter().filter(|it| !it.message.notices.is_empty());
@@ -264,80 +315,100 @@ fn a_deferred_address_gets_the_mail_later_and_the_others_only_once() {
 
 /// N11
 #[test]
-fn an_unanswered_notice_is_sent_seven_times_at_most_and_its_end_does_not_wait() {
+fn an_unanswered_notice_is_sent_at_most_seven_times_and_does_not_delay_the_recovery() {
     shows(&[MonitorRule::BoundedRepetition], || {
         let mut world = settled(3, config(3, 2, 1));
         world.providers[0] = Provider::Hangs;
         world.down_for(0, 90);
-        assert_eq!(world.told(0).len(), 3);
+        assert_eq!(world.notices_for(0).len(), 3);
+
+        // The notice has been sent three times so far. It is resent four more times after growing
+        // pauses, which makes seven in total, and is then given up.
         world.run_for(3 * 3600);
-        assert_eq!((world.told(0).len(), world.committed.contacts[0].given_up), (7, 1));
+        assert_eq!((world.notices_for(0).len(), world.committed.contacts[0].given_up), (7, 1));
+
+        // A second target goes down and comes back up. The provider still hangs, so the "down"
+        // notice gets no response. That must not hold back the "up" notice.
         world.down_for(1, 15);
         world.up_for(1, 60);
-        assert!(world.told(0).contains(&"t0001 up".to_owned()));
+        assert!(world.notices_for(0).contains(&"t0001 up".to_owned()));
     });
 }
 
 /// N13
 #[test]
-fn an_outage_that_was_given_up_is_sent_when_the_contact_works_again_if_it_lasts() {
+fn an_abandoned_alert_is_sent_when_the_contact_works_again_if_the_outage_is_open() {
     shows(&[MonitorRule::Revival], || {
         for is_tested in [true, false] {
             let mut world = settled(1, config(1, 2, 1));
-            (world.providers[0], world.targets[1].is_down) = (Provider::Rejects, true);
+            world.providers[0] = Provider::Rejects;
+            world.targets[1].is_down = true;
             world.down_for(0, 20 * 60);
             assert_eq!(world.committed.contacts[0].given_up, 2);
-            assert!(world.arrivals.len() <= 8, "a provider that rejects is rarely asked");
+            assert!(world.arrivals.len() <= 8, "rejected messages are rarely retried");
+
+            // Target 1 recovers, so only the alert about target 0 is still worth sending. If
+            // `is_tested` is set, a test message reaches the contact, and the alert must be resent
+            // at once. Otherwise the alert waits for the next periodic retry.
             world.up_for(1, 20);
             world.providers[0] = Provider::Accepts;
             if is_tested {
                 world.command(MonitorCommand::ContactWorks(contact_name(0)));
             }
             world.run_for(if is_tested { 10 } else { 15 * 60 });
-            assert_eq!(world.told(0), ["t0000 down"]);
+
+            assert_eq!(world.notices_for(0), ["t0000 down"]);
         }
     });
 }
 
-/// The recovery of the first target goes unanswered three times, and then another outage arrives.
+/// Returns a cluster with one undelivered notice: the recovery of target 0, which was sent three
+/// times without a response. A later alert about target 1 has overtaken it, and has been delivered.
 fn with_an_overtaken_recovery() -> World {
     let mut world = settled(1, config(1, 2, 1));
     world.down_for(0, 20);
+
     world.machines[0].sender.route = Route::Swallowed;
     world.up_for(0, 60);
+
     world.providers[0] = Provider::FailsAtRecoveries;
     world.machines[0].sender.route = Route::Works;
     world.down_for(1, 15);
-    assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);
-    (world.providers[0], world.machines[0].sender.route) = (Provider::Accepts, Route::Swallowed);
+    assert_eq!(world.notices_for(0), ["t0000 down", "t0001 down"]);
+
+    world.providers[0] = Provider::Accepts;
+    world.machines[0].sender.route = Route::Swallowed;
     world
 }
 
 /// N13
 #[test]
-fn a_recovery_that_was_given_up_follows_the_next_delivery_although_its_contact_was_not_failing() {
+fn an_abandoned_recovery_is_resent_after_the_next_successful_delivery() {
     shows(&[MonitorRule::Revival], || {
         let mut world = with_an_overtaken_recovery();
         world.run_for(3600);
         let state = &world.committed.contacts[0];
         assert!(state.given_up == 1 && state.failures.is_none());
+
         world.machines[0].sender.route = Route::Works;
         world.up_for(1, 30);
-        assert_eq!(world.told(0)[2..], ["t0001 up", "t0000 up again"]);
+        assert_eq!(world.notices_for(0)[2..], ["t0001 up", "t0000 up again"]);
     });
 }
 
 /// N11, N13
 #[test]
-fn copies_that_are_sent_early_do_not_use_up_the_later_ones() {
+fn early_resends_of_a_notice_do_not_use_up_its_scheduled_resends() {
     let mut world = with_an_overtaken_recovery();
+    // Each successful test message may trigger an early resend, which again gets no response.
     for _ in 0..10 {
         world.command(MonitorCommand::ContactWorks(contact_name(0)));
         world.run_for(20);
     }
+
     world.machines[0].sender.route = Route::Works;
     world.run_for(15 * 60);
-    assert_eq!(world.told(0)[2..], ["t0000 up again"]);
+    assert_eq!(world.notices_for(0)[2..], ["t0000 up again"]);
 }
 
 /// N6
@@ -345,14 +416,18 @@ fn copies_that_are_sent_early_do_not_use_up_the_later_ones() {
 fn the_heartbeat_stops_while_no_contact_works() {
     shows(&[MonitorRule::HeartbeatNeedsContact], || {
         let mut world = settled(3, config(3, 1, 2));
+        // The master keeps sending its heartbeat to the dead man's switch, once a minute, as long
+        // as one of the two contacts works.
         world.providers[0] = Provider::Fails;
         world.down_for(0, 290);
         assert_eq!(world.heartbeats, 5);
+
         world.providers[1] = Provider::Fails;
         world.up_for(0, 150);
         let before = world.heartbeats;
         world.run_for(600);
         assert_eq!(world.heartbeats, before);
+
         world.providers[1] = Provider::Accepts;
         world.run_for(120);
         assert!(world.heartbeats > before);
@@ -361,84 +436,111 @@ fn the_heartbeat_stops_while_no_contact_works() {
 
 /// N3
 #[test]
-fn a_failing_contact_is_reported_to_those_that_want_it_and_to_others_only_if_these_fail() {
+fn a_failing_contact_is_reported_to_subscribers_and_to_others_only_as_a_fallback() {
     let mut config = config(1, 1, 4);
     check(&mut config, 0).notify = vec![contact_name(0)];
     contact(&mut config, 1).wants_failing_contacts = Some(true);
     contact(&mut config, 3).wants_failing_contacts = Some(false);
+
     let mut world = settled(1, config.clone());
     world.providers[0] = Provider::Rejects;
     world.down_for(0, 60);
-    assert_eq!([1, 2, 3].map(|it| world.told(it).len()), [1, 0, 0]);
+    // Contact 1 has subscribed to alerts about failing contacts, so it gets one. Contact 2 has no
+    // such setting, and contact 3 has opted out.
+    assert_eq!([1, 2, 3].map(|it| world.notices_for(it).len()), [1, 0, 0]);
+
+    // If contact 1, the subscriber, fails too, then contact 2 gets the alerts about both failing
+    // contacts. Contact 3 has opted out, and still gets none.
     let mut world = settled(1, config);
     world.providers[..2].fill(Provider::Rejects);
     world.down_for(0, 60);
-    assert_eq!([1, 2, 3].map(|it| world.told(it).len()), [0, 2, 0]);
+    assert_eq!([1, 2, 3].map(|it| world.notices_for(it).len()), [0, 2, 0]);
 }
 
 /// N5
 #[test]
-fn a_receiver_that_keeps_alerts_learns_of_an_acknowledgement_and_an_end_during_a_silence() {
+fn a_pager_receives_acknowledgements_and_recoveries_during_a_silence() {
     let mut config = config(3, 1, 2);
     let pager = contact(&mut config, 0);
-    (pager.keeps_alerts, pager.wants_acknowledgement) = (true, true);
+    pager.keeps_alerts = true;
+    pager.wants_acknowledgement = true;
     let mut world = settled(3, config);
+
     world.down_for(0, 20);
     world.command(MonitorCommand::Silence { check: None, for_ms: 7_200_000, by: "root".into() });
     world.command(MonitorCommand::Acknowledge { name: check_name(0), by: "root".into() });
     world.run_for(20);
     world.up_for(0, 20);
-    assert_eq!(world.told(0), ["t0000 down", "t0000 acknowledged", "t0000 up"]);
-    assert_eq!(world.told(1), ["t0000 down"]);
-    let told_at = world.committed.incidents[0].recipients[0].at;
-    let [soon, later] = [4, 6].map(|minutes| {
-        let now = told_at.after(Duration::from_secs(60 * minutes));
+    assert_eq!(world.notices_for(0), ["t0000 down", "t0000 acknowledged", "t0000 up"]);
+    assert_eq!(world.notices_for(1), ["t0000 down"]);
+
+    // Some receivers forget an alert unless it is resent regularly, which `refresh` does. It must
+    // keep resending the recovery for five minutes.
+    let delivered_at = world.committed.incidents[0].recipients[0].at;
+    let refreshed_after = |minutes: u64| {
+        let now = delivered_at.after(Duration::from_secs(60 * minutes));
         delivery::refresh(&world.committed, &contact_name(0), now).map(|it| it.notices[0].kind)
-    });
-    assert_eq!((soon, later), (Some(NoticeKind::Up), None));
+    };
+    assert_eq!(refreshed_after(4), Some(NoticeKind::Up));
+    assert_eq!(refreshed_after(6), None);
 }
 
-/// Removes from a record what a master of release 0.6 drops when it commits it.
+/// Serializes `record` without the delivery fields that a master of release 0.6 would discard when
+/// it commits the record.
 fn as_of_release_0_6(record: &Record) -> Value {
     let mut record = serde_json::to_value(record).unwrap();
-    let keep = |list: &mut Value, known: &str| {
+    let keep_only_keys = |list: &mut Value, known_keys: &str| {
         for item in list.as_array_mut().unwrap() {
-            item.as_object_mut().unwrap().retain(|key, _| known.split(' ').any(|it| it == key));
+            item.as_object_mut()
+                .unwrap()
+                .retain(|key, _| known_keys.split(' ').any(|it| it == key));
         }
     };
-    keep(&mut record["contacts"], "name sending attempt is_repetition delivered failures given_up");
+
+    keep_only_keys(
+        &mut record["contacts"],
+        "name sending attempt is_repetition delivered failures given_up",
+    );
     for incident in record["incidents"].as_array_mut().unwrap() {
-        keep(&mut incident["recipients"], "contact told at reminders settled is_given_up");
+        keep_only_keys(
+            &mut incident["recipients"],
+            "contact told at reminders settled is_given_up",
+        );
     }
     record
 }
 
 #[test]
-fn what_is_under_way_survives_a_master_of_release_0_6() {
+fn messages_in_flight_survive_a_master_that_runs_release_0_6() {
     let mut config = config(3, 2, 1);
     contact(&mut config, 0).wants_acknowledgement = true;
     let mut world = settled(3, config);
+
     world.down_for(0, 20);
     world.providers[0] = Provider::Dawdles;
     world.command(MonitorCommand::Acknowledge { name: check_name(0), by: "root".into() });
     world.down_for(1, 20);
+
     let old = as_of_release_0_6(&world.committed);
-    assert!(!old.to_string().contains(",\"acknowledged\"]"), "it cannot read that notice");
+    assert!(!old.to_string().contains(",\"acknowledged\"]"), "release 0.6 cannot parse this kind");
     world.committed = serde_json::from_value::<Record>(old).unwrap().into();
+
     world.providers[0] = Provider::Accepts;
     world.fail_over();
     world.run_for(20);
-    assert_eq!(world.told(0)[2..], ["t0001 down", "t0001 down again", "t0000 acknowledged"]);
+    assert_eq!(world.notices_for(0)[2..], ["t0001 down", "t0001 down again", "t0000 acknowledged"]);
 }
 
 #[test]
-fn receipts_pass_between_this_release_and_0_6() {
+fn delivery_receipts_are_compatible_with_release_0_6() {
     let failure = SendFailure::temporary("status 500".into());
     let old = json!({"attempt": [3, 1], "outcome": {"delivered": 2, "failure": failure}});
     let Receipt { outcome, .. } = serde_json::from_value(old.clone()).unwrap();
     assert_eq!((outcome.delivered(5), outcome.of(2).failure()), (2, Some(&failure)));
+
     let new = serde_json::to_value(&outcome).unwrap();
     assert!(new["delivered"] == 2 && new["failure"] == old["outcome"]["failure"]);
+
     let all = serde_json::to_value(SendOutcome::of_all(Ok(Vec::new()))).unwrap();
     assert!(all["delivered"] == u32::MAX && all["failure"].is_null());
 }

@@ -1,4 +1,4 @@
-//! The ids of findings as stored values, which other releases write and read.
+//! Tests of the serialized form of finding ids, which must stay compatible with other releases.
 
 use crate::record::finding_id::FindingId;
 use crate::record::{Subject, WHOLE_CLUSTER};
@@ -6,6 +6,8 @@ use crate::record::{Subject, WHOLE_CLUSTER};
 /// M25
 #[test]
 fn a_stored_finding_names_its_service_or_its_node() {
+    // Each case has the stored subject, the expected service and the expected node. A service or
+    // node may itself be called `on` or `of`.
     let cases = [
         (r#""finding start-failed of web ""#, Some("web"), None),
         (r#""finding service-not-ready/definition of web ""#, Some("web"), None),

@@ -1,4 +1,11 @@
-//! `quorate apply`: shows what would change in cluster.yaml, proposes it, and reports the outcome.
+//! `quorate apply`: replaces cluster.yaml. The command shows the changes, proposes them to the
+//! cluster, and reports the outcome.
+//!
+//! `apply_text` validates the text and prepares an `Edit`. `commit` then alternates between two
+//! steps until one of them ends the command:
+//!
+//! 1. `propose` sends the edit to the cluster, which rejects it if its base is outdated.
+//! 2. `offer_merge` merges a rejected edit with the newer revisions, which gives the next `Edit`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +16,7 @@ use quorate_config::settings::extension::unrecognized_renames;
 use quorate_config::settings::operators::with_logins_of;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::{cluster, destination, masks};
-use quorate_config::wire::control::DocumentReport;
+use quorate_config::wire::control::{DocumentReport, EditReport};
 use quorate_system::failure::{Exit, Failure};
 
 use crate::args::{Args, UsageError};
@@ -20,8 +27,8 @@ use crate::command::{
 };
 use crate::edit::lock::EditLock;
 use crate::edit::propose::{
-    DECIDED_WITHIN, check, comparable, conclude, is_moved, require_secrets, unchanged,
-    warn_of_outdated_voters,
+    DECIDED_WITHIN, check, conclude, is_moved, require_secrets, unchanged, warn_of_outdated_voters,
+    with_unix_line_ends,
 };
 use crate::edit::readmission::without_revoked;
 use crate::edit::rebase::{self, Draft, RebaseMode};
@@ -66,30 +73,32 @@ fn parse(args: &mut Args) -> Parsed {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApplyOptions {
-    /// The new text of the document.
+    /// Where the new cluster.yaml comes from.
     pub text: ApplySource,
-    /// Only show what would change.
+    /// Whether to show the changes without applying them.
     pub dry_run: bool,
-    /// Whether to merge it with what others changed meanwhile.
+    /// Whether to merge this edit with edits that others have committed in the meantime.
     pub rebase: bool,
-    /// Whether it may bring back revoked credentials.
+    /// Whether the edit may restore revoked credentials.
     pub readmit: bool,
-    /// How long to retry while no decision is possible.
+    /// How long to retry while the cluster cannot decide on the edit, for example because it has no
+    /// master.
     pub timeout: Duration,
     /// The output format.
     pub format: Format,
 }
 
-/// The new text of the document.
+/// The source of the new cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ApplySource {
     File {
-        /// Its path, or `-`.
+        /// The path of the file, or `-` for standard input.
         path: PathBuf,
-        /// The content revision on which it is based; the current one if missing.
+        /// The revision of cluster.yaml on which the file is based. `None` means the current
+        /// revision.
         made_from: Option<u64>,
     },
-    /// The document as it was at this content revision.
+    /// An earlier revision of cluster.yaml, which is to be restored.
     Revision(u64),
 }
 
@@ -105,11 +114,12 @@ impl ApplyOptions {
             }
             (None, Some(revision)) => ApplySource::Revision(revision),
             (None, None) => {
-                let wrong = "FILE is missing: a complete cluster.yaml, or -; or use --revision N to \
+                let usage = "FILE is missing: a complete cluster.yaml, or -; or use --revision N to \
                          restore a revision";
-                return Err(args.error(wrong));
+                return Err(args.error(usage));
             }
         };
+
         Ok(Self {
             text,
             dry_run: args.has("dry-run"),
@@ -122,131 +132,243 @@ impl ApplyOptions {
 }
 
 fn apply(socket: &ResolvedPath, options: &ApplyOptions, console: &mut Console<'_>) -> Outcome {
-    let (text, name) = wanted(socket, &options.text)?;
+    let (text, name) = read_source(socket, &options.text)?;
+    // A likely mistake is to pass only the monitoring sections instead of a whole cluster.yaml. If
+    // parsing fails, `refuse_fragment` checks for that mistake and gives a more helpful error.
     let document = ClusterDocument::parse(&text, &name)
         .map_err(|problem| invalid(refuse_fragment(&text, &name).err().unwrap_or(problem)))?;
     let _lock = EditLock::take(socket, options.timeout);
-    apply_text(socket, options, &document, &text, name, console)
+    apply_text(socket, options, &document, &text, &name, console)
 }
 
-/// `given` is the text of `document`.
+/// The revision of cluster.yaml on which an edit is based.
+struct Base {
+    revision: u64,
+    /// The content of the base revision, or `None` if this node has not stored it.
+    document: Option<DocumentReport>,
+}
+
+impl Base {
+    fn of(document: DocumentReport) -> Self {
+        Self { revision: document.revision, document: Some(document) }
+    }
+
+    /// Returns the text of the base revision. If this node has not stored it, returns the text of
+    /// `current`.
+    fn text_or<'a>(&'a self, current: &'a DocumentReport) -> &'a str {
+        &self.document.as_ref().unwrap_or(current).body
+    }
+}
+
+/// A new text for cluster.yaml that is ready to be proposed.
+struct Edit {
+    text: String,
+    base: Base,
+    /// The latest committed revision that this command has seen. It may differ from `base`.
+    current: DocumentReport,
+}
+
+/// The result of proposing an `Edit`.
+enum ProposalEnd {
+    /// The outcome has been reported, and the command ends with this exit code.
+    Finished(Exit),
+    /// Another edit was committed first. Contains the rejection, which has not been reported yet.
+    Outdated(EditReport),
+}
+
+/// Proposes `given` as the new cluster.yaml. `document` is the parsed form of `given`, and `name`
+/// identifies the text in messages.
 fn apply_text(
     socket: &ResolvedPath,
     options: &ApplyOptions,
     document: &ClusterDocument,
     given: &str,
-    name: String,
+    name: &str,
     console: &mut Console<'_>,
 ) -> Outcome {
-    let mut now = comparable(committed(socket)?);
-    let notes = check(&now.body, document, given, &name).map_err(invalid)?;
-    let mut base = base(socket, &options.text, &now);
-    let known = &base.as_ref().unwrap_or(&now).body;
-    let text = masks::restored(given, known);
+    let current = with_unix_line_ends(committed(socket)?);
+    let notes = check(&current.body, document, given, name).map_err(invalid)?;
+
+    // Replace each masked secret in the text with its value from the base revision.
+    let base = fetch_base(socket, &options.text, &current);
+    let base_text = base.text_or(&current);
+    let text = masks::restored(given, base_text);
     if masks::has_masks(&text) {
-        require_secrets(&now.body)?;
+        require_secrets(&current.body)?;
     }
-    destination::refuse_moved_masks(given, known, &name).map_err(invalid)?;
-    let mut text = cluster::usual_spelling(&text, &name).map_err(invalid)?;
-    let guarded = |present: &DocumentReport, text: String, console: &mut Console<'_>| {
-        let text = with_logins_of(&text, &present.body)
-            .map_err(|error| Failure::new(Exit::No, format!("nothing was changed: {error}")))?;
-        if options.readmit { Ok(text) } else { without_revoked(socket, present, text, console) }
-    };
-    // A text on an earlier base is rejected, or merged with the revocations since then.
-    if base.as_ref().map_or_else(|unknown| *unknown, |base| base.revision) >= now.revision {
-        text = guarded(&now, text, console)?;
+    destination::refuse_moved_masks(given, base_text, name).map_err(invalid)?;
+    let mut text = cluster::usual_spelling(&text, name).map_err(invalid)?;
+
+    // Keep the edit from reverting passwords or restoring revoked credentials. If the text is based
+    // on an older revision, skip this for the moment: `commit` merges the text with the newer
+    // revisions, and protects the credentials afterwards.
+    if base.revision >= current.revision {
+        text = protect_credentials(socket, options, &current, &text, console)?;
     }
-    if text == now.body {
-        let report = unchanged(socket, &now, options.timeout)?;
+
+    if text == current.body {
+        let report = unchanged(socket, &current, options.timeout)?;
+        // The text equals this node's copy of cluster.yaml, so there seems to be nothing to do. But
+        // the cluster may have committed a newer revision than that copy (`is_moved`). In that
+        // case, start over and compare the text with the newer revision.
         if is_moved(&report) {
             return apply_text(socket, options, document, given, name, console);
         }
         return conclude(report, options.format, console);
     }
+
     notes.iter().for_each(|note| console.note(note));
-    unrecognized_renames(&now.body, &text).iter().for_each(|note| console.note(note));
+    unrecognized_renames(&current.body, &text).iter().for_each(|note| console.note(note));
     warn_of_outdated_voters(socket, &text, console)?;
+
+    commit(socket, options, Edit { text, base, current }, name, console)
+}
+
+/// Proposes `edit`. Each time that another edit is committed first, offers to merge the two, and
+/// proposes the merged text.
+fn commit(
+    socket: &ResolvedPath,
+    options: &ApplyOptions,
+    mut edit: Edit,
+    name: &str,
+    console: &mut Console<'_>,
+) -> Outcome {
     let mode = if options.rebase { RebaseMode::Given } else { RebaseMode::Hinted };
     loop {
-        let revision = base.as_ref().map_or_else(|unknown| *unknown, |base| base.revision);
-        let is_known = base.is_ok();
-        let mut refused = None;
-        // With --rebase there is no need to wait for a rejection first.
-        if revision == now.revision || !options.rebase || !is_known {
-            if options.format == Format::Text {
-                console.print(&difference(&now.body, &text, ["committed", &name]))?;
+        // With `--rebase` and an outdated base revision, merge first. Proposing the unmerged text
+        // would be pointless, because it would be rejected.
+        let merges_first = options.rebase
+            && edit.base.document.is_some()
+            && edit.base.revision != edit.current.revision;
+        let rejection = if merges_first {
+            None
+        } else {
+            match propose(socket, options, &edit, name, console)? {
+                ProposalEnd::Finished(exit) => return Ok(exit),
+                ProposalEnd::Outdated(report) => Some(report),
             }
-            let before = base.as_ref().map_or(now.body.as_str(), |base| base.body.as_str());
-            if options.dry_run {
-                run_plan::refuse_impossible(before, &text)?;
-                if let Some(list) = run_plan::shown(before, &text) {
-                    console.note(&list);
-                }
-                return Ok(Exit::Done);
-            }
-            let none = StepCounter::default();
-            let report = run_plan::carry_out(
-                socket,
-                revision,
-                before,
-                &text,
-                options.timeout,
-                none,
-                console,
-            )?;
-            // An earlier attempt with an unknown outcome may have been committed just now. With
-            // --revision, the caller has to learn that this attempt was not the one.
-            let has_base = matches!(options.text, ApplySource::File { made_from: Some(_), .. });
-            if is_moved(&report) && !has_base {
-                let newer = rebase::newer_than(socket, revision)?;
-                if newer.body == text {
-                    let report = unchanged(socket, &newer, options.timeout)?;
-                    return conclude(report, options.format, console);
-                }
-            }
-            refused = Some(report);
-        }
-        let next = match (&base, &refused) {
-            (Err(unknown), Some(report)) if is_moved(report) => {
-                console.note(&format!(
-                    "This node does not have revision {unknown}, so the changes since then cannot \
-                     be shown."
-                ));
-                None
-            }
-            (Ok(base), report) if report.as_ref().is_none_or(is_moved) => {
-                rebase::offer(socket, &Draft { base, text: &text, name: &name }, mode, console)?
-            }
-            (Ok(_) | Err(_), _) => None,
         };
-        let next = match next {
-            Some((theirs, merged)) => Some((theirs.clone(), guarded(&theirs, merged, console)?)),
-            None => None,
+
+        // Show the edits since the base revision, and try to merge the text with them.
+        let merge = offer_merge(socket, &edit.base, &edit.text, name, mode, console)?;
+        let Some((theirs, merged)) = merge else {
+            if let Some(report) = rejection {
+                return conclude(report, options.format, console);
+            }
+            let message = "nothing was changed: make your change in the committed cluster.yaml";
+            return Err(Failure::new(Exit::No, message));
         };
-        match (next, refused) {
-            (Some((theirs, merged)), _) if merged == theirs.body => {
-                return conclude(
-                    unchanged(socket, &theirs, options.timeout)?,
-                    options.format,
-                    console,
-                );
-            }
-            (Some((theirs, merged)), _) => {
-                (base, now, text) = (Ok(theirs.clone()), theirs, merged);
-            }
-            (None, Some(report)) => return conclude(report, options.format, console),
-            (None, None) => {
-                let words = "nothing was changed: make your change in the committed cluster.yaml";
-                return Err(Failure::new(Exit::No, words));
-            }
+
+        let merged = protect_credentials(socket, options, &theirs, &merged, console)?;
+        if merged == theirs.body {
+            let report = unchanged(socket, &theirs, options.timeout)?;
+            return conclude(report, options.format, console);
         }
+
+        edit = Edit { text: merged, base: Base::of(theirs.clone()), current: theirs };
     }
 }
 
-/// The new text of the document, and its name in messages.
-fn wanted(socket: &ResolvedPath, wanted: &ApplySource) -> Result<(String, String), Failure> {
-    match wanted {
+/// Shows `edit`, and proposes it to the cluster unless this is a dry run.
+fn propose(
+    socket: &ResolvedPath,
+    options: &ApplyOptions,
+    edit: &Edit,
+    name: &str,
+    console: &mut Console<'_>,
+) -> Result<ProposalEnd, Failure> {
+    let Edit { text, base, current } = edit;
+    if options.format == Format::Text {
+        console.print(&difference(&current.body, text, ["committed", name]))?;
+    }
+
+    let before = base.text_or(current);
+    if options.dry_run {
+        return show_plan(before, text, console).map(ProposalEnd::Finished);
+    }
+
+    let step_counter = StepCounter::default();
+    let report = run_plan::propose_steps(
+        socket,
+        base.revision,
+        before,
+        text,
+        options.timeout,
+        step_counter,
+        console,
+    )?;
+    if !is_moved(&report) {
+        return conclude(report, options.format, console).map(ProposalEnd::Finished);
+    }
+
+    // The proposal was rejected because another edit was committed first. That edit may be this
+    // command's own earlier attempt, whose confirmation was lost. So report success if it produced
+    // the same text.
+    //
+    // With `--revision`, always report the conflict, because the caller wants to know whether this
+    // particular attempt was committed.
+    let has_explicit_base = matches!(options.text, ApplySource::File { made_from: Some(_), .. });
+    if !has_explicit_base {
+        let newer = rebase::await_newer_revision(socket, base.revision)?;
+        if newer.body == *text {
+            let report = unchanged(socket, &newer, options.timeout)?;
+            return conclude(report, options.format, console).map(ProposalEnd::Finished);
+        }
+    }
+
+    Ok(ProposalEnd::Outdated(report))
+}
+
+/// Keeps an edit from restoring old credentials. Returns `text` with the operators' passwords
+/// replaced by those in `present`, the currently committed revision. Also removes revoked
+/// credentials from the text, unless `--readmit` is given.
+fn protect_credentials(
+    socket: &ResolvedPath,
+    options: &ApplyOptions,
+    present: &DocumentReport,
+    text: &str,
+    console: &mut Console<'_>,
+) -> Result<String, Failure> {
+    let text = with_logins_of(text, &present.body)
+        .map_err(|error| Failure::new(Exit::No, format!("nothing was changed: {error}")))?;
+    if options.readmit { Ok(text) } else { without_revoked(socket, present, text, console) }
+}
+
+/// Offers to merge `text` with the edits that were committed since `base`. Returns the latest
+/// committed revision and the merged text, or `None` if no merge takes place.
+fn offer_merge(
+    socket: &ResolvedPath,
+    base: &Base,
+    text: &str,
+    name: &str,
+    mode: RebaseMode,
+    console: &mut Console<'_>,
+) -> Result<Option<(DocumentReport, String)>, Failure> {
+    let Some(document) = &base.document else {
+        let unknown = base.revision;
+        console.note(&format!(
+            "This node does not have revision {unknown}, so the changes since then cannot \
+             be shown."
+        ));
+        return Ok(None);
+    };
+
+    rebase::offer(socket, &Draft { base: document, text, name }, mode, console)
+}
+
+/// Finishes a dry run by printing the steps needed to change cluster.yaml from `before` to `text`.
+/// Fails if that change is impossible.
+fn show_plan(before: &str, text: &str, console: &mut Console<'_>) -> Outcome {
+    run_plan::refuse_impossible(before, text)?;
+    if let Some(list) = run_plan::shown(before, text) {
+        console.note(&list);
+    }
+    Ok(Exit::Done)
+}
+
+/// Returns the text of the new cluster.yaml, and the name that identifies the text in messages.
+fn read_source(socket: &ResolvedPath, source: &ApplySource) -> Result<(String, String), Failure> {
+    match source {
         ApplySource::File { path, .. } => Ok((input::read(path)?, input::name_of(path))),
         ApplySource::Revision(number) => {
             let name = format!("revision {number}");
@@ -255,16 +377,16 @@ fn wanted(socket: &ResolvedPath, wanted: &ApplySource) -> Result<(String, String
     }
 }
 
-/// The document on which it is based; only its revision, if this node does not have it.
-fn base(
-    socket: &ResolvedPath,
-    wanted: &ApplySource,
-    now: &DocumentReport,
-) -> Result<DocumentReport, u64> {
-    match wanted {
-        ApplySource::File { made_from: Some(number), .. } if *number != now.revision => {
-            client::revision(socket, *number).map(comparable).map_err(|_| *number)
+/// Returns the revision of cluster.yaml on which the edit is based: revision N for `quorate apply
+/// FILE --revision N`, and `current` in all other cases.
+fn fetch_base(socket: &ResolvedPath, source: &ApplySource, current: &DocumentReport) -> Base {
+    match source {
+        ApplySource::File { made_from: Some(number), .. } if *number != current.revision => {
+            match client::revision(socket, *number) {
+                Ok(document) => Base::of(with_unix_line_ends(document)),
+                Err(_) => Base { revision: *number, document: None },
+            }
         }
-        ApplySource::File { .. } | ApplySource::Revision(_) => Ok(now.clone()),
+        ApplySource::File { .. } | ApplySource::Revision(_) => Base::of(current.clone()),
     }
 }

@@ -1,4 +1,4 @@
-//! `quorate config`: checks settings files, and shows timing and paths.
+//! `quorate config`: validates configuration files, and shows the timing and the paths in use.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,7 +19,7 @@ use crate::args::Args;
 use crate::command::CommandGroup::Configure;
 use crate::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
 use crate::edit::propose;
-use crate::input::{name_of, read, unfit};
+use crate::input::{config_failure, name_of, read};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::timing::{self, Budget, Preset};
 
@@ -48,25 +48,31 @@ fn parse_check(args: &mut Args) -> Parsed {
     })
 }
 
-/// `quorate config check FILE`: the content decides which kind of file it is.
+/// Runs `quorate config check FILE`. The kind of file is detected from its content.
 fn check_file(file: &Path, console: &mut Console<'_>) -> Outcome {
     let text = read(file)?;
     if service::is_service_file(&text) {
         let name = name_of(file);
-        service::parse("service", &text, &name).map_err(unfit)?;
+        service::parse("service", &text, &name).map_err(config_failure)?;
         let note = "a service file; `quorate service test NAME` tries it on this machine";
         console.print(&format!("{name}: valid\n  {note}\n"))?;
         return Ok(Exit::Done);
     }
-    refuse_fragment(&text, &name_of(file)).map_err(unfit)?;
-    let kind = kind_of(&text, &name_of(file)).map_err(unfit)?;
-    check(file, ["", &text], kind, console)
+
+    refuse_fragment(&text, &name_of(file)).map_err(config_failure)?;
+    let kind = kind_of(&text, &name_of(file)).map_err(config_failure)?;
+    check(file, "", &text, kind, console)
 }
 
-/// A time zone that the text `before` names is accepted, even if this machine lacks it.
+/// Validates `text`, which is the content of `file`, and prints the result with any notes.
+///
+/// `before` is the text that is currently in use, or empty if there is none. It is an error if
+/// `text` introduces a time zone that this machine does not know. Zones that `before` already names
+/// are accepted.
 fn check(
     file: &Path,
-    [before, text]: [&str; 2],
+    before: &str,
+    text: &str,
     kind: FileKind,
     console: &mut Console<'_>,
 ) -> Outcome {
@@ -80,7 +86,8 @@ fn check(
             Ok(propose::notes(&document))
         }),
     };
-    let notes = notes.map_err(unfit)?;
+    let notes = notes.map_err(config_failure)?;
+
     console.print(&format!("{name}: valid\n"))?;
     for note in notes {
         console.print(&format!("  {note}\n"))?;
@@ -88,7 +95,8 @@ fn check(
     Ok(Exit::Done)
 }
 
-/// Programs that a daemon on this machine would refuse to run.
+/// Returns a warning for each program in node.yaml that a daemon on this machine would refuse to
+/// run.
 fn refused_programs(node: &NodeSettings) -> Vec<String> {
     let refused = |(key, program): (String, &str)| {
         let why = trusted_path::check(Path::new(program)).err()?;
@@ -97,13 +105,15 @@ fn refused_programs(node: &NodeSettings) -> Vec<String> {
     node.programs().filter_map(refused).collect()
 }
 
-/// Notes on the hardware watchdog of this machine. The daemon may run on another one.
+/// Returns notes about the hardware watchdog that node.yaml configures. The device is examined on
+/// this machine, even if that node.yaml is meant for another one.
 fn watchdog_notes(node: &NodeSettings) -> Vec<String> {
     let Some(path) = &node.watchdog else { return Vec::new() };
     let facts = match watchdog_device::read_attributes(path) {
         Ok(facts) => facts,
         Err(why) => return vec![format!("warning: {} cannot be armed: {why}", path.display())],
     };
+
     let mut notes = vec![match facts.timeout {
         Some(timeout) => {
             format!("watchdog: resets the machine {} s after the last ping", timeout.as_secs())
@@ -111,20 +121,22 @@ fn watchdog_notes(node: &NodeSettings) -> Vec<String> {
         None => "warning: the timeout of the watchdog is unknown; 60 s are assumed".to_owned(),
     }];
     if facts.is_for_good {
-        let words = "warning: the watchdog cannot be disarmed (nowayout): this machine is reset \
+        let warning = "warning: the watchdog cannot be disarmed (nowayout): this machine is reset \
                      soon after the daemon ends for any reason";
-        notes.push(words.to_owned());
+        notes.push(warning.to_owned());
     }
     notes
 }
 
-/// Whether this node's hardware watchdog is fast enough for the leases of its cluster.
+/// Returns a note on whether this node's hardware watchdog is fast enough for the cluster's lease
+/// duration. Returns `None` if there is no watchdog, or if a file or the device cannot be read.
 fn watchdog_fit(config: &Path, document: &Path) -> Option<String> {
     let config_text = read(config).ok()?;
     let document_text = read(document).ok()?;
     let path = node::parse(&config_text, "node.yaml").ok()?.watchdog?;
     let timing = cluster::parse(&document_text, "cluster.yaml").ok()?.timing;
     let timeout = watchdog_device::read_attributes(&path).ok()?.timeout?;
+
     let seconds = timeout.as_secs();
     let reach = timing.reset_reach().as_millis();
     Some(match quorate_system::watchdog_device::fits(timeout, timing.reset_reach()) {
@@ -138,51 +150,52 @@ fn watchdog_fit(config: &Path, document: &Path) -> Option<String> {
     })
 }
 
-/// `quorate config check`: this node's node.yaml, and its cluster.yaml if it has one.
+/// Runs `quorate config check` without a file. Validates this node's node.yaml, and its
+/// cluster.yaml if there is one.
 fn check_own(paths: &Paths, console: &mut Console<'_>) -> Outcome {
     let config = &paths.config.path;
     let own = read(config)?;
-    check(config, ["", &own], FileKind::Node, console)?;
+    check(config, "", &own, FileKind::Node, console)?;
+
     let document = paths.state_dir.path.join("cluster.yaml");
-    match fs::exists(&document) {
-        Ok(false) => {
-            console.note(&format!("{}: does not exist, so it is not checked", document.display()));
-            Ok(Exit::Done)
-        }
-        Ok(true) | Err(_) => {
-            let body = read(&document)?;
-            let outcome = check(&document, [&body, &body], FileKind::Cluster, console)?;
-            let node = node::parse(&own, &name_of(config)).map_err(unfit)?.located_at(config);
-            for missing in
-                super::daemon_extensions().iter().flat_map(|it| (it.inspect)(&node, &body))
-            {
-                console.print(&format!("  warning: {missing}\n"))?;
-            }
-            if let Some(note) = watchdog_fit(&paths.config.path, &document) {
-                console.print(&format!("  {note}\n"))?;
-            }
-            Ok(outcome)
-        }
+    // Skip the file only if it certainly does not exist. If `exists` fails, `read` below reports
+    // the error.
+    if matches!(fs::exists(&document), Ok(false)) {
+        console.note(&format!("{}: does not exist, so it is not checked", document.display()));
+        return Ok(Exit::Done);
     }
+    let body = read(&document)?;
+    let outcome = check(&document, &body, &body, FileKind::Cluster, console)?;
+
+    // Print a warning for each thing that cluster.yaml needs, but that is missing on this machine.
+    let node = node::parse(&own, &name_of(config)).map_err(config_failure)?.located_at(config);
+    for missing in super::daemon_extensions().iter().flat_map(|it| (it.inspect)(&node, &body)) {
+        console.print(&format!("  warning: {missing}\n"))?;
+    }
+
+    if let Some(note) = watchdog_fit(&paths.config.path, &document) {
+        console.print(&format!("  {note}\n"))?;
+    }
+    Ok(outcome)
 }
 
-/// `quorate config timing PRESET --json`, and of a file.
+/// The output of `quorate config timing --json` for one preset or file.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ArithmeticReport {
     /// Always [`SCHEMA`].
     schema: u32,
-    /// What it results in.
+    /// The limits that follow from the timing settings.
     timing: Budget,
 }
 
-/// `quorate config timing --json`.
+/// The output of `quorate config timing --json` without a preset or file.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PresetsReport {
     /// Always [`SCHEMA`].
     schema: u32,
-    /// What each preset results in, by name.
+    /// For each preset name, the durations that result from that preset, such as the failover time.
     presets: BTreeMap<&'static str, Budget>,
 }
 
@@ -212,7 +225,7 @@ fn parse_timing(args: &mut Args) -> Parsed {
 /// The timing to show.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TimingSource {
-    /// All presets, side by side.
+    /// All timing presets, shown side by side.
     Presets,
     Preset(Preset),
     /// The timing of a cluster.yaml.
@@ -220,6 +233,7 @@ pub enum TimingSource {
 }
 
 impl TimingSource {
+    /// Parses the operand. A word that is not the name of a preset is taken as a file name.
     pub fn parse(args: &mut Args) -> Self {
         let Some(word) = args.operands.pop() else { return Self::Presets };
         let is_named =
@@ -237,13 +251,15 @@ fn timing(source: &TimingSource, format: Format, console: &mut Console<'_>) -> O
         TimingSource::Preset(preset) => {
             let mut presets = timing::presets().into_iter();
             let found = presets.find(|(name, _)| *name == preset.name());
-            found.expect("every preset has a timing").1
+            let (_, preset_timing) = found.expect("every preset has a timing");
+            preset_timing
         }
         TimingSource::File(file) => {
             let config = cluster::parse(&read(file)?, &name_of(file));
             config.map_err(|problem| Failure::new(Exit::Config, problem.to_string()))?.timing
         }
     };
+
     let budget = Budget::of(&timing);
     match format {
         Format::Json => console.print_json(&ArithmeticReport { schema: SCHEMA, timing: budget })?,
@@ -263,6 +279,7 @@ fn all_presets(format: Format, console: &mut Console<'_>) -> Outcome {
         console.print_json(&PresetsReport { schema: SCHEMA, presets })?;
         return Ok(Exit::Done);
     }
+
     let head = ["", "lan", "default", "wan", "auto"].map(str::to_owned);
     for [name, lan, default, wan, auto] in [head].into_iter().chain(timing::table()) {
         console.print(&format!("{name:<28}{lan:>10}{default:>10}{wan:>10}{auto:>10}\n"))?;
@@ -271,13 +288,13 @@ fn all_presets(format: Format, console: &mut Console<'_>) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// `quorate config origin --json`.
+/// The output of `quorate config origin --json`.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OriginReport<'a> {
     /// Always [`SCHEMA`].
     schema: u32,
-    /// node.yaml.
+    /// The location of node.yaml.
     config: PlaceReport<'a>,
     /// The state directory.
     state_dir: PlaceReport<'a>,
@@ -285,13 +302,13 @@ pub struct OriginReport<'a> {
     socket: PlaceReport<'a>,
 }
 
-/// A path.
+/// A path that quorate uses, and where it was configured.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct PlaceReport<'a> {
     /// The path.
     path: String,
-    /// Its origin: a flag, an environment variable, or the default.
+    /// Where the path comes from: a flag, an environment variable, or the default.
     from: &'a str,
 }
 
@@ -319,6 +336,7 @@ fn origin(args: &mut Args) -> Parsed {
             })?;
             return Ok(Exit::Done);
         }
+
         let rows =
             [("config", &paths.config), ("state-dir", &paths.state_dir), ("socket", &paths.socket)];
         let width = rows.iter().map(|(_, place)| place.path.as_os_str().len()).max().unwrap_or(0);

@@ -1,6 +1,8 @@
-//! `show` and `history --documents`: the documents that a node has stored, with author,
-//! time and changes. They come from the daemon, or from its files if it is not running. Missing
-//! documents are reported.
+//! `quorate show` and `quorate history --documents` print the revisions of cluster.yaml that a node
+//! has stored, with their author, time and changes.
+//!
+//! The history comes from the daemon, or from the state directory if the daemon is not running.
+//! Gaps in the history are reported.
 
 use std::path::Path;
 
@@ -22,11 +24,11 @@ use crate::terminal::diff::difference;
 use crate::terminal::style::{Style, Tone};
 use crate::terminal::width;
 
-/// Smallest width of the author column.
+/// The minimum width of the author column.
 const AUTHOR_WIDTH: usize = 20;
-/// Largest width of the author column: `quorate: NAME ACTION` of a usual length fits.
+/// The maximum width of the author column. An author such as `quorate: NAME ACTION` usually fits.
 const AUTHOR_WIDTH_MAX: usize = 44;
-/// Largest width of the change column.
+/// The maximum width of the change column.
 const CHANGE_WIDTH: usize = 100;
 
 pub(super) const SHOW: CommandSpec = CommandSpec {
@@ -48,12 +50,14 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 fn show(args: &mut Args) -> Parsed {
     let revision = args.revision()?;
     let format = args.format();
+
     action(move |paths, console| {
         let mut report = match revision {
             Some(revision) => client::revision(&paths.socket, revision)?,
             None => committed(&paths.socket)?,
         };
         report.body = masks::masked(&report.body);
+
         match format {
             Format::Json => console.print_json(&report)?,
             Format::Text => console.print(&report.body)?,
@@ -65,11 +69,13 @@ fn show(args: &mut Args) -> Parsed {
 /// How much `history --documents` prints of each change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
+    /// One table row for each revision.
     Summary,
+    /// The full diff of each revision.
     Patch,
 }
 
-/// Prints the newest `count` documents.
+/// Prints the newest `count` revisions of cluster.yaml.
 pub(super) fn history(
     paths: &Paths,
     count: usize,
@@ -77,11 +83,12 @@ pub(super) fn history(
     format: Format,
     console: &mut Console<'_>,
 ) -> Outcome {
-    let archive = find(paths, console)?;
+    let archive = load_archive(paths, console)?;
     let all = &archive.documents;
     let newest = all.len().saturating_sub(count)..all.len();
     let with_patch = detail == Detail::Patch;
     let rows: Vec<_> = newest.map(|at| row(all, at, with_patch)).collect();
+
     match format {
         Format::Json => rows.iter().try_for_each(|row| console.print_json(row))?,
         Format::Text if with_patch => {
@@ -89,12 +96,13 @@ pub(super) fn history(
         }
         Format::Text => console.print(&table(&rows, console.style))?,
     }
+
     note_gaps(&archive, console);
     Ok(Exit::Done)
 }
 
-/// The documents from the daemon or, if it is not running, from its files.
-fn find(paths: &Paths, console: &mut Console<'_>) -> Result<Archive, Failure> {
+/// Loads the stored revisions from the daemon or, if it is not running, from the state directory.
+fn load_archive(paths: &Paths, console: &mut Console<'_>) -> Result<Archive, Failure> {
     let place = &paths.state_dir.path;
     daemon_or_files(paths, client::archive(&paths.socket), place, console, |mut failure| {
         match Archive::read(place) {
@@ -109,8 +117,11 @@ fn find(paths: &Paths, console: &mut Console<'_>) -> Result<Archive, Failure> {
     })
 }
 
-/// The daemon's answer. If the daemon does not answer, `read` gets the error and reads its files at
-/// `place`, unless they are on another machine.
+/// Returns the daemon's `answer`. If a local daemon is not running or has timed out, calls `read`
+/// to get the data from the daemon's files instead.
+///
+/// `read` receives the connection error, and may return it if the files are unusable too. `place`
+/// is the location of the files, which is shown to the user.
 pub(super) fn daemon_or_files<T>(
     paths: &Paths,
     answer: Result<T, ClientError>,
@@ -122,27 +133,32 @@ pub(super) fn daemon_or_files<T>(
         Err(error @ (ClientError::NotRunning(_) | ClientError::TimedOut(_)))
             if paths.socket.remote.is_none() =>
         {
-            let kept = read(error.into())?;
+            let stored = read(error.into())?;
             console.note(&format!("the daemon does not answer: read from {}", place.display()));
-            Ok(kept)
+            Ok(stored)
         }
         answer => answer.map_err(Failure::from),
     }
 }
 
-/// A document, compared with the previous one.
+/// Builds the report for the revision `all[at]`. The report describes the changes only if the
+/// directly preceding revision is stored too.
 fn row(all: &[DocumentReport], at: usize, with_patch: bool) -> RevisionReport {
     let document = &all[at];
-    let before = at.checked_sub(1).map(|at| &all[at]);
-    let before = before.filter(|before| before.revision + 1 == document.revision);
-    let patch = before.map(|before| {
-        let names = [before, document].map(|one| format!("revision {}", one.revision));
-        difference(&before.body, &document.body, [&names[0], &names[1]])
+    let previous = at.checked_sub(1).map(|at| &all[at]);
+    let previous = previous.filter(|previous| previous.revision + 1 == document.revision);
+
+    let patch = previous.map(|previous| {
+        let names = [previous, document].map(|report| format!("revision {}", report.revision));
+        difference(&previous.body, &document.body, [&names[0], &names[1]])
     });
-    let lines = |sign: char| {
+
+    // Count the added or removed lines, skipping the two header lines of the diff.
+    let count_lines = |sign: char| {
         let body = patch.as_ref().map(|patch| patch.lines().skip(2));
         body.map(|body| body.filter(|line| line.starts_with(sign)).count())
     };
+
     RevisionReport {
         schema: SCHEMA,
         revision: document.revision,
@@ -150,61 +166,73 @@ fn row(all: &[DocumentReport], at: usize, with_patch: bool) -> RevisionReport {
         hash: document.hash.clone(),
         author: document.author.clone(),
         time: document.time.clone(),
-        added: lines('+'),
-        removed: lines('-'),
+        added: count_lines('+'),
+        removed: count_lines('-'),
         change: patch.as_deref().and_then(summary_line),
         patch: if with_patch { patch } else { None },
     }
 }
 
-/// Summary of a change: the first line that was added, otherwise the first one removed. A comment
-/// is used only if there is nothing else.
+/// Summarizes a diff by its first added line or, if there is none, by its first removed line.
+/// Comments and blank lines are used only if nothing else has changed.
 fn summary_line(patch: &str) -> Option<String> {
     let lines = || patch.lines().skip(2).filter(|line| line.starts_with(['+', '-']));
-    let is_remark = |line: &&str| matches!(line[1..].trim_start().chars().next(), None | Some('#'));
-    let of_sign = |sign: char, remarks: bool| {
-        lines().find(|line| line.starts_with(sign) && is_remark(line) == remarks)
+    // The first character of each diff line is `+` or `-`, so skip it.
+    let is_comment_or_blank =
+        |line: &&str| matches!(line[1..].trim_start().chars().next(), None | Some('#'));
+    let first_line = |sign: char, wants_comment: bool| {
+        lines().find(|line| line.starts_with(sign) && is_comment_or_blank(line) == wants_comment)
     };
-    let found = of_sign('+', false).or_else(|| of_sign('-', false));
-    let found = found.or_else(|| of_sign('+', true)).or_else(|| of_sign('-', true))?;
-    let sign = if found.starts_with('-') { "without " } else { "" };
-    let plain = |letter: char| if letter.is_control() { '?' } else { letter };
-    Some(format!("{sign}{}", found[1..].trim()).chars().map(plain).collect())
+
+    let chosen = first_line('+', false)
+        .or_else(|| first_line('-', false))
+        .or_else(|| first_line('+', true))
+        .or_else(|| first_line('-', true))?;
+
+    let prefix = if chosen.starts_with('-') { "without " } else { "" };
+    let printable = |letter: char| if letter.is_control() { '?' } else { letter };
+    Some(format!("{prefix}{}", chosen[1..].trim()).chars().map(printable).collect())
 }
 
-/// The documents as a table.
+/// Renders the revisions as a table.
 fn table(rows: &[RevisionReport], style: Style) -> String {
     let names = rows.iter().filter_map(|row| row.author.as_deref());
     let widest = names.map(width::width).max().unwrap_or_default();
     let width = widest.clamp(AUTHOR_WIDTH, AUTHOR_WIDTH_MAX);
+
     let head = line(style, width, ["REVISION", "WHEN (UTC)", "WHO", "LINES", "CHANGE"]);
     let lines = rows.iter().map(|row| {
         let counts = match (row.added, row.removed) {
             (Some(added), Some(removed)) => format!("+{added} -{removed}"),
             _ => "-".to_owned(),
         };
-        let change = row.change.as_deref().unwrap_or(match row.added {
-            Some(_) => "no change",
-            None => "(the previous revision is not stored here)",
-        });
-        let change = if row.revision == 1 { "the first revision" } else { change };
+        let change = match (row.change.as_deref(), row.added) {
+            _ if row.revision == 1 => "the first revision",
+            (Some(change), _) => change,
+            (None, Some(_)) => "no change",
+            // `row.added` is `None` if the previous revision was not available for a diff.
+            (None, None) => "(the previous revision is not stored here)",
+        };
+
         let who = row.author.as_deref().unwrap_or("-");
         let revision = row.revision.to_string();
         let when = when(row);
         let change = style.cut(change, CHANGE_WIDTH);
         line(style, width, [&revision, &when, who, &counts, change.trim_end()])
     });
+
     let head = style.paint(Tone::Quiet, &head);
-    core::iter::once(head).chain(lines).fold(String::new(), |text, line| text + &line + "\n")
+    core::iter::once(head).chain(lines).map(|line| line + "\n").collect()
 }
 
+/// Formats one line of the table. `width` is the width of the author column.
 fn line(style: Style, width: usize, cells: [&str; 5]) -> String {
     let [revision, when, who, counts, change] = cells;
     let who = style.fit(who, width);
     format!("{revision:>8}  {when:<19}  {who}  {counts:<8}  {change}")
 }
 
-/// A document with all its changes.
+/// Renders one revision as a heading followed by its diff.
 fn page(row: &RevisionReport, style: Style) -> String {
     let who = row.author.as_deref().unwrap_or("unknown author");
     let head = format!("revision {} by {who}, {}\n", row.revision, when(row));
@@ -212,12 +240,13 @@ fn page(row: &RevisionReport, style: Style) -> String {
     format!("{}{patch}\n", style.paint(Tone::Strong, &head))
 }
 
+/// Formats the time of a revision as `YYYY-MM-DD HH:MM:SS`, which is 19 characters long.
 fn when(row: &RevisionReport) -> String {
     let time = row.time.as_deref().unwrap_or("-");
     time.chars().take(19).collect::<String>().replace('T', " ")
 }
 
-/// Reports the documents that this node does not have.
+/// Prints a note about each range of revisions that this node lacks, and about damaged revisions.
 fn note_gaps(archive: &Archive, console: &mut Console<'_>) {
     if let Some(first) = archive.documents.first().filter(|first| first.revision > 1) {
         console.note(&format!(
@@ -225,12 +254,15 @@ fn note_gaps(archive: &Archive, console: &mut Console<'_>) {
             first.revision
         ));
     }
+
     for pair in archive.documents.windows(2) {
-        let [from, to] = [pair[0].revision + 1, pair[1].revision - 1];
+        let from = pair[0].revision + 1;
+        let to = pair[1].revision - 1;
         if from <= to {
             console.note(&format!("this node did not see revisions {from} to {to}"));
         }
     }
+
     if archive.unreadable > 0 {
         console.note(&format!("{} damaged revisions were skipped", archive.unreadable));
     }

@@ -1,6 +1,9 @@
-//! `quorate edit`: opens the committed cluster.yaml in the user's editor, again with the error
-//! above its line until it is valid, and then proposes it. A text that the user has typed is never
-//! lost.
+//! `quorate edit` opens the committed cluster.yaml in the user's editor, and proposes the result to
+//! the cluster.
+//!
+//! If the edited text is invalid, the editor is opened again with the error message inserted above
+//! the offending line. The user's text is never lost: if the command fails, the temporary file is
+//! kept.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, IsTerminal, Write};
@@ -21,8 +24,8 @@ use crate::client::committed;
 use crate::command::CommandGroup::Control;
 use crate::command::{CommandSpec, EDITING, Parsed, REBASE, WAIT, action, spec};
 use crate::edit::propose::{
-    DECIDED_WITHIN, check, comparable, conclude, is_moved, require_secrets, unchanged,
-    warn_of_outdated_voters,
+    DECIDED_WITHIN, check, conclude, is_moved, require_secrets, unchanged, warn_of_outdated_voters,
+    with_unix_line_ends,
 };
 use crate::edit::readmission::refuse_revoked;
 use crate::edit::rebase::{self, Draft, RebaseMode};
@@ -31,9 +34,10 @@ use crate::input::{self, invalid};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
 
-/// Start of the lines with an error message, which are removed from the text.
+/// The prefix of the error lines that are inserted into the edited file. These lines are removed
+/// again before the text is parsed.
 const MARK: &str = "#! ";
-/// Name of the text in messages.
+/// The name of the temporary file, which is also used in error messages.
 const NAME: &str = "cluster.yaml";
 
 /// The temporary file that is being edited.
@@ -42,8 +46,9 @@ struct EditBuffer {
 }
 
 impl EditBuffer {
-    /// Creates the file in a directory that only this user can read.
-    fn set(text: &str) -> io::Result<Self> {
+    /// Creates the file with the contents `text`, in a new directory that only this user can
+    /// access.
+    fn create(text: &str) -> io::Result<Self> {
         let mut number = 0;
         let directory = loop {
             let name = format!("quorate-edit-{}-{number}", std::process::id());
@@ -54,6 +59,7 @@ impl EditBuffer {
                 Err(error) => return Err(error),
             }
         };
+
         let buffer = Self { directory };
         let mut file =
             OpenOptions::new().write(true).create_new(true).mode(0o600).open(buffer.file())?;
@@ -65,13 +71,15 @@ impl EditBuffer {
         self.directory.join(NAME)
     }
 
-    fn clear(&self) {
-        // What is left there is the user's own text, in the user's own directory.
+    /// Deletes the file and its directory.
+    fn remove(&self) {
+        // The error is ignored. If the removal fails, the user's own text merely stays behind in a
+        // private directory, which is harmless.
         let _ = fs::remove_dir_all(&self.directory);
     }
 
-    /// Adds to an error where the text is kept.
-    fn kept(&self, failure: Failure) -> Failure {
+    /// Appends the path of the file to the error message, so that the user can recover the text.
+    fn mention_in(&self, failure: Failure) -> Failure {
         let kept = format!("your text is kept in {}", self.file().display());
         Failure::new(failure.exit, format!("{}\n{kept}", failure.message))
     }
@@ -94,39 +102,46 @@ pub(super) const EDIT: CommandSpec = CommandSpec {
 fn edit(args: &mut Args) -> Parsed {
     let timeout = args.duration("wait", DECIDED_WITHIN)?;
     let rebase = args.has("rebase");
+
     action(move |paths, console| {
-        let before = comparable(committed(&paths.socket)?);
+        let before = with_unix_line_ends(committed(&paths.socket)?);
         require_secrets(&before.body)?;
-        let buffer = EditBuffer::set(&masks::masked(&before.body))?;
+
+        let buffer = EditBuffer::create(&masks::masked(&before.body))?;
         let text = match edited_text(&buffer, &before.body, console) {
             Ok(text) => text,
-            Err(failure) => return Err(buffer.kept(failure)),
+            Err(failure) => return Err(buffer.mention_in(failure)),
         };
+
         if text == before.body {
-            buffer.clear();
+            buffer.remove();
             let report = unchanged(&paths.socket, &before, timeout)?;
             if is_moved(&report) {
-                // The user has asked for nothing, so another edit is no conflict.
+                // The user has changed nothing, and someone else has committed an edit in the
+                // meantime. There is nothing to conflict with, so only print a note.
                 console.note(&report.message);
                 return Ok(Exit::Done);
             }
             return conclude(report, Format::Text, console);
         }
+
         let mode = if rebase { RebaseMode::Given } else { RebaseMode::Asked };
-        let outcome = carry_out(&paths.socket, before, text, timeout, mode, console);
+        let outcome = propose_edit(&paths.socket, before, text, timeout, mode, console);
         match outcome {
             Ok(exit) => {
-                buffer.clear();
+                buffer.remove();
                 Ok(exit)
             }
-            Err(failure) => Err(buffer.kept(failure)),
+            Err(failure) => Err(buffer.mention_in(failure)),
         }
     })
 }
 
-/// Proposes `text` in place of `before`, merged with what others changed meanwhile if the user
-/// wants that.
-fn carry_out(
+/// Proposes `text` as the new cluster.yaml. `before` is the revision that the user edited.
+///
+/// If someone else's edit is committed first, the two edits can be merged and proposed again.
+/// `mode` decides whether the user must confirm the merge.
+fn propose_edit(
     socket: &ResolvedPath,
     mut before: DocumentReport,
     mut text: String,
@@ -136,96 +151,127 @@ fn carry_out(
 ) -> Outcome {
     unrecognized_renames(&before.body, &text).iter().for_each(|note| console.note(note));
     warn_of_outdated_voters(socket, &text, console)?;
+
     loop {
         refuse_revoked(socket, &before, &text)?;
         let names = [format!("revision {}", before.revision), "yours".to_owned()];
         console.print(&difference(&before.body, &text, [&names[0], &names[1]]))?;
-        let none = StepCounter::default();
-        let report = run_plan::carry_out(
+
+        let step_counter = StepCounter::default();
+        let report = run_plan::propose_steps(
             socket,
             before.revision,
             &before.body,
             &text,
             timeout,
-            none,
+            step_counter,
             console,
         )?;
         if !is_moved(&report) {
             return conclude(report, Format::Text, console);
         }
+
+        // Another edit was committed first. Offer to merge the user's text with it.
         let draft = Draft { base: &before, text: &text, name: "yours" };
         match rebase::offer(socket, &draft, mode, console)? {
             Some((theirs, merged)) if merged == theirs.body => {
                 return conclude(unchanged(socket, &theirs, timeout)?, Format::Text, console);
             }
-            Some(next) => (before, text) = next,
+            Some((theirs, merged)) => {
+                before = theirs;
+                text = merged;
+            }
             None => return conclude(report, Format::Text, console),
         }
     }
 }
 
-/// Opens the editor until the text is valid.
+/// Opens the editor repeatedly until the text is valid, and returns that text with the masked
+/// secrets restored. `before` is the committed cluster.yaml.
 fn edited_text(
     buffer: &EditBuffer,
     before: &str,
     console: &mut Console<'_>,
 ) -> Result<String, Failure> {
-    let stored = |text: &str| {
-        destination::refuse_moved_masks(text, before, NAME)?;
-        cluster::usual_spelling(&masks::restored(text, before), NAME)
-    };
-    let mut last = masks::masked(before);
+    let mut previous_text = masks::masked(before);
     loop {
         open_editor(&buffer.file())?;
         let shown = input::read(&buffer.file())?;
         let text = unmarked(&shown);
-        let checked =
-            ClusterDocument::parse(&text, NAME).and_then(|it| check(before, &it, &text, NAME));
-        let problem = match checked.and_then(|notes| Ok((notes, stored(&text)?))) {
-            Ok((notes, text)) => {
+
+        let problem = match validate(before, &text) {
+            Ok(ValidText { stored_form, notes }) => {
                 notes.iter().for_each(|note| console.note(note));
-                return Ok(text);
+                return Ok(stored_form);
             }
             Err(problem) => problem,
         };
-        // A user who leaves the editor without a change after an error gives up.
-        if text == last || !io::stdin().is_terminal() {
+
+        // Give up if the user has left the invalid text unchanged. Also give up if there is no
+        // terminal for another attempt.
+        if text == previous_text || !io::stdin().is_terminal() {
             return Err(invalid(problem));
         }
+
         fs::write(buffer.file(), marked(&text, &problem))?;
-        last = text;
+        previous_text = text;
     }
 }
 
-/// `text` with the error message above its line.
+/// An edited cluster.yaml that has passed validation.
+struct ValidText {
+    /// The text as it will be stored: masked secrets are restored, and every value has its
+    /// canonical spelling.
+    stored_form: String,
+    /// The warnings for the user.
+    notes: Vec<String>,
+}
+
+/// Validates the edited `text`. Secrets are masked in that text, so they are restored from
+/// `before`, the committed cluster.yaml.
+fn validate(before: &str, text: &str) -> Result<ValidText, ConfigError> {
+    let document = ClusterDocument::parse(text, NAME)?;
+    let notes = check(before, &document, text, NAME)?;
+
+    destination::refuse_moved_masks(text, before, NAME)?;
+    let stored_form = cluster::usual_spelling(&masks::restored(text, before), NAME)?;
+    Ok(ValidText { stored_form, notes })
+}
+
+/// Returns `text` with the error message inserted above the line that it refers to.
 fn marked(text: &str, problem: &ConfigError) -> String {
     let at = problem.line.unwrap_or(1).saturating_sub(1);
-    let words = problem.to_string();
-    let note: String = words.lines().map(|line| format!("{MARK}{}\n", line.trim())).collect();
+    let message = problem.to_string();
+    let note: String = message.lines().map(|line| format!("{MARK}{}\n", line.trim())).collect();
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let (above, below) = lines.split_at(at.min(lines.len()));
     [above.concat(), note, below.concat()].concat()
 }
 
+/// Returns `text` without the error lines that `marked` inserted.
 fn unmarked(text: &str) -> String {
     text.split_inclusive('\n').filter(|line| !line.starts_with(MARK)).collect()
 }
 
-/// Opens the user's editor as other programs do: `VISUAL` or `EDITOR`, run by the shell.
+/// Opens `file` in the user's editor. As in other programs, the command comes from `VISUAL` or
+/// `EDITOR`, and is run by the shell.
 #[expect(clippy::disallowed_methods, reason = "the person's editor is started here only")]
 fn open_editor(file: &Path) -> Result<(), Failure> {
     let named = ["VISUAL", "EDITOR"].into_iter().filter_map(|name| std::env::var(name).ok());
-    let editor = named.into_iter().find(|words| !words.trim().is_empty());
+    let editor = named.into_iter().find(|command| !command.trim().is_empty());
     let editor = editor.unwrap_or_else(|| "vi".to_owned());
+
     let status = Command::new("/bin/sh")
         .args(["-c", &format!("{editor} \"$1\""), "quorate"])
         .arg(file)
         .status();
     let status = match status {
         Ok(status) if status.success() => return Ok(()),
-        // The shell's code for a command that it does not find.
+        // The editor ran, but failed. (Exit code 127 would mean that the shell did not find the
+        // editor.)
         Ok(status) if status.code() != Some(127) => status,
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
+        // Either the editor or the shell itself was not found.
         Ok(_) | Err(_) => {
             let message = format!(
                 "there is no editor `{editor}` here, or no /bin/sh to run it: name one in $EDITOR, \
@@ -234,6 +280,7 @@ fn open_editor(file: &Path) -> Result<(), Failure> {
             return Err(Failure::new(Exit::No, message));
         }
     };
+
     let message = format!("the editor `{editor}` failed with {status}; nothing was changed");
     Err(Failure::new(Exit::No, message))
 }

@@ -1,5 +1,5 @@
-//! `quorate events`: prints the recent events and follows new ones, across restarts of the daemon.
-//! Each event is printed once.
+//! `quorate events` prints the daemon's recent events, and can follow new ones. If the daemon
+//! restarts, the command reconnects. No event is printed twice.
 
 use core::time::Duration;
 use std::io::{self, IsTerminal};
@@ -17,10 +17,11 @@ use crate::command::{CommandSpec, JSON, Parsed, QUERYING, action, spec, switch};
 use crate::query::render;
 use crate::terminal::console::{Console, Format, Outcome};
 
-/// Time between attempts to reach a daemon that is gone.
+/// The interval between attempts to reconnect to the daemon.
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
-/// The latest event that was printed. Each run of a daemon numbers its events from 1.
+/// Identifies the latest event that was printed. The sequence number alone is not enough, because
+/// it starts at 1 again whenever the daemon restarts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Newest {
     seq: u64,
@@ -49,11 +50,12 @@ pub(super) const EVENTS: CommandSpec = CommandSpec {
 /// Which events are printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Follow {
-    /// The recent ones.
+    /// Only the recent events that the daemon has stored are printed. The command does not wait for
+    /// new ones.
     No,
-    /// The recent ones, then new ones as they happen.
+    /// The recent events, and then new events as they happen.
     All,
-    /// New ones as they happen.
+    /// Only new events, as they happen.
     New,
 }
 
@@ -64,10 +66,13 @@ fn parse(args: &mut Args) -> Parsed {
         (false, false) => Follow::No,
         (false, true) => return Err(args.error("--new needs --follow: it waits for events")),
     };
+
     let format = args.format();
     action(move |paths, console| events(&paths.socket, mode, format, console))
 }
 
+/// Prints the stored events and, depending on `mode`, follows new events until the output is
+/// closed.
 fn events(
     socket: &ResolvedPath,
     mode: Follow,
@@ -75,27 +80,31 @@ fn events(
     console: &mut Console<'_>,
 ) -> Outcome {
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
-    let kept = kept(&mut client)?;
+    let stored = stored_events(&mut client)?;
     if mode != Follow::New {
-        kept.iter().try_for_each(|event| print_event(event, format, console))?;
+        stored.iter().try_for_each(|event| print_event(event, format, console))?;
     }
+
     if mode == Follow::No {
         return Ok(Exit::Done);
     }
-    if mode == Follow::All && !kept.is_empty() && wants_marker(format) {
+    if mode == Follow::All && !stored.is_empty() && wants_marker(format) {
         console.note("- earlier events above, new ones below -");
     }
-    let mut newest = kept.last().map(Newest::of);
+
+    let mut newest = stored.last().map(Newest::of);
     loop {
         match follow(client, &mut newest, format, console)? {
             FollowEnd::Done => return Ok(Exit::Done),
             FollowEnd::Lost(error) => console.note(&format!("waiting for the daemon: {error}")),
         }
+
+        // Reconnect, and print the events that were missed in the meantime.
         client = loop {
-            if has_left(console, POLL_EVERY)? {
+            if wait_for_closed_output(console, POLL_EVERY)? {
                 return Ok(Exit::Done);
             }
-            match again(socket, &mut newest) {
+            match reconnect(socket, &mut newest) {
                 Ok((client, missed)) => {
                     console.note("the daemon answers again");
                     for event in &missed {
@@ -104,58 +113,67 @@ fn events(
                     }
                     break client;
                 }
-                Err(error) if is_away(&error) || matches!(error, ClientError::Busy(_)) => {}
+                // The daemon is not back yet, so keep trying.
+                Err(error) if is_daemon_away(&error) || matches!(error, ClientError::Busy(_)) => {}
                 Err(error) => return Err(error.into()),
             }
         };
     }
 }
 
-/// Why following ended.
+/// The reason why `follow` has returned.
 enum FollowEnd {
-    /// Nothing reads the output any more, or there are no more events.
+    /// The process that reads standard output has closed its end, or the daemon has ended the event
+    /// stream.
     Done,
-    /// The daemon is gone, or does not answer.
+    /// The connection to the daemon was lost, or the daemon does not answer.
     Lost(ClientError),
 }
 
-/// Prints every event after `newest`.
+/// Subscribes to the daemon's events, and prints those that have not been printed yet. `newest`
+/// identifies the last printed event, and is updated after each one.
 fn follow(
     mut client: Client,
     newest: &mut Option<Newest>,
     format: Format,
     console: &mut Console<'_>,
 ) -> Result<FollowEnd, Failure> {
-    // The stored events are sent again, possibly with new ones.
-    let asked =
+    // The daemon first sends its stored events again. The loop below skips those that have been
+    // printed already.
+    let subscribed =
         client.set_read_timeout(None).and_then(|()| client.send(&Request::Events { follow: true }));
-    if let Err(error) = asked {
-        return lost(error);
+    if let Err(error) = subscribed {
+        return end_after_error(error);
     }
+
     loop {
         match client.await_answer(console.outlet) {
             Ok(Awaited::ReaderLeft) => return Ok(FollowEnd::Done),
             Ok(Awaited::Answer) => {}
-            Err(error) => return lost(error),
+            Err(error) => return end_after_error(error),
         }
+
         match next_event(&mut client) {
             Ok(Some(event)) if newest.as_ref().is_none_or(|newest| event.seq > newest.seq) => {
                 print_event(&event, format, console)?;
                 *newest = Some(Newest::of(&event));
             }
+            // This event has already been printed.
             Ok(Some(_)) => {}
             Ok(None) => return Ok(FollowEnd::Done),
-            Err(error) => return lost(error),
+            Err(error) => return end_after_error(error),
         }
     }
 }
 
-fn lost(error: ClientError) -> Result<FollowEnd, Failure> {
-    if is_away(&error) { Ok(FollowEnd::Lost(error)) } else { Err(error.into()) }
+/// Converts a connection error into `FollowEnd::Lost` if reconnecting may help, or else into a
+/// failure.
+fn end_after_error(error: ClientError) -> Result<FollowEnd, Failure> {
+    if is_daemon_away(&error) { Ok(FollowEnd::Lost(error)) } else { Err(error.into()) }
 }
 
-/// Whether the daemon may be back soon.
-fn is_away(error: &ClientError) -> bool {
+/// Returns whether the error may be temporary, as during a restart of the daemon.
+fn is_daemon_away(error: &ClientError) -> bool {
     matches!(
         error,
         ClientError::NotRunning(_)
@@ -165,39 +183,45 @@ fn is_away(error: &ClientError) -> bool {
     )
 }
 
-/// A new connection, and the stored events since `newest`; all of them if the daemon was restarted.
-fn again(
+/// Connects to the daemon again. Returns the connection and the stored events that are later than
+/// `newest`. If the daemon has restarted, returns all its events and resets `newest`.
+fn reconnect(
     socket: &ResolvedPath,
     newest: &mut Option<Newest>,
 ) -> Result<(Client, Vec<EventReport>), ClientError> {
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
-    let mut kept = kept(&mut client)?;
-    match kept.iter().position(|event| newest.as_ref() == Some(&Newest::of(event))) {
-        Some(seen) => drop(kept.drain(..=seen)),
-        // The daemon was restarted, and numbers its events from 1 again.
+    let mut events = stored_events(&mut client)?;
+
+    match events.iter().position(|event| newest.as_ref() == Some(&Newest::of(event))) {
+        Some(seen) => drop(events.drain(..=seen)),
+        // The last printed event is not among the daemon's events. Assume that the daemon has
+        // restarted, so that all its events are new.
         None => *newest = None,
     }
-    Ok((client, kept))
+    Ok((client, events))
 }
 
-/// The events that the daemon has stored, oldest first.
-fn kept(client: &mut Client) -> Result<Vec<EventReport>, ClientError> {
+/// Requests the events that the daemon has stored, oldest first.
+fn stored_events(client: &mut Client) -> Result<Vec<EventReport>, ClientError> {
     client.send(&Request::Events { follow: false })?;
-    let mut kept = Vec::new();
+    let mut events = Vec::new();
     while let Some(event) = next_event(client)? {
-        kept.push(event);
+        events.push(event);
     }
-    Ok(kept)
+    Ok(events)
 }
 
-/// Waits for `span`. Returns true at once if nothing reads the output any more.
-fn has_left(console: &Console<'_>, span: Duration) -> io::Result<bool> {
+/// Waits for `span`, which must be less than a second. Returns `true` as soon as the process that
+/// reads our standard output closes its end, and `false` if that does not happen in time.
+fn wait_for_closed_output(console: &Console<'_>, span: Duration) -> io::Result<bool> {
     let Some(outlet) = console.outlet else {
         pause(span);
         return Ok(false);
     };
+
     let limit = Timespec { tv_sec: 0, tv_nsec: i64::from(span.subsec_nanos()) };
-    // Errors and hang-ups are always reported.
+    // Pass no flags to poll(2). Only an error or hang-up matters here, and those are always
+    // reported.
     let mut reader = [PollFd::from_borrowed_fd(outlet, PollFlags::empty())];
     match poll(&mut reader, Some(&limit)) {
         Ok(ready) => Ok(ready > 0),
@@ -206,12 +230,16 @@ fn has_left(console: &Console<'_>, span: Duration) -> io::Result<bool> {
     }
 }
 
-/// A program that reads JSON can tell them apart by `seq`, or request new ones only.
+/// Returns whether to print a separator line between the stored events and the new ones.
+///
+/// The line is meant for people, so with JSON output it is printed only if standard error is a
+/// terminal. Programs do not need it: they can use each event's `seq`, or skip the stored events
+/// with `--new`.
 fn wants_marker(format: Format) -> bool {
     format == Format::Text || io::stderr().is_terminal()
 }
 
-/// The next event; `None` after the last one.
+/// Receives the next event from the daemon. Returns `None` at the end of the stream.
 fn next_event(client: &mut Client) -> Result<Option<EventReport>, ClientError> {
     let response = client.receive()?;
     if matches!(response, Response::EndOfEvents) {

@@ -1,5 +1,6 @@
-//! `explain`: what a code means and what to do about it, from the table in `wire::codes`; and
-//! `explain who`: the order of succession, as the daemon reports it.
+//! `quorate explain CODE` prints the meaning of a code and advice on it, from the table in
+//! `wire::codes`. `quorate explain who` asks the daemon in which order the nodes would become
+//! master.
 
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::suggest::nearest;
@@ -39,22 +40,23 @@ fn parse(args: &mut Args) -> Parsed {
     action(move |_, console| explain(code, format, console))
 }
 
-/// The code for `quorate explain …`.
+/// Parses the CODE operand of `quorate explain`. Returns `None` if there is no operand.
 fn code(args: &mut Args) -> Result<Option<Code>, UsageError> {
     let Some(word) = args.operands.pop() else { return Ok(None) };
     let word = word.to_string_lossy();
-    if let Some(known) = Code::find(&word) {
-        return Ok(Some(known));
+    if let Some(code) = Code::find(&word) {
+        return Ok(Some(code));
     }
-    // A number is not a misspelled one.
-    let words = Code::all()
-        .map(Code::name)
-        .filter(|known| !known.starts_with(|c: char| c.is_ascii_digit()));
-    let meant = nearest(&word, words).map(|code| format!("quorate explain {code}"));
-    Err(args.error(format!("unknown code {word}")).suggesting(meant))
+
+    // Suggest the code with the most similar name. Numeric exit codes are never suggested, because
+    // an unknown number is not a misspelling of another number.
+    let names =
+        Code::all().map(Code::name).filter(|name| !name.starts_with(|c: char| c.is_ascii_digit()));
+    let suggestion = nearest(&word, names).map(|code| format!("quorate explain {code}"));
+    Err(args.error(format!("unknown code {word}")).suggesting(suggestion))
 }
 
-/// Explains one code, or lists all.
+/// Prints the explanation of `code`, or a list of all codes if `code` is `None`.
 fn explain(code: Option<Code>, format: Format, console: &mut Console<'_>) -> Outcome {
     match (code, format) {
         (Some(code), Format::Text) => console.print(&page(code, console))?,
@@ -69,6 +71,7 @@ fn explain(code: Option<Code>, format: Format, console: &mut Console<'_>) -> Out
     Ok(Exit::Done)
 }
 
+/// Renders the explanation of one code.
 fn page(code: Code, console: &Console<'_>) -> String {
     let name = console.style.paint(Tone::Strong, code.name());
     format!(
@@ -79,6 +82,7 @@ fn page(code: Code, console: &Console<'_>) -> String {
     )
 }
 
+/// Renders all codes with their meanings, grouped by section.
 fn list(console: &Console<'_>) -> String {
     let mut text = String::new();
     for section in SECTIONS {
@@ -88,6 +92,7 @@ fn list(console: &Console<'_>) -> String {
         }
         text.push('\n');
     }
+
     text.push_str("For details: quorate explain CODE\n");
     text
 }
@@ -102,22 +107,22 @@ fn print_json(code: Code, console: &mut Console<'_>) -> Result<(), Failure> {
     })
 }
 
-/// Width of the name column.
+/// The width of the node column in `quorate explain who`.
 const NAME_WIDTH: usize = 16;
 
-/// `quorate explain who --json`.
+/// The output of `quorate explain who --json`.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WhoReport<'a> {
     /// Always [`SCHEMA`].
     schema: u32,
-    /// The queried node.
+    /// The name of the node that was queried.
     node: &'a str,
-    /// The ranking, as that node sees it.
+    /// The order in which the nodes would become master, according to the queried node.
     ranking: &'a RankingReport,
 }
 
-/// Requests the ranking and prints it.
+/// Asks the daemon in which order the nodes would become master, and prints that ranking.
 fn succession(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) -> Outcome {
     let report = client::status(socket, ANSWER_LIMIT)?;
     match format {
@@ -130,7 +135,7 @@ fn succession(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) 
     Ok(Exit::Done)
 }
 
-/// The ranking as a table, with a heading and notes.
+/// Renders the order of succession as a table, with a heading and notes.
 fn table(report: &StatusReport, style: Style) -> String {
     let ranking = &report.ranking;
     let head = format!(
@@ -140,6 +145,7 @@ fn table(report: &StatusReport, style: Style) -> String {
     let mut text = style.paint(Tone::Quiet, &head);
     let titles = row(style, ["RANK", "NODE", "WHY"]);
     text.push_str(&format!("{}\n", style.paint(Tone::Quiet, &titles)));
+
     let master = report.master.as_ref().map(|master| master.id.as_str());
     for node in &ranking.nodes {
         let rank = node.rank.map_or_else(|| "-".to_owned(), |rank| rank.to_string());
@@ -147,10 +153,13 @@ fn table(report: &StatusReport, style: Style) -> String {
         if Some(node.id.as_str()) == master {
             reason.push_str("; master now");
         }
+
         let line = row(style, [&rank, &node.id, &reason]);
+        // Dim the nodes that could not become master at the moment. They have no rank.
         let line = if node.rank.is_some() { line } else { style.paint(Tone::Quiet, &line) };
         text.push_str(&format!("{line}\n"));
     }
+
     if let Some(next) = &ranking.failback {
         let lines =
             width::wrapped(&format!("{}.", failback_lines(next).join("; ")), style.columns());
@@ -162,6 +171,7 @@ fn table(report: &StatusReport, style: Style) -> String {
              the\nlast master can become master again; quorate transfer NODE moves mastership.\n",
         );
     }
+
     text
 }
 

@@ -1,5 +1,8 @@
-//! `history`: who was master and when, or all stored events, across restarts. They come from the
-//! daemon, or from its files if it is not running. Missing lines are reported.
+//! `quorate history` prints which node was master and when, or all stored events. The history
+//! survives restarts of the daemon.
+//!
+//! It is requested from the daemon, or read from the state directory if the daemon is not running.
+//! Damaged lines are skipped and reported.
 
 use std::io;
 
@@ -20,12 +23,14 @@ use crate::query::masterships::{self, MASTER, NOT_WATCHED};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::style::{Style, Tone, span};
 
-/// Width of the name column.
+/// The width of the master column.
 const NAME_WIDTH: usize = 16;
 
+/// The events of the history, from the daemon or from its files.
 struct StoredHistory {
     log: EventLog,
-    /// None if it was read from the files.
+    /// The message with which the daemon ended its list of events. `None` if the events were read
+    /// from the files instead.
     end: Option<HistoryEnd>,
 }
 
@@ -54,6 +59,7 @@ pub(super) const HISTORY: CommandSpec = CommandSpec {
 fn parse(args: &mut Args) -> Parsed {
     let count = args.newest()?;
     let format = args.format();
+
     match ["all", "documents", "patch"].map(|flag| args.has(flag)) {
         [false, false, false] => {
             action(move |paths, console| masterships(paths, count, format, console))
@@ -71,28 +77,35 @@ fn parse(args: &mut Args) -> Parsed {
     }
 }
 
+/// Prints the last `count` periods of the history. A period is a time span in which one node was
+/// master, or in which no master was known.
 fn masterships(paths: &Paths, count: usize, format: Format, console: &mut Console<'_>) -> Outcome {
-    let StoredHistory { log, end } = find(paths, console)?;
+    let StoredHistory { log, end } = load_history(paths, console)?;
     let periods = if end.is_some() {
         masterships::periods(&log.events, end.as_ref())
     } else {
+        // The events were read from the files, which do not say when the daemon stopped. Use the
+        // time of the last write to the state file as an estimate.
         let written = last_write(&paths.state_dir.path);
         masterships::periods_without_daemon(&log.events, written.as_deref(), &clock::wall_text())
     };
+
     let newest = &periods[periods.len().saturating_sub(count)..];
     match format {
-        Format::Json => newest.iter().try_for_each(|one| console.print_json(one))?,
+        Format::Json => newest.iter().try_for_each(|period| console.print_json(period))?,
         Format::Text => {
             let node = log.events.last().map_or("-", |event| &event.node);
             console.print(&table(node, newest, console.style))?;
         }
     }
+
     note_damage(&log, console);
     Ok(Exit::Done)
 }
 
+/// Prints the newest `count` stored events (`--all`).
 fn events(paths: &Paths, count: usize, format: Format, console: &mut Console<'_>) -> Outcome {
-    let log = find(paths, console)?.log;
+    let log = load_history(paths, console)?.log;
     let newest = &log.events[log.events.len().saturating_sub(count)..];
     newest.iter().try_for_each(|event| print_event(event, format, console))?;
     note_damage(&log, console);
@@ -105,20 +118,25 @@ fn note_damage(log: &EventLog, console: &mut Console<'_>) {
     }
 }
 
-/// The history from the daemon or, if it is not running, from its files.
-fn find(paths: &Paths, console: &mut Console<'_>) -> Result<StoredHistory, Failure> {
+/// Loads the history from the daemon or, if it is not running, from the state directory.
+fn load_history(paths: &Paths, console: &mut Console<'_>) -> Result<StoredHistory, Failure> {
     let directory = &paths.state_dir.path;
     let file = directory.join(FILE);
-    daemon_or_files(paths, ask(paths), &file, console, |mut failure| {
+
+    daemon_or_files(paths, request_history(paths), &file, console, |mut failure| {
         match EventLog::read(directory) {
             Ok(log) => Ok(StoredHistory { log, end: None }),
             Err(error) => {
                 if error.kind() == io::ErrorKind::PermissionDenied {
                     failure.exit = Exit::Permission;
                 }
+
                 let is_missing = error.kind() == io::ErrorKind::NotFound;
-                let unread = || format!("cannot be read: {error}");
-                let why = if is_missing { "does not exist yet".to_owned() } else { unread() };
+                let why = if is_missing {
+                    "does not exist yet".to_owned()
+                } else {
+                    format!("cannot be read: {error}")
+                };
                 failure.message += &format!(". {} {why}", file.display());
                 Err(failure)
             }
@@ -126,13 +144,13 @@ fn find(paths: &Paths, console: &mut Console<'_>) -> Result<StoredHistory, Failu
     })
 }
 
-fn ask(paths: &Paths) -> Result<StoredHistory, ClientError> {
+fn request_history(paths: &Paths) -> Result<StoredHistory, ClientError> {
     let (events, end) =
         Client::connect(&paths.socket, ANSWER_LIMIT)?.call_for_history(&Request::History {})?;
     Ok(StoredHistory { log: EventLog { events, unreadable: end.unreadable }, end: Some(end) })
 }
 
-/// The masterships as a table of 80 columns.
+/// Renders the periods as a table that is 80 columns wide. `node` is the node that observed them.
 pub fn table(node: &str, periods: &[ReignReport], style: Style) -> String {
     let head = format!("who was master, as {node} saw it; times are UTC\n");
     let titles = row(style, ["FROM", "LASTED", "MASTER", "TERM", "ENDED"]);
@@ -141,10 +159,12 @@ pub fn table(node: &str, periods: &[ReignReport], style: Style) -> String {
     lines.fold(style.paint(Tone::Quiet, &head), |text, line| format!("{text}{line}\n"))
 }
 
+/// Renders one period as a row of the table.
 fn line(period: &ReignReport, style: Style) -> String {
+    // The first 19 characters of the timestamp are the date and the time in whole seconds.
     let from: String = period.from.chars().take(19).collect::<String>().replace('T', " ");
-    let doubt = if period.exact { "" } else { "~" };
-    let lasted = format!("{doubt}{}", span(period.lasted_ms));
+    let inexact_mark = if period.exact { "" } else { "~" };
+    let lasted = format!("{inexact_mark}{}", span(period.lasted_ms));
     let (who, tone) = match (&period.master, period.kind.as_str()) {
         (Some(master), MASTER) => (master.as_str(), None),
         (_, NOT_WATCHED) => ("(not watched)", Some(Tone::Quiet)),
@@ -152,8 +172,12 @@ fn line(period: &ReignReport, style: Style) -> String {
     };
     let term = period.term.map_or(String::new(), |term| term.to_string());
     let ended = period.ended.as_deref().unwrap_or("ongoing");
+
     let text = row(style, [&from, &lasted, who, &term, ended]);
-    tone.map_or(text.clone(), |tone| style.paint(tone, &text))
+    match tone {
+        Some(tone) => style.paint(tone, &text),
+        None => text,
+    }
 }
 
 fn row(style: Style, cells: [&str; 5]) -> String {

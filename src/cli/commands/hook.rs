@@ -1,7 +1,8 @@
-//! `quorate hook test NAME`: shows exactly how a hook would be run, then runs it once in the
+//! `quorate hook test NAME` shows exactly how a hook would be run, and then runs it once in the
 //! foreground.
-//! It never runs what the daemon would refuse, and what contradicts this node's role only with
-//! `--force`.
+//!
+//! The command never runs a program that the daemon would refuse to run. Running a hook that does
+//! not match this node's current role, such as `master` on a follower, requires `--force`.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -27,9 +28,10 @@ use crate::command::{CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, spec, 
 use crate::input;
 use crate::terminal::console::{Console, Outcome};
 
-/// The event with which an `event` hook is tested.
+/// The example event that is passed to the `event` hook in a test.
 const EXAMPLE_EVENT: &str = "elected";
 
+/// The internal command that the daemon starts as its hook supervisor.
 pub(super) const GUARD: CommandSpec = CommandSpec {
     operand: Operand::Trailing("LOCK"),
     ..spec("guard", Internal, "supervise the hooks of a daemon", guard)
@@ -71,82 +73,91 @@ pub(super) const TEST: CommandSpec = CommandSpec {
 };
 
 fn parse(args: &mut Args) -> Parsed {
-    let (name, trial) = options(args)?;
-    action(move |paths, console| test(name, trial, paths, console))
+    let (name, mode) = options(args)?;
+    action(move |paths, console| test(name, mode, paths, console))
 }
 
-/// What `hook test` does.
+/// The mode of `quorate hook test`, as selected by its flags.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HookTest {
-    /// Only show how the hook is run.
+    /// Only shows how the hook would be run (`--dry-run`).
     Show,
-    /// Run it, unless that contradicts this node's role.
+    /// Runs the hook only if it matches this node's current role.
     Run,
-    /// Run it in any case.
+    /// Runs the hook regardless of this node's role (`--force`).
     Force,
 }
 
-/// The hook to test, and how.
+/// Parses the name of the hook and the test mode from the command line.
 pub fn options(args: &mut Args) -> Result<(HookName, HookTest), UsageError> {
     let names = HookName::ALL.map(HookName::word);
     let Some(word) = args.operands.pop() else {
         return Err(args.error(format!("NAME is missing: {}", names.join(", "))));
     };
     let word = word.to_string_lossy();
-    let trial = match (args.has("dry-run"), args.has("force")) {
+
+    let mode = match (args.has("dry-run"), args.has("force")) {
         (true, _) => HookTest::Show,
         (false, true) => HookTest::Force,
         (false, false) => HookTest::Run,
     };
+
     match HookName::parse(&word) {
-        Some(name) => Ok((name, trial)),
+        Some(name) => Ok((name, mode)),
         None => {
-            let meant = nearest(&word, names).map(|name| format!("quorate hook test {name}"));
-            Err(args.error(format!("unknown hook {word}")).suggesting(meant))
+            let suggestion = nearest(&word, names).map(|name| format!("quorate hook test {name}"));
+            Err(args.error(format!("unknown hook {word}")).suggesting(suggestion))
         }
     }
 }
 
-/// Shows how `name` would be run, and runs it if `trial` says so.
-fn test(name: HookName, trial: HookTest, paths: &Paths, console: &mut Console<'_>) -> Outcome {
+/// Shows how the hook `name` would be run, and then runs it if `mode` allows that.
+fn test(name: HookName, mode: HookTest, paths: &Paths, console: &mut Console<'_>) -> Outcome {
     let config = &paths.config.path;
-    let (settings, hooks) = read(config)?;
-    let Some(own) = hooks.command(name) else {
+    let (settings, hooks) = read_settings(config)?;
+    let Some(command) = hooks.command(name) else {
         let message = format!("{} names no program for hooks.{}", config.display(), name.word());
         return Err(Failure::new(Exit::Config, message));
     };
-    let known = client::status(&paths.socket, ANSWER_LIMIT);
-    let context = context(name, known.as_ref().ok(), &settings, &paths.socket.path);
-    let words = context.argv(own, hooks.argv);
-    let check = trusted_path::check(Path::new(&own[0]));
-    let shown = Shown { name, config, hooks: &hooks, known: &known, context: &context };
-    console.print(&shown.text(&words, check.as_ref().err()))?;
+
+    let status = client::status(&paths.socket, ANSWER_LIMIT);
+    let context = context(name, status.as_ref().ok(), &settings, &paths.socket.path);
+    let argv = context.argv(command, hooks.argv);
+    let check = trusted_path::check(Path::new(&command[0]));
+
+    let preview = Preview { name, config, hooks: &hooks, status: &status, context: &context };
+    console.print(&preview.text(&argv, check.as_ref().err()))?;
     if let Err(why) = check {
         return Err(Failure::new(Exit::No, format!("it would not be run: {why}")));
     }
-    match trial {
+
+    match mode {
         HookTest::Show => return Ok(Exit::Done),
-        HookTest::Run => allow(name, &known)?,
+        HookTest::Run => check_role(name, &status)?,
         HookTest::Force => {}
     }
-    restrict(paths, console)?;
-    run(&words, &context, &hooks, console)
+
+    copy_daemon_sandbox(paths, console)?;
+    run(&argv, &context, &hooks, console)
 }
 
-/// Takes on the restrictions of the daemon, so that a hook that it cannot run fails here too.
-fn restrict(paths: &Paths, console: &mut Console<'_>) -> Result<(), Failure> {
-    let daemon = Client::connect(&paths.socket, ANSWER_LIMIT).ok().and_then(|it| it.daemon_pid());
+/// Applies the daemon's sandbox to this process, so that a hook that would fail under the daemon
+/// also fails in the test.
+fn copy_daemon_sandbox(paths: &Paths, console: &mut Console<'_>) -> Result<(), Failure> {
+    let daemon =
+        Client::connect(&paths.socket, ANSWER_LIMIT).ok().and_then(|client| client.daemon_pid());
     let Some(pid) = daemon.filter(|pid| sandbox::may_copy(*pid)) else {
         console
             .note("the daemon's restrictions do not apply: that takes root and a running daemon");
         return Ok(());
     };
+
     sandbox::copy(pid).map_err(|error| {
         Failure::new(Exit::No, format!("cannot take on the daemon's restrictions: {error}"))
     })
 }
 
-fn read(config: &Path) -> Result<(NodeSettings, Hooks), Failure> {
+fn read_settings(config: &Path) -> Result<(NodeSettings, Hooks), Failure> {
     let text = input::read(config)?;
     let settings = node::parse(&text, &config.display().to_string())
         .map_err(|problem| Failure::new(Exit::Config, problem.to_string()))?;
@@ -154,10 +165,11 @@ fn read(config: &Path) -> Result<(NodeSettings, Hooks), Failure> {
     Ok((settings, hooks))
 }
 
-/// The context that the hook gets: the daemon's values, or examples.
+/// Builds the context that is passed to the hook. It uses the daemon's `status` if there is one,
+/// and example values otherwise.
 fn context(
     name: HookName,
-    known: Option<&StatusReport>,
+    status: Option<&StatusReport>,
     settings: &NodeSettings,
     socket: &Path,
 ) -> HookContext {
@@ -166,18 +178,19 @@ fn context(
         HookName::Backup => HookRole::Backup,
         HookName::NoQuorum => HookRole::NoQuorum,
         HookName::Fence => HookRole::Backup,
-        HookName::Event => known.map_or(HookRole::Master, role_of),
+        HookName::Event => status.map_or(HookRole::Master, role_of),
     };
     let event = if name == HookName::Event { EXAMPLE_EVENT } else { name.word() };
-    let master = known.and_then(|report| report.master.as_ref());
+    let master = status.and_then(|report| report.master.as_ref());
     let is_master = role == HookRole::Master;
+
     HookContext {
         event: event.to_owned(),
         role,
         prev_role: None,
         node: settings.id.to_string(),
-        cluster: known.map_or_else(|| "example".to_owned(), |report| report.cluster.clone()),
-        cluster_id: known.map(|report| report.cluster_id.clone()).unwrap_or_default(),
+        cluster: status.map_or_else(|| "example".to_owned(), |report| report.cluster.clone()),
+        cluster_id: status.map(|report| report.cluster_id.clone()).unwrap_or_default(),
         master: if is_master {
             Some(settings.id.to_string())
         } else {
@@ -185,17 +198,19 @@ fn context(
         },
         master_address: master.map(|master| master.address.clone()),
         prev_master: None,
-        term: known.map_or(1, |report| report.term),
+        term: status.map_or(1, |report| report.term),
         seq: 0,
         reason: None,
-        lease_ms: known.and_then(|report| report.lease_left_ms),
+        lease_ms: status.and_then(|report| report.lease_left_ms),
         timestamp: quorate_supervisor::wall_text(),
         socket: std::path::absolute(socket).unwrap_or_else(|_| socket.to_owned()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        // Only the `event` hook is told how many events were lost. In a test run, that number is 0.
         lost: (name == HookName::Event).then_some(0),
     }
 }
 
+/// Returns the role that hooks would see on the node that sent `report`.
 fn role_of(report: &StatusReport) -> HookRole {
     match report.role.known() {
         Some(CurrentRole::Master) => HookRole::Master,
@@ -204,9 +219,13 @@ fn role_of(report: &StatusReport) -> HookRole {
     }
 }
 
-/// A test has the hook's real effects, so it must not contradict this node's role.
-fn allow(name: HookName, known: &Result<StatusReport, ClientError>) -> Result<(), Failure> {
-    let is_master = known.as_ref().ok().map(|report| report.role == CurrentRole::Master);
+/// Checks that the hook `name` is safe to test, because a test really runs the hook.
+///
+/// The `master`, `backup` and `no_quorum` hooks may only be tested while this node is known to have
+/// the role that they are for. The `fence` hook is always refused.
+fn check_role(name: HookName, status: &Result<StatusReport, ClientError>) -> Result<(), Failure> {
+    // The role is unknown (`None`) if the daemon does not answer.
+    let is_master = status.as_ref().ok().map(|report| report.role == CurrentRole::Master);
     let why = match (name, is_master) {
         (HookName::Event | HookName::Check, _)
         | (HookName::Master, Some(true))
@@ -219,6 +238,7 @@ fn allow(name: HookName, known: &Result<StatusReport, ClientError>) -> Result<()
             "it is unknown whether this node is master"
         }
     };
+
     let message = format!(
         "{why}, and the hook would have its real effects: --force runs it anyway, --dry-run only \
          shows it"
@@ -226,26 +246,29 @@ fn allow(name: HookName, known: &Result<StatusReport, ClientError>) -> Result<()
     Err(Failure::new(Exit::NeedsForce, message))
 }
 
-/// What is shown before the hook is run.
-struct Shown<'a> {
+/// The information that is printed about a hook before it is run.
+struct Preview<'a> {
     name: HookName,
     config: &'a Path,
     hooks: &'a Hooks,
-    known: &'a Result<StatusReport, ClientError>,
+    status: &'a Result<StatusReport, ClientError>,
     context: &'a HookContext,
 }
 
-impl Shown<'_> {
-    fn text(&self, words: &[OsString], unsound: Option<&trusted_path::UntrustedPath>) -> String {
-        let Self { name, config, hooks, known, context } = self;
-        let facts = match known {
+impl Preview<'_> {
+    /// Renders the preview. `words` is the hook's command line. `untrusted` is set if the daemon
+    /// would refuse to run the program, and gives the reason.
+    fn text(&self, words: &[OsString], untrusted: Option<&trusted_path::UntrustedPath>) -> String {
+        let Self { name, config, hooks, status, context } = self;
+        let facts = match status {
             Ok(report) => format!("from the daemon of {}", report.node),
             Err(error) => format!("examples: {error}"),
         };
-        let file = unsound.map_or_else(|| "ok".to_owned(), |why| format!("REFUSED: {why}"));
+        let file = untrusted.map_or_else(|| "ok".to_owned(), |why| format!("REFUSED: {why}"));
         let argv: Vec<_> =
             words.iter().map(|word| format!("{:?}", word.to_string_lossy())).collect();
         let stdin = context.stdin();
+
         let mut text = format!(
             "hook {} of {}\n  facts    {facts}\n  file     {file}\n  argv     {}\n  \
              timeout  {}; {} more tries if it fails\n  cwd      /\n  stdin    {}  environment\n",
@@ -256,6 +279,7 @@ impl Shown<'_> {
             hooks.retries,
             String::from_utf8_lossy(&stdin),
         );
+
         for (name, value) in context.environment() {
             text += &format!("    {name}={value}\n");
         }
@@ -263,6 +287,7 @@ impl Shown<'_> {
     }
 }
 
+/// Runs the hook with the command line `words`, and prints how it ended.
 fn run(
     words: &[OsString],
     context: &HookContext,
@@ -270,6 +295,7 @@ fn run(
     console: &mut Console<'_>,
 ) -> Outcome {
     console.note("running it now; its output follows");
+
     let environment = context.environment();
     let stdin = context.stdin();
     let output = Output::Shown;
@@ -282,9 +308,10 @@ fn run(
         output,
         limits: ChildLimits::default(),
     };
-    let (ran, _) = oneshot::run(&task);
-    let took = ran.took.as_millis();
-    let (exit, how) = match ran.end {
+    let (result, _) = oneshot::run(&task);
+
+    let took = result.took.as_millis();
+    let (exit, description) = match result.end {
         ExitStatus::Code(0) => (Exit::Done, "succeeded, with exit code 0".to_owned()),
         ExitStatus::Code(code) => (Exit::No, format!("failed, with exit code {code}")),
         ExitStatus::Signal(number) => (Exit::No, format!("failed, killed by signal {number}")),
@@ -294,9 +321,12 @@ fn run(
         }
         ExitStatus::NotStarted(why) => (Exit::No, format!("did not start: {why}")),
     };
-    console.print(&format!("it {how}, after {took} ms\n"))?;
+
+    console.print(&format!("it {description}, after {took} ms\n"))?;
     if exit == Exit::No && sandbox::is_active() {
         console.note(&format!("if it works by hand, {}", with_paths(sandbox::REMEDY)));
     }
+
+    // The message is empty, because the result has already been printed.
     if exit == Exit::Done { Ok(exit) } else { Err(Failure::new(exit, "")) }
 }

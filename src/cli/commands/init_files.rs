@@ -1,7 +1,8 @@
-//! `quorate init-files`: the files with which OpenRC, runit and systemd run the daemon, and a unit for
-//! a program under mastership, taken from contrib at build time. Prints them, or writes each to its
-//! path.
-//! It starts no service, and does not overwrite an administrator's settings.
+//! `quorate init-files` prints or installs the files with which OpenRC, runit or systemd runs the
+//! daemon. It also provides an example systemd unit for a program that runs only on the master.
+//!
+//! The files are embedded from contrib at build time. The command starts no service, and never
+//! overwrites settings that the administrator has changed.
 
 use std::path::Path;
 use std::{fs, io};
@@ -15,19 +16,23 @@ use rustix::fs::Mode;
 use crate::args::Args;
 use crate::command::CommandGroup::Run;
 use crate::command::{CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, option, spec};
+use crate::terminal::console::{Console, Outcome};
 
-/// The path of the program in the files of contrib, where `contrib/install` puts it.
+/// The default path of the quorate binary, where `contrib/install` puts it. The embedded init files
+/// contain this path. It is replaced by the binary's actual path when the files are printed or
+/// written.
 const BINARY: &str = "/usr/local/bin/quorate";
 
+/// An init system, with the files that make it run quorate.
 struct ServiceManager {
     name: &'static str,
     files: &'static [InitFile],
-    /// The command that activates the files.
+    /// The command that the user should run next to activate the files.
     next: &'static str,
 }
 
 struct InitFile {
-    /// Its path below the root.
+    /// The file's path, relative to the root directory.
     path: &'static str,
     mode: u32,
     text: &'static str,
@@ -37,13 +42,14 @@ struct InitFile {
 /// Who may change an installed file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Owner {
-    /// Only quorate: the next release replaces it.
+    /// The file belongs to quorate, and is overwritten by each installation.
     Program,
-    /// The administrator, whose changes are kept.
+    /// The administrator may edit the file, so a modified file is not overwritten.
     Admin,
 }
 
-/// All service managers, and the unit for a program.
+/// The files for each supported service manager. The entry `run` is not a service manager. It holds
+/// the example systemd unit for `quorate run`.
 const SERVICE_MANAGERS: &[ServiceManager] = &[
     ServiceManager {
         name: "openrc",
@@ -112,10 +118,12 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
     },
 ];
 
+/// Describes an executable file that each installation overwrites.
 const fn program(path: &'static str, text: &'static str) -> InitFile {
     InitFile { path, mode: 0o755, text, owner: Owner::Program }
 }
 
+/// Describes a settings file that the administrator may edit.
 const fn settings(path: &'static str, text: &'static str) -> InitFile {
     InitFile { path, mode: 0o644, text, owner: Owner::Admin }
 }
@@ -144,9 +152,10 @@ fn parse(args: &mut Args) -> Parsed {
     let word = args.operands.pop().unwrap_or_default();
     let manager = SERVICE_MANAGERS.iter().find(|manager| word == manager.name);
     let manager = manager.ok_or_else(|| {
-        let known = "openrc, runit or systemd, or run for a program of yours";
-        args.error(format!("name an init system: {known}"))
+        let choices = "openrc, runit or systemd, or run for a program of yours";
+        args.error(format!("name an init system: {choices}"))
     })?;
+
     let binary = args.text("binary")?;
     if let Some(path) = binary.as_ref().filter(|path| !is_plain(path)) {
         return Err(args.error(format!(
@@ -155,75 +164,104 @@ fn parse(args: &mut Args) -> Parsed {
         )));
     }
     let root = args.path("root")?;
-    action(move |_, console| {
-        let installed = || installation::program()?.into_os_string().into_string().ok();
-        let binary = binary.or_else(|| installed().filter(|path| is_plain(path)));
-        let is_for_here = root.as_ref().is_none_or(|root| root == Path::new("/"));
-        if is_for_here && let Some(warning) = warning(manager, binary.as_deref()) {
-            console.note(&format!(
-                "{warning}: install quorate with contrib/install, or name its place with --binary"
-            ));
-        }
-        let binary = binary.as_deref().unwrap_or(BINARY);
-        let text_of = |file: &InitFile| file.text.replace(BINARY, binary);
-        let Some(root) = root else {
-            let shown = manager
-                .files
-                .iter()
-                .map(|file| format!("# /{}, mode {:o}\n{}", file.path, file.mode, text_of(file)));
-            return console.print(&shown.collect::<Vec<_>>().join("\n")).map(|()| Exit::Done);
-        };
-        // New directories are readable by everybody.
-        rustix::process::umask(Mode::WGRP | Mode::WOTH);
-        for file in manager.files {
-            let path = root.join(file.path);
-            match place(&path, file, &text_of(file)) {
-                Ok(Placed::Written) => console.print(&format!("{}\n", path.display()))?,
-                Ok(Placed::Kept) => {
-                    console.note(&format!("{}: modified, so it is kept", path.display()));
-                }
-                Err(error) => return Err(cannot_write(&path, &error)),
-            }
-        }
-        if is_for_here {
-            let is_new = manager.name != "run" && !Path::new(SYSTEM_CONFIG).exists();
-            let first = "`quorate init --cluster NAME --start`, or `quorate join TOKEN --start`";
-            console.note(&format!("next: {}", if is_new { first } else { manager.next }));
-        }
-        Ok(Exit::Done)
-    })
+
+    action(move |_, console| print_or_install(manager, binary, root.as_deref(), console))
 }
 
-/// Why the files may not start this program.
+/// Prints the files of `manager`, or installs them below `root`. `binary` is the value of
+/// `--binary`.
+fn print_or_install(
+    manager: &ServiceManager,
+    binary: Option<String>,
+    root: Option<&Path>,
+    console: &mut Console<'_>,
+) -> Outcome {
+    let binary = binary.or_else(installed_binary);
+
+    let is_for_this_machine = root.is_none_or(|root| root == Path::new("/"));
+    if is_for_this_machine && let Some(warning) = warning(manager, binary.as_deref()) {
+        console.note(&format!(
+            "{warning}: install quorate with contrib/install, or name its place with --binary"
+        ));
+    }
+
+    let binary = binary.as_deref().unwrap_or(BINARY);
+    let text_of = |file: &InitFile| file.text.replace(BINARY, binary);
+
+    // Without `--root`, the files are only printed.
+    let Some(root) = root else {
+        let texts = manager
+            .files
+            .iter()
+            .map(|file| format!("# /{}, mode {:o}\n{}", file.path, file.mode, text_of(file)));
+        return console.print(&texts.collect::<Vec<_>>().join("\n")).map(|()| Exit::Done);
+    };
+
+    // Set the umask to 022, so that all users can read the directories that are created below.
+    rustix::process::umask(Mode::WGRP | Mode::WOTH);
+    for file in manager.files {
+        let path = root.join(file.path);
+        match install_file(&path, file, &text_of(file)) {
+            Ok(Installed::Written) => console.print(&format!("{}\n", path.display()))?,
+            Ok(Installed::Kept) => {
+                console.note(&format!("{}: modified, so it is kept", path.display()));
+            }
+            Err(error) => return Err(cannot_write(&path, &error)),
+        }
+    }
+
+    if is_for_this_machine {
+        // A machine without a node.yaml cannot start the daemon yet, so suggest `init` or `join` as
+        // the next step instead of the service manager's start command.
+        let needs_setup = manager.name != "run" && !Path::new(SYSTEM_CONFIG).exists();
+        let setup = "`quorate init --cluster NAME --start`, or `quorate join TOKEN --start`";
+        console.note(&format!("next: {}", if needs_setup { setup } else { manager.next }));
+    }
+    Ok(Exit::Done)
+}
+
+/// Returns the path of the installed quorate binary, if it is known and can be used in a script.
+fn installed_binary() -> Option<String> {
+    let path = installation::program()?.into_os_string().into_string().ok()?;
+    is_plain(&path).then_some(path)
+}
+
+/// Returns a warning if the init files may be unable to start quorate. `binary` is the path of the
+/// quorate binary, if it is known.
 fn warning(manager: &ServiceManager, binary: Option<&str>) -> Option<String> {
     let Some(binary) = binary else {
         return Some(format!("the files name {BINARY}, which is not this program"));
     };
-    // ProtectHome= and PrivateTmp= (systemd.exec(5)).
+
+    // The unit's `ProtectHome=` and `PrivateTmp=` settings hide these directories
+    // (systemd.exec(5)).
     let hidden = ["/home", "/root", "/tmp", "/var/tmp"];
     let is_hidden =
         manager.name == "systemd" && hidden.iter().any(|top| Path::new(binary).starts_with(top));
     is_hidden.then(|| format!("the unit's sandbox hides {binary}"))
 }
 
+/// Returns whether `path` is absolute and can be inserted into a script without quoting.
 fn is_plain(path: &str) -> bool {
     path.starts_with('/') && path.chars().all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c))
 }
 
-/// What happened to a file.
-enum Placed {
+/// The result of installing one file.
+enum Installed {
     Written,
+    /// The existing file was left alone, because the administrator has modified it.
     Kept,
 }
 
-/// Writes a temporary file first, so that a service that starts meanwhile finds a complete one.
-fn place(path: &Path, file: &InitFile, text: &str) -> io::Result<Placed> {
+/// Writes `text` to `path`, unless that is a settings file that the administrator has modified. The
+/// file is replaced atomically, so that a service that starts meanwhile never reads a partial file.
+fn install_file(path: &Path, file: &InitFile, text: &str) -> io::Result<Installed> {
     if file.owner == Owner::Admin && fs::exists(path)? && fs::read(path)? != text.as_bytes() {
-        return Ok(Placed::Kept);
+        return Ok(Installed::Kept);
     }
     fs::create_dir_all(atomic_file::folder_of(path))?;
     atomic_file::replace(path, text.as_bytes(), file.mode)?;
-    Ok(Placed::Written)
+    Ok(Installed::Written)
 }
 
 fn cannot_write(path: &Path, error: &io::Error) -> Failure {

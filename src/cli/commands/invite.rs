@@ -1,6 +1,7 @@
-//! `quorate invite` and `quorate approve`: edits of the document that admit or promote a node. The
-//! secret of a token is generated here, and only its hash leaves this process (H38).
-//! A token is printed only after the cluster has committed the invitation.
+//! `quorate invite` and `quorate approve` edit cluster.yaml to admit a new node or to let it vote.
+//!
+//! The secret of an invitation token is generated here, and the cluster receives only its hash
+//! (H38). The token is printed only after the cluster has committed the invitation.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use quorate_config::settings::pending_members::{INVITE_TTL, INVITES_MAX, Invite,
 use quorate_config::settings::suggest::nearest;
 use quorate_config::settings::yaml_edit::YamlEdit;
 use quorate_config::settings::{duration, names};
-use quorate_config::wire::control::{EditReport, InviteReport, SCHEMA};
+use quorate_config::wire::control::{InviteReport, SCHEMA};
 use quorate_config::wire::proof::kept;
 use quorate_config::wire::token::{InviteId, Token};
 use quorate_config::wire::words::EditVerdict;
@@ -28,7 +29,7 @@ use crate::command::{
 use crate::edit::propose::{CurrentDocument, conclude, edited};
 use crate::terminal::console::{Console, Format, Outcome};
 
-/// Longest validity of an invitation.
+/// The maximum validity period of an invitation: 30 days.
 const TTL_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 pub(super) const INVITE: CommandSpec = CommandSpec {
@@ -57,12 +58,17 @@ pub(super) const INVITE: CommandSpec = CommandSpec {
     ..spec("invite", Run, "print a token with which one node can join", parse)
 };
 
+/// Parses `quorate invite`. The command lists the invitations (`--list`), revokes an invitation
+/// (`--revoke`), or creates a new invitation (neither flag).
 fn parse(args: &mut Args) -> Parsed {
     let revoked = args.text("revoke")?;
     let format = args.format();
-    let makes =
+
+    // These flags are valid only for a new invitation.
+    let creation_flag =
         ["ttl", "role", "name", "address", "manual"].into_iter().find(|flag| args.has(flag));
-    match (args.has("list"), revoked, makes) {
+
+    match (args.has("list"), revoked, creation_flag) {
         (true, Some(_), _) => Err(args.error("use either --list or --revoke")),
         (true, None, Some(flag)) | (false, Some(_), Some(flag)) => {
             Err(args.error(format!("--{flag} is for a new invitation: omit it")))
@@ -86,42 +92,48 @@ fn parse(args: &mut Args) -> Parsed {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct InviteOptions {
-    /// How long it is valid.
+    /// How long the invitation is valid.
     ttl: Duration,
-    /// The role that the node gets.
+    /// The role that the invited node will get.
     role: MemberRole,
-    /// The nodes that it admits; if none, one of any name.
+    /// The names of the nodes that may join. If empty, one node with any name may join.
     names: Vec<NodeId>,
-    /// Where the members dial it.
+    /// The address at which the members connect to the new node.
     address: Option<String>,
-    /// Whether a person must approve its key first.
+    /// Whether an operator must approve the node's key before the node can vote.
     manual: bool,
 }
 
+/// Parses the flags that describe a new invitation.
 fn options(args: &mut Args) -> Result<InviteOptions, UsageError> {
     let ttl = args.duration("ttl", INVITE_TTL)?;
     if ttl < Duration::from_secs(1) || ttl > TTL_MAX {
         return Err(args.error("--ttl must be 1s to 30d"));
     }
-    let word = args.text("role")?;
-    let role = word.as_deref().map_or(Some(MemberRole::Voter), names::role).ok_or_else(|| {
-        let other = word.as_deref().unwrap_or_default();
-        let meant = nearest(other, names::ROLES.map(names::of_role)).map(str::to_owned);
-        let error = args.error(format!("--role {other}: must be voter, witness or observer"));
-        error.suggesting(meant)
-    })?;
+
+    let role = match args.text("role")? {
+        Some(word) => parse_role(args, &word)?,
+        None => MemberRole::Voter,
+    };
+
     let manual = args.has("manual");
     if manual && role == MemberRole::Observer {
         let message = "--manual controls when a node votes, but an observer never does: omit it";
         return Err(args.error(message));
     }
-    let names = args.text("name")?.map_or(Ok(Vec::new()), |text| parse_names(&text));
-    let names = names.map_err(|why| args.error(format!("--name {why}")))?;
+
+    let names = match args.text("name")? {
+        Some(text) => parse_names(&text).map_err(|why| args.error(format!("--name {why}")))?,
+        None => Vec::new(),
+    };
+
     let address = args.address("address")?;
     if let Some(text) = &address {
         let problem = match Address::parse(text) {
             Err(error) => Some(error.to_string()),
-            Ok(it) if !it.is_for_others() => Some("must be the address of one machine".to_owned()),
+            Ok(parsed) if !parsed.is_for_others() => {
+                Some("must be the address of one machine".to_owned())
+            }
             Ok(_) if names.len() > 1 => Some("is for one node: invite each by itself".to_owned()),
             Ok(_) => None,
         };
@@ -129,24 +141,40 @@ fn options(args: &mut Args) -> Result<InviteOptions, UsageError> {
             return Err(args.error(format!("--address {}: {problem}", text.escape_debug())));
         }
     }
+
     Ok(InviteOptions { ttl, role, names, address, manual })
 }
 
+/// Parses the value of `--role`. For an unknown role, the error suggests the most similar one.
+fn parse_role(args: &Args, word: &str) -> Result<MemberRole, UsageError> {
+    names::role(word).ok_or_else(|| {
+        let suggestion = nearest(word, names::ROLES.map(names::of_role)).map(str::to_owned);
+        let error = args.error(format!("--role {word}: must be voter, witness or observer"));
+        error.suggesting(suggestion)
+    })
+}
+
+/// Adds a new invitation to cluster.yaml, and prints its token once the edit is committed.
 fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<'_>) -> Outcome {
     let current = CurrentDocument::of(socket)?;
-    let token = token(&current.config, options)?;
+    let token = generate_token(&current.config, options)?;
     let now = wall_seconds(Duration::ZERO);
+
     let InviteOptions { ttl, role, names, address, manual } = options;
     let invite = Invite {
         id: token.invite.to_string(),
         role: *role,
         until: wall_seconds(*ttl),
+        // The secret itself is not stored. `kept` returns a hash that is derived from it.
         secret: kept(token.cluster, token.invite, &token.secret),
         name: None,
         address: address.clone(),
         is_manual: *manual,
     };
+    // Add one copy of the invitation to cluster.yaml for each invited node name. If no names were
+    // given, add a single invitation that any node can use.
     let additions = invite.additions(names);
+
     let report = edited(socket, |current| {
         let open = current.pending.invites.iter().filter(|invite| !invite.is_over(&now)).count();
         if open + additions.len() > INVITES_MAX {
@@ -156,27 +184,34 @@ fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<
             );
             return Err(Failure::new(Exit::No, message));
         }
+
+        // Remove the expired invitations in the same edit. The first argument of `removals` is the
+        // id of an additional invitation to revoke, and the empty id means none.
         let removals = current.pending.removals("", &now).into_iter();
         Ok(removals.chain(additions.iter().cloned()).collect())
     })?;
     if report.outcome != EditVerdict::Committed {
         return conclude(report, Format::Text, console);
     }
+
     console.print(&format!("{}\n", token.spell()))?;
-    let (who, once) = match &names.iter().map(NodeId::as_str).collect::<Vec<_>>()[..] {
+
+    // Explain the token on standard error, so that standard output contains only the token.
+    let (invitees, usage) = match &names.iter().map(NodeId::as_str).collect::<Vec<_>>()[..] {
         [] => ("one node".to_owned(), "once"),
         [name] => (format!("node {name}"), "once"),
         several => (format!("each of {}", several.join(", ")), "once for each name"),
     };
-    let then = match (role, manual) {
+    let effect = match (role, manual) {
         (MemberRole::Observer, _) => "joins as an observer".to_owned(),
         (role, false) => format!("becomes a {} when it is up to date", names::of_role(*role)),
         (role, true) => {
             format!("becomes a {} after quorate approve of its key", names::of_role(*role))
         }
     };
+
     console.note(&format!(
-        "invitation {}: {who} {then}. It can be used {once}, within {}\n\
+        "invitation {}: {invitees} {effect}. It can be used {usage}, within {}\n\
          next, on that machine: quorate join TOKEN --start",
         token.invite,
         duration::show(*ttl)
@@ -184,11 +219,13 @@ fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<
     Ok(Exit::Done)
 }
 
-fn token(config: &ClusterConfig, options: &InviteOptions) -> Result<Token, Failure> {
+fn generate_token(config: &ClusterConfig, options: &InviteOptions) -> Result<Token, Failure> {
+    // The token takes 4 random bytes for the invitation's id, and 16 for its secret.
     let mut random = [0; 20];
     SystemRandom::new().fill(&mut random).map_err(|_| {
         Failure::new(Exit::InputOutput, "cannot read random numbers from the system".to_owned())
     })?;
+
     let token = Token::new(config, &options.names, random);
     Ok(match &options.address {
         Some(address) => token.dialed_at(address),
@@ -196,9 +233,11 @@ fn token(config: &ClusterConfig, options: &InviteOptions) -> Result<Token, Failu
     })
 }
 
+/// Prints the invitations in cluster.yaml (`quorate invite --list`).
 fn list(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) -> Outcome {
     let current = CurrentDocument::of(socket)?;
     let now = wall_seconds(Duration::ZERO);
+
     for invite in &current.pending.invites {
         let Invite { id, role, until, name, address, is_manual, .. } = invite;
         let name = name.as_ref().map(ToString::to_string);
@@ -215,33 +254,41 @@ fn list(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) -> Out
             })?;
             continue;
         }
+
         let end = if invite.is_over(&now) { "expired" } else { "until" };
         let manual = if *is_manual { ", after approval" } else { "" };
-        let who = name.unwrap_or_else(|| "any node".to_owned());
-        let who = address.as_ref().map(|address| format!("{who} at {address}")).unwrap_or(who);
+        let mut who = name.unwrap_or_else(|| "any node".to_owned());
+        if let Some(address) = address {
+            who = format!("{who} at {address}");
+        }
         console
             .print(&format!("{id}  {who}, {}{manual}, {end} {until}\n", names::of_role(*role)))?;
     }
+
     if current.pending.invites.is_empty() && format == Format::Text {
         console.note("no invitation is open");
     }
     Ok(Exit::Done)
 }
 
-/// `quorate invite --revoke INVITE`.
+/// Removes the invitation `id` from cluster.yaml (`quorate invite --revoke INVITE`).
 fn revoke(socket: &ResolvedPath, id: InviteId, console: &mut Console<'_>) -> Outcome {
     let id = id.to_string();
     let now = wall_seconds(Duration::ZERO);
+
+    // `edited` calls the closure with the current cluster.yaml, and does so again if another edit
+    // is committed first. After the last call, `is_open` says whether the invitation existed.
     let mut is_open = true;
-    let report = edited(socket, |current| {
+    let mut report = edited(socket, |current| {
         is_open = current.pending.invites.iter().any(|invite| invite.id == id);
         Ok(if is_open { current.pending.removals(&id, &now) } else { Vec::new() })
     })?;
-    let message = match is_open || report.outcome != EditVerdict::Unchanged {
-        true => report.message,
-        false => format!("no invitation {id} is open: it was used, or is gone. Nothing to do"),
-    };
-    conclude(EditReport { message, ..report }, Format::Text, console)
+
+    if !is_open && report.outcome == EditVerdict::Unchanged {
+        report.message =
+            format!("no invitation {id} is open: it was used, or is gone. Nothing to do");
+    }
+    conclude(report, Format::Text, console)
 }
 
 pub(super) const APPROVE: CommandSpec = CommandSpec {
@@ -260,13 +307,16 @@ fn approve(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         let report = edited(&paths.socket, |current| {
             let member = current.config.members.all().find(|member| member.pin == pin);
-            let waits = current.pending.newcomers.iter().find(|newcomer| {
+            let awaiting_approval = current.pending.newcomers.iter().find(|newcomer| {
                 !newcomer.is_approved && member.is_some_and(|member| member.id == newcomer.id)
             });
-            match (member, waits) {
+
+            match (member, awaiting_approval) {
+                // Removing the `approval` key from the node's entry approves the node.
                 (Some(_), Some(newcomer)) => {
                     Ok(vec![YamlEdit::of_node(&newcomer.id, "approval", None)])
                 }
+                // The node already votes, so there is nothing to change.
                 (Some(member), None) if member.votes() => Ok(Vec::new()),
                 (Some(member), None) => {
                     let message =
@@ -280,14 +330,17 @@ fn approve(args: &mut Args) -> Parsed {
                 }
             }
         })?;
+
         conclude(report, Format::Text, console)
     })
 }
 
+/// Parses the KEY operand, a key fingerprint with or without the prefix `SHA256:`.
 fn fingerprint(args: &mut Args) -> Result<Pin, UsageError> {
     let Some(word) = args.operands.pop() else {
         return Err(args.error("KEY is missing: the one that quorate join printed on that node"));
     };
+
     let word = word.to_string_lossy();
     let digits = word.strip_prefix("SHA256:").unwrap_or(&word);
     Pin::from_hex(digits).ok_or_else(|| {

@@ -1,4 +1,5 @@
-//! `quorate job list`, `show` and `forget`: the record of `quorate run --once`.
+//! `quorate job list` and `job show` print the recorded runs of jobs, and `job forget` deletes
+//! them. A job is a program that is started with `quorate run --once`.
 
 use std::time::Duration;
 
@@ -20,9 +21,10 @@ use crate::terminal::console::Format;
 use crate::terminal::style::{Style, Tone};
 use crate::terminal::table::TextTable;
 
-/// How long the daemon may take to have the master change the record.
+/// The timeout for a request to change the job records. The daemon has to forward such a request to
+/// the master.
 pub(super) const CHANGE_LIMIT: Duration = Duration::from_secs(30);
-/// How many runs of each job the overview shows.
+/// How many runs of each job `quorate job list` shows if no job is named.
 const RUNS_SHOWN: usize = 3;
 
 pub(super) const LIST: CommandSpec = CommandSpec {
@@ -51,13 +53,15 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 fn list(args: &mut Args) -> Parsed {
     let mut selection = Selection::parse(args)?;
     let format = args.format();
+
     action(move |paths, console| {
         let mut report: JobsReport = client::ask(&paths.socket, &Request::Jobs {}, ANSWER_LIMIT)?;
         selection.retain(&mut report.jobs, |job| &job.name)?;
-        let shown = if selection.name.is_some() { usize::MAX } else { RUNS_SHOWN };
+
+        let is_detailed = selection.name.is_some();
         match format {
             Format::Json => console.print_json(&report)?,
-            Format::Text => console.print(&text(&report, shown, console.style))?,
+            Format::Text => console.print(&text(&report, is_detailed, console.style))?,
         }
         Ok(Exit::Done)
     })
@@ -93,39 +97,57 @@ impl Answer for JobsReport {
     }
 }
 
-fn text(report: &JobsReport, runs_max: usize, style: Style) -> String {
+/// Renders a table with the last `RUNS_SHOWN` runs of each job. If `is_detailed` is set, the table
+/// has all runs, and the recorded output of failed runs follows it.
+fn text(report: &JobsReport, is_detailed: bool, style: Style) -> String {
+    let runs_max = if is_detailed { usize::MAX } else { RUNS_SHOWN };
     let mut table = TextTable::new(&["job", "result", "slot", "node", "started", "took"], style);
     for job in &report.jobs {
         for run in job.runs.iter().take(runs_max) {
-            let slot = run.slot.replace('T', " ").replace('Z', "");
-            let has_started = has_started(run);
-            // The date is that of the slot, or close to it.
+            let slot = slot_text(run);
+            // Show only the time of day at which the run started. The date is omitted, because it
+            // is the same as, or close to, the scheduled date in the slot column.
             let time = run.at.split_once('T').map_or("", |(_, time)| time.trim_end_matches('Z'));
-            let started = if has_started { time } else { "" };
+            let started = if has_started(run) { time } else { "" };
             let cells = [&*job.name, &result(run), &slot, &run.node, started, &took(run)];
             table.add(&cells, tone(run), "");
         }
     }
+
     let mut text = match report.jobs.is_empty() {
         true => "no job has run yet; see quorate help run\n".to_owned(),
         false => table.text().trim_start().to_owned(),
     };
-    let runs = report.jobs.iter().flat_map(|job| &job.runs);
-    for run in runs.filter(|run| runs_max == usize::MAX && !run.output.is_empty()) {
-        let slot = run.slot.replace('T', " ").replace('Z', "");
-        text += &format!("\nLast output of the run of {slot} on {}:\n", run.node);
-        text.extend(run.output.iter().map(|line| format!("  {}\n", one_line(line, usize::MAX))));
+
+    if is_detailed {
+        let runs = report.jobs.iter().flat_map(|job| &job.runs);
+        for run in runs.filter(|run| !run.output.is_empty()) {
+            let slot = slot_text(run);
+            text += &format!("\nLast output of the run of {slot} on {}:\n", run.node);
+            text.extend(
+                run.output.iter().map(|line| format!("  {}\n", one_line(line, usize::MAX))),
+            );
+        }
     }
+
     if report.master.is_none() {
         text.push_str("this node has no master: the list may be out of date\n");
     }
     text
 }
 
+/// Formats the time slot of a run: `2025-03-01T04:00:00Z` becomes `2025-03-01 04:00:00`.
+fn slot_text(run: &JobRunReport) -> String {
+    run.slot.replace('T', " ").replace('Z', "")
+}
+
+/// Returns whether the job's program was started, which is true of every run that was not skipped
+/// or missed.
 fn has_started(run: &JobRunReport) -> bool {
     !matches!(run.result.known(), Some(JobOutcome::Skipped | JobOutcome::Missed))
 }
 
+/// Formats the result of a run, such as `failed (3), attempt 2`.
 fn result(run: &JobRunReport) -> String {
     let code = run.exit_code.filter(|code| *code != 0).map(|code| format!(" ({code})"));
     let attempt = (run.attempt > 1).then(|| format!(", attempt {}", run.attempt));
@@ -140,6 +162,7 @@ fn tone(run: &JobRunReport) -> Tone {
     }
 }
 
+/// Formats the duration of a run. A duration of a second or more is rounded down to whole seconds.
 fn took(run: &JobRunReport) -> String {
     let rounded = |ms: u64| Duration::from_millis(if ms < 1000 { ms } else { ms - ms % 1000 });
     run.took_ms.map(|ms| humantime::format_duration(rounded(ms)).to_string()).unwrap_or_default()

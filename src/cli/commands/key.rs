@@ -1,5 +1,5 @@
-//! `quorate key show` and `quorate key rotate`: shows and replaces this node's key. The daemon does
-//! the work.
+//! `quorate key show` and `quorate key rotate` show and replace this node's key. Both only send
+//! requests to the daemon, which does the actual work.
 
 use core::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::command::{
 };
 use crate::terminal::console::Format;
 
-/// Time between two checks of the progress.
+/// The interval between queries for the progress of a key rotation.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
 pub(super) const SHOW: CommandSpec = CommandSpec {
@@ -63,14 +63,16 @@ pub(super) const ROTATE: CommandSpec = CommandSpec {
     ..spec("key rotate", Nodes, "replace this node's key while the cluster is running", rotate)
 };
 
-/// Starts or continues a rotation, and waits for its end.
+/// Asks the daemon to start or continue a key rotation, and waits until the rotation is complete.
 fn rotate(args: &mut Args) -> Parsed {
     let timeout = args.duration("wait", Duration::from_secs(30))?;
     let format = args.format();
+
     action(move |paths, console| {
         let waited = Stopwatch::start();
         let mut report: KeyReport =
             client::ask(&paths.socket, &Request::RotateKey {}, ANSWER_LIMIT)?;
+
         while report.state != RotationState::Settled {
             if waited.left_of(timeout).is_zero() {
                 return Err(Failure::new(Exit::TryAgain, unfinished(&report)));
@@ -78,6 +80,7 @@ fn rotate(args: &mut Args) -> Parsed {
             pause(POLL_EVERY);
             report = client::ask(&paths.socket, &Request::Key {}, ANSWER_LIMIT)?;
         }
+
         match format {
             Format::Json => console.print_json(&report)?,
             Format::Text => {
@@ -94,36 +97,41 @@ impl Answer for KeyReport {
     }
 }
 
+/// Formats the output of `quorate key show`.
 fn text(report: &KeyReport) -> String {
     let mut text = format!("{} of {}", report.key, report.node);
     if let Some(made) = &report.made {
         text.push_str(&format!(", created {made}"));
     }
     text.push('\n');
+
     if report.state != RotationState::Settled {
-        text.push_str(&format!("{}\n", under_way(report)));
+        text.push_str(&format!("{}\n", rotation_progress(report)));
     }
     text
 }
 
+/// Returns the error message for a rotation that has not finished within `--wait`.
 fn unfinished(report: &KeyReport) -> String {
     format!(
         "not finished yet, but nothing is lost, and the daemon continues: {}; quorate key show \
          shows the progress",
-        under_way(report)
+        rotation_progress(report)
     )
 }
 
-fn under_way(report: &KeyReport) -> String {
-    let mut words = match &report.next {
+/// Describes the current step of an unfinished key rotation, and what it is waiting for.
+fn rotation_progress(report: &KeyReport) -> String {
+    let mut text = match &report.next {
         Some(next) => format!("its next key is {next}"),
         None => "it uses its new key, but the old one is still in cluster.yaml".to_owned(),
     };
+
     if !report.waits_for.is_empty() {
-        words.push_str(&format!("; waiting for {}", report.waits_for.join(", ")));
+        text.push_str(&format!("; waiting for {}", report.waits_for.join(", ")));
     }
     if !report.why.is_empty() {
-        words.push_str(&format!(" ({})", report.why));
+        text.push_str(&format!(" ({})", report.why));
     }
-    words
+    text
 }

@@ -1,4 +1,5 @@
-//! `standby`, `online` and `maintenance`: commands that set and end temporary overrides.
+//! `quorate standby`, `online` and `maintenance` set and clear temporary restrictions on which node
+//! may become master.
 
 use quorate_config::settings::suggest::same_in;
 
@@ -25,6 +26,7 @@ pub(super) const STANDBY: CommandSpec = CommandSpec {
     })
 };
 
+/// Parses the arguments of `quorate standby` into a change of cluster.yaml.
 pub fn standby(args: &mut Args) -> Result<Change, UsageError> {
     let span = args.span()?;
     let id = args.node()?;
@@ -65,10 +67,12 @@ pub(super) const MAINTENANCE: CommandSpec = CommandSpec {
     })
 };
 
+/// Parses the arguments of `quorate maintenance` into a change of cluster.yaml.
 pub fn maintenance(args: &mut Args) -> Result<Change, UsageError> {
     let span = args.span()?;
     let word = args.operands.pop().unwrap_or_default();
     let word = word.to_str().and_then(|word| same_in(word, ["on", "off"]));
+
     let change = match (word, span) {
         (Some("on"), span) if args.has("stop") => Change::Suspend(span),
         (Some("on"), span) => Change::MaintenanceOn(span),

@@ -1,5 +1,6 @@
-//! Commands that move mastership, or supply what it depends on: `transfer`, `step-down`,
-//! `fence-confirm`, `set-position` and `forget-programs`.
+//! The commands that move the master role to another node (`transfer` and `step-down`). This module
+//! also has the commands that tell the daemon facts which affect who may become master
+//! (`fence-confirm`, `set-position` and `forget-programs`).
 
 use core::time::Duration;
 
@@ -21,6 +22,7 @@ use crate::takeover::Takeover;
 use crate::terminal::console::{Console, Format, Outcome};
 
 const WAIT: Flag = option("wait", "TIME", "how long to wait for the services (default 2m)");
+/// How long a handover command waits for the services on the new master, unless `--wait` is given.
 const SERVICES_WITHIN: Duration = Duration::from_secs(120);
 
 pub(super) const TRANSFER: CommandSpec = CommandSpec {
@@ -56,42 +58,58 @@ fn transfer(args: &mut Args) -> Parsed {
         return Err(args.error("--force needs a node: quorate transfer NODE --force"));
     }
     let limit = args.duration("wait", SERVICES_WITHIN)?;
+
     action(move |paths, console| {
-        let mut ask = |wanted: Option<String>| {
-            let request = match wanted.clone() {
-                Some(to) if is_forced => Request::ForceTransfer { to },
-                to => Request::Transfer { to },
-            };
-            request_handover(&paths.socket, &request, console).map(|report| (wanted, report))
-        };
-        let (mut target, mut report) = ask(wanted.as_ref().map(ToString::to_string))?;
+        let mut target = wanted.as_ref().map(ToString::to_string);
+        let request = transfer_request(target.clone(), is_forced);
+        let mut report = request_handover(&paths.socket, &request, console)?;
+
+        // The transfer may have been refused because the user typed `Bravo` for `bravo`. If a
+        // member's name differs only in letter case, retry with that name.
         if report.outcome == HandoverOutcome::Refused
             && let Some(typed) = wanted
             && let Some(member) = in_other_case(&paths.socket, &typed)
         {
-            (target, report) = ask(Some(member.to_string()))?;
+            target = Some(member.to_string());
+            let request = transfer_request(target.clone(), is_forced);
+            report = request_handover(&paths.socket, &request, console)?;
         }
-        let status = client::status(&paths.socket, ANSWER_LIMIT).ok();
-        let gap = status.zip(target.as_ref().or(report.master.as_ref()));
-        match gap.and_then(|(status, node)| super::services::missing_pull(&status, node)) {
-            Some(gap) if report.outcome == HandoverOutcome::Refused => {
-                report.message += &format!("; {gap}")
+
+        // Tell the user if the target node has missing or outdated service definitions. This is
+        // only advice, so it is omitted if the status is unavailable.
+        if let Ok(status) = client::status(&paths.socket, ANSWER_LIMIT)
+            && let Some(node) = target.as_ref().or(report.master.as_ref())
+            && let Some(advice) = super::services::missing_pull(&status, node)
+        {
+            if report.outcome == HandoverOutcome::Refused {
+                report.message += &format!("; {advice}");
+            } else {
+                console.note(&format!("warning: {advice}"));
             }
-            Some(gap) => console.note(&format!("warning: {gap}")),
-            None => {}
         }
-        let end = match (target, &report.master) {
+
+        // The command fails if a node other than the requested one is master afterwards.
+        let result = match (target, &report.master) {
             (Some(wanted), Some(master)) if wanted != *master => {
                 let message = format!("{wanted} could not take over; {master} did");
                 Err(Failure::new(Exit::No, message))
             }
             _ => check_outcome(&report),
         };
-        if end.is_ok() && report.outcome == HandoverOutcome::HandedOver {
+
+        if result.is_ok() && report.outcome == HandoverOutcome::HandedOver {
             return print_takeover(&paths.socket, report, limit, format, console);
         }
-        print_handover(end, &report, format, console)
+        print_handover(result, &report, format, console)
     })
+}
+
+/// Builds the request to hand mastership to `target`, or to the best other node if that is `None`.
+fn transfer_request(target: Option<String>, is_forced: bool) -> Request {
+    match target {
+        Some(to) if is_forced => Request::ForceTransfer { to },
+        to => Request::Transfer { to },
+    }
 }
 
 pub(super) const STEP_DOWN: CommandSpec = CommandSpec {
@@ -112,9 +130,11 @@ fn step_down(args: &mut Args) -> Parsed {
     let hold_off = args.duration("for", Duration::from_secs(60))?;
     let format = args.format();
     let limit = args.duration("wait", SERVICES_WITHIN)?;
+
     action(move |paths, console| {
         let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
         let report = request_handover(&paths.socket, &Request::StepDown { hold_off_ms }, console)?;
+
         if report.outcome == HandoverOutcome::HandedOver {
             return print_takeover(&paths.socket, report, limit, format, console);
         }
@@ -122,7 +142,8 @@ fn step_down(args: &mut Args) -> Parsed {
     })
 }
 
-/// Prints a handover that has succeeded, and what becomes of the services within `limit`.
+/// Reports a successful handover. Then waits at most `limit` for the services to start on the new
+/// master, and prints their results.
 fn print_takeover(
     socket: &ResolvedPath,
     mut report: HandoverReport,
@@ -133,34 +154,46 @@ fn print_takeover(
     if format == Format::Text {
         console.print(&format!("{}\n", report.message))?;
     }
-    let takeover = Takeover::wait(socket, &report, limit, |words| console.note(words));
-    let end = takeover.outcome();
+
+    let takeover = Takeover::wait(socket, &report, limit, |note| console.note(note));
+    let result = takeover.outcome();
+    // `unconfirmed` is a message about the services whose result is still unknown.
     let unconfirmed = takeover.unconfirmed();
+
     if format == Format::Json {
-        let failure = end.as_ref().err().map(|it| it.message.replace('\n', "; "));
-        report.message.extend(failure.iter().chain(&unconfirmed).map(|it| format!("; {it}")));
+        if let Err(failure) = &result {
+            report.message += &format!("; {}", failure.message.replace('\n', "; "));
+        }
+        if let Some(note) = &unconfirmed {
+            report.message += &format!("; {note}");
+        }
         report.services = takeover.reports();
         console.print_json(&report)?;
     } else if let Some(success) = takeover.success() {
         console.print(&format!("{success}\n"))?;
     }
-    unconfirmed.iter().for_each(|it| console.note(it));
-    end.map(|()| Exit::Done)
+
+    if let Some(note) = &unconfirmed {
+        console.note(note);
+    }
+    result.map(|()| Exit::Done)
 }
 
-/// Prints the outcome: in JSON always, as text only if it succeeded.
+/// Prints the report of a handover, and returns `result`. In JSON format, the report is always
+/// printed. In text format, it is printed only on success, because a failure produces an error
+/// message instead.
 fn print_handover(
-    end: Result<(), Failure>,
+    result: Result<(), Failure>,
     report: &HandoverReport,
     format: Format,
     console: &mut Console<'_>,
 ) -> Outcome {
-    match (format, &end) {
+    match (format, &result) {
         (Format::Json, _) => console.print_json(report)?,
         (Format::Text, Ok(())) => console.print(&format!("{}\n", report.message))?,
         (Format::Text, Err(_)) => {}
     }
-    end.map(|()| Exit::Done)
+    result.map(|()| Exit::Done)
 }
 
 pub(super) const FENCE_CONFIRM: CommandSpec = CommandSpec {
@@ -211,11 +244,14 @@ fn set_position(args: &mut Args) -> Parsed {
     let Some(word) = args.operands.pop() else {
         return Err(args.error("N is missing: how fresh the data is"));
     };
+
     let word = word.to_string_lossy();
+    // Check for digits first, because `parse` would also accept a leading `+`.
     let is_number = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
     if is_number && let Ok(position) = word.parse() {
         return submit(Request::SetPosition { position });
     }
+
     let word = word.escape_debug();
     Err(args.error(format!("`{word}` is not an integer from 0 to {}", u64::MAX)))
 }
@@ -238,7 +274,7 @@ pub(super) const FORGET_PROGRAMS: CommandSpec = CommandSpec {
     })
 };
 
-/// Sends a request that is accepted without output.
+/// Returns an action that sends `request` to the daemon, and prints nothing on success.
 fn submit(request: Request) -> Parsed {
     action(move |paths, _| send(&paths.socket, &request))
 }

@@ -1,7 +1,8 @@
-//! All commands. Each family is one module, with its declarations, parsers and bodies.
+//! All commands of the command-line interface. Each module holds a family of related commands, with
+//! their declarations, argument parsers and implementations.
 //!
-//! To add a command, write its [`CommandSpec`] and its parser in the module of its family, and list
-//! it in `COMMANDS` or in the [`Capability`] of its crate. `key.rs` is a short example.
+//! To add a command, write its [`CommandSpec`] and its parser in the module of its family. Then
+//! list it in `COMMANDS`, or in the [`Capability`] of its crate. `key.rs` is a short example.
 
 pub mod apply;
 pub mod config;
@@ -40,21 +41,24 @@ use quorate_node::extension::ExtensionSpec;
 
 use crate::command::CommandSpec;
 
-/// What one crate of the full build adds to the program.
+/// The commands and the daemon extension that an optional crate adds to the program. Only the full
+/// build includes such crates; the small build has none.
 #[derive(Debug)]
 pub struct Capability {
     pub commands: &'static [CommandSpec],
-    /// The command of the small build that they precede in lists.
+    /// The name of a built-in command. The help lists `commands` directly before that command.
     pub listed_before: &'static str,
+    /// The command groups that this capability adds. A group is a set of two-word commands with the
+    /// same first word.
     pub groups: &'static [Group],
-    /// Its part of the daemon.
+    /// The extension that this capability's crate adds to the daemon, if any.
     pub daemon: Option<ExtensionSpec>,
 }
 
 static CAPABILITIES: OnceLock<&'static [Capability]> = OnceLock::new();
 
-/// Adds `capabilities` to this process, before it parses a command line. The daemon starts their
-/// parts in this order.
+/// Registers `capabilities` for this process. This must happen before the command line is parsed.
+/// The daemon starts their extensions in the given order.
 pub fn install(capabilities: &'static [Capability]) {
     let installed = CAPABILITIES.get_or_init(|| capabilities);
     assert!(std::ptr::eq(*installed, capabilities), "a process has one list of capabilities");
@@ -64,25 +68,28 @@ fn capabilities() -> impl Iterator<Item = &'static Capability> {
     CAPABILITIES.get().copied().unwrap_or_default().iter()
 }
 
-/// All commands of this build, in the order of the overview.
+/// Returns all commands of this build, in the order in which the help lists them.
 pub fn all() -> impl Iterator<Item = &'static CommandSpec> {
-    COMMANDS.iter().flat_map(|own| {
-        let before = capabilities().filter(|it| it.listed_before == own.name);
-        before.flat_map(|it| it.commands).chain([own])
+    COMMANDS.iter().flat_map(|built_in| {
+        // A capability (an optional crate) can add commands. They are listed directly before the
+        // built-in command that its `listed_before` names.
+        let before = capabilities().filter(|capability| capability.listed_before == built_in.name);
+        before.flat_map(|capability| capability.commands).chain([built_in])
     })
 }
 
-/// All groups of this build.
+/// Returns all command groups of this build.
 pub fn groups() -> impl Iterator<Item = &'static Group> {
-    GROUPS.iter().chain(capabilities().flat_map(|it| it.groups))
+    GROUPS.iter().chain(capabilities().flat_map(|capability| capability.groups))
 }
 
-/// What this build adds to the daemon.
+/// Returns the daemon extensions of all registered capabilities.
 fn daemon_extensions() -> Vec<ExtensionSpec> {
-    capabilities().filter_map(|it| it.daemon).collect()
+    capabilities().filter_map(|capability| capability.daemon).collect()
 }
 
-/// The commands and groups that the small build lacks, so that it can refuse them by name.
+/// The commands and command groups that exist only in the full build. The small build uses this
+/// list to reject them with a specific error message.
 pub const FULL_ONLY: [&str; 13] = [
     "demo",
     "operator password",
@@ -180,9 +187,9 @@ static COMMANDS: &[CommandSpec] = &[
 /// A group of two-word commands with the same first word.
 #[derive(Debug)]
 pub struct Group {
-    /// The first word.
+    /// The first word that the commands share, such as `node`.
     pub name: &'static str,
-    /// Summary of the commands.
+    /// A one-line description of the group for the help text.
     pub summary: &'static str,
 }
 

@@ -1,5 +1,5 @@
-//! `quorate node`: lists the nodes of the committed document, with what the daemon knows about
-//! each; and adds, changes and removes them.
+//! The `quorate node` commands, which list, add, change and remove the nodes in cluster.yaml. The
+//! list also shows each node's current state, as the daemon reports it.
 
 use quorate_config::settings::address::with_default_port;
 use quorate_config::settings::node::PORT_DEFAULT;
@@ -23,52 +23,53 @@ use crate::input::invalid;
 use crate::query::selection::{SELECTING, Selection};
 use crate::terminal::console::Format;
 
-/// `quorate node list --json`.
+/// The output of `quorate node list --json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodesReport {
     /// Always [`SCHEMA`].
     schema: u32,
-    /// The committed document's content revision.
+    /// The revision of the committed cluster.yaml.
     revision: u64,
-    /// Number of voters.
+    /// The number of voters.
     voters: usize,
-    /// Voters needed for a quorum.
+    /// The number of voters that are needed for a quorum.
     need: usize,
-    /// All nodes, in the order of the document.
+    /// All nodes, in the order in which cluster.yaml lists them.
     nodes: Vec<NodeReport>,
 }
 
-/// A node of the document.
+/// A node that is listed in cluster.yaml.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct NodeReport {
-    /// Its name.
+    /// The node's name.
     id: String,
     /// The address that the other nodes connect to.
     address: String,
-    /// `voter`, `witness` or `observer`.
+    /// The node's role: `voter`, `witness` or `observer`.
     role: &'static str,
-    /// The role that an invited node gets; null for other nodes.
+    /// The role to which a newly invited node will be promoted; null for other nodes.
     becomes: Option<&'static str>,
-    /// Whether its key must be approved before that.
+    /// Whether an operator must approve the node's key before the node is promoted.
     waits_for_approval: bool,
-    /// The missing connection that prevents its promotion, as the queried node sees it; null if
-    /// there is none.
+    /// Describes a missing network connection that keeps this node from being promoted to the role
+    /// in `becomes`; null if the queried node knows of none.
     obstacle: Option<String>,
-    /// Its priority.
+    /// The node's priority in elections.
     priority: u32,
-    /// The fingerprint of its key: `SHA256:` and 64 digits.
+    /// The fingerprint of the node's key: `SHA256:` followed by 64 hexadecimal digits.
     key: String,
-    /// The next key, during a key rotation; null otherwise.
+    /// The fingerprint of the node's new key during a key rotation; null otherwise.
     next_key: Option<String>,
-    /// Its storage id, hexadecimal.
+    /// The id that identifies the node's stored state, in hexadecimal.
     storage: String,
-    /// Whether it is on standby.
+    /// Whether the node is on standby, in which case it becomes master only if no other node can.
     standby: bool,
-    /// Whether it is the master, as far as the queried node knows.
+    /// Whether the node is the master, as far as the queried node knows.
     master: bool,
-    /// Whether the queried node receives messages from it; always true for the node itself.
+    /// Whether the node that answered the query receives messages from the listed node; always true
+    /// if they are the same node.
     heard: bool,
 }
 
@@ -94,11 +95,13 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 fn list(args: &mut Args) -> Parsed {
     let mut selection = Selection::parse(args)?;
     let format = args.format();
+
     action(move |paths, console| {
         let document = committed(&paths.socket)?;
         let config = cluster::parse_agreed(&document.body, "cluster.yaml").map_err(invalid)?;
         let status = client::status(&paths.socket, ANSWER_LIMIT)?;
         let newcomers = parse_pending_members(&document.body).map_err(invalid)?.newcomers;
+
         let mut report = NodesReport {
             schema: SCHEMA,
             revision: document.revision,
@@ -107,6 +110,7 @@ fn list(args: &mut Args) -> Parsed {
             nodes: config.members.all().map(|member| node(member, &status, &newcomers)).collect(),
         };
         selection.retain(&mut report.nodes, |node| &node.id)?;
+
         match format {
             Format::Json => console.print_json(&report)?,
             Format::Text => console.print(&table(&report, &config))?,
@@ -116,11 +120,13 @@ fn list(args: &mut Args) -> Parsed {
     })
 }
 
+/// Builds the report for one member from its entry in cluster.yaml and the daemon's status.
 fn node(member: &Member, status: &StatusReport, newcomers: &[PendingMember]) -> NodeReport {
     let id = member.id.to_string();
     let newcomer = newcomers.iter().find(|newcomer| newcomer.id == member.id);
     let in_status = status.newcomers.iter().find(|newcomer| newcomer.id == id);
     let obstacle = in_status.and_then(|newcomer| newcomer.obstacle.clone());
+
     NodeReport {
         heard: status.node == id || status.peers.iter().any(|peer| peer.heard && peer.id == id),
         master: status.master.as_ref().is_some_and(|master| master.id == id),
@@ -138,44 +144,41 @@ fn node(member: &Member, status: &StatusReport, newcomers: &[PendingMember]) -> 
     }
 }
 
+/// Formats the text output of `node list`: a row for each node, the reasons why new nodes cannot be
+/// promoted, and a summary line.
 fn table(report: &NodesReport, config: &ClusterConfig) -> String {
-    let width = |cell: fn(&NodeReport) -> &str, least: usize| {
-        report.nodes.iter().map(|node| cell(node).len()).max().unwrap_or(0).max(least)
+    // Each column is at least as wide as its title, "node" or "address".
+    let column_width = |cell: fn(&NodeReport) -> &str, min_width: usize| {
+        report.nodes.iter().map(|node| cell(node).len()).max().unwrap_or(0).max(min_width)
     };
-    let [name, address] = [width(|node| &node.id, 4), width(|node| &node.address, 7)];
+    let id_width = column_width(|node| &node.id, "node".len());
+    let address_width = column_width(|node| &node.address, "address".len());
+
     let mut text = format!(
-        "{:name$}  {:8}  {:>8}  {:address$}  state\n",
+        "{:id_width$}  {:8}  {:>8}  {:address_width$}  state\n",
         "node", "role", "priority", "address"
     );
+
     for node in &report.nodes {
-        let states =
-            [(node.master, "master"), (node.standby, "standby"), (!node.heard, "unreachable")];
-        let becomes = node.becomes.map(|role| match node.waits_for_approval {
-            true => format!("becomes a {role} once its key is approved"),
-            false => format!("becomes a {role}"),
-        });
-        let state: Vec<&str> = states
-            .iter()
-            .filter(|(is_so, _)| *is_so)
-            .map(|(_, word)| *word)
-            .chain(becomes.as_deref())
-            .collect();
         let line = format!(
-            "{:name$}  {:8}  {:>8}  {:address$}  {}",
+            "{:id_width$}  {:8}  {:>8}  {:address_width$}  {}",
             node.id,
             node.role,
             node.priority,
             node.address,
-            state.join(", ")
+            state_cell(node)
         );
         text.push_str(line.trim_end());
         text.push('\n');
     }
-    for (id, obstacle) in
-        report.nodes.iter().filter_map(|one| Some((&one.id, one.obstacle.as_ref()?)))
-    {
-        text.push_str(&format!("{id} stays an observer: {obstacle}\n"));
+
+    for node in &report.nodes {
+        let id = &node.id;
+        if let Some(obstacle) = &node.obstacle {
+            text.push_str(&format!("{id} stays an observer: {obstacle}\n"));
+        }
     }
+
     let cluster = &config.name;
     text.push_str(&format!(
         "{cluster}, revision {}: {}, quorum {}\n",
@@ -184,6 +187,30 @@ fn table(report: &NodesReport, config: &ClusterConfig) -> String {
         report.need
     ));
     text
+}
+
+/// Returns the text of the `state` column for `node`, such as `standby, unreachable`.
+fn state_cell(node: &NodeReport) -> String {
+    let mut states = Vec::new();
+    if node.master {
+        states.push("master".to_owned());
+    }
+    if node.standby {
+        states.push("standby".to_owned());
+    }
+    if !node.heard {
+        states.push("unreachable".to_owned());
+    }
+
+    match node.becomes {
+        Some(role) if node.waits_for_approval => {
+            states.push(format!("becomes a {role} once its key is approved"));
+        }
+        Some(role) => states.push(format!("becomes a {role}")),
+        None => {}
+    }
+
+    states.join(", ")
 }
 
 const TRANSFER: Flag = switch("transfer", "if it is the master, hand mastership over first");
@@ -241,17 +268,21 @@ pub(super) const ADD: CommandSpec = CommandSpec {
     })
 };
 
-/// The keys of a node's entry.
+/// The keys that `node add` accepts, in the order in which they are written to cluster.yaml.
 const ADD_KEYS: [&str; 5] = ["address", "role", "priority", "key", "storage"];
 
-/// `node add -`, or `node add ID KEY=VALUE...`.
+/// Parses the arguments of `node add ID KEY=VALUE...`, or of `node add -`, which reads the node's
+/// entry from standard input.
 pub fn add(args: &mut Args) -> Result<Change, UsageError> {
     if args.operands.len() == 1 && args.operands[0] == "-" {
         args.operands.clear();
         return Ok(Change::Add(NewNode::Printed));
     }
+
     let pairs = pairs(args, &ADD_KEYS)?;
     let id = args.node()?;
+
+    // Check that the required keys are given.
     let has = |wanted: &str| pairs.iter().any(|(key, _)| *key == wanted);
     for (key, hint) in [
         ("address", "address=HOST:PORT, where it listens"),
@@ -262,6 +293,8 @@ pub fn add(args: &mut Args) -> Result<Change, UsageError> {
             return Err(args.error(format!("`{key}` is missing: {hint}")));
         }
     }
+
+    // Build the node's entry for cluster.yaml, with the keys in the order of `ADD_KEYS`.
     let mut entries = vec![("id".to_owned(), YamlValue::Text(id.as_str().to_owned()))];
     for wanted in ADD_KEYS {
         let found = pairs.iter().find(|(key, _)| *key == wanted);
@@ -271,7 +304,8 @@ pub fn add(args: &mut Args) -> Result<Change, UsageError> {
                 entries.push((wanted.to_owned(), YamlValue::Text(complete)));
             }
             Some((key, value)) => entries.push(((*key).to_owned(), value.clone())),
-            // A new node has no vote before it is up to date.
+            // The default role is observer, because a new node must not vote before it is up to
+            // date.
             None if wanted == "role" => {
                 let observer = names::of_role(MemberRole::Observer).to_owned();
                 entries.push(("role".to_owned(), YamlValue::Word(observer)));
@@ -279,6 +313,7 @@ pub fn add(args: &mut Args) -> Result<Change, UsageError> {
             None => {}
         }
     }
+
     Ok(Change::Add(NewNode::Line(YamlValue::Table(entries))))
 }
 
@@ -298,7 +333,7 @@ pub(super) const SET: CommandSpec = CommandSpec {
 /// The keys that `node set` can change.
 const SET_KEYS: [&str; 3] = ["address", "role", "priority"];
 
-/// `node set ID KEY=VALUE...`.
+/// Parses the arguments of `node set ID KEY=VALUE...`.
 pub fn set(args: &mut Args) -> Result<Change, UsageError> {
     let pairs = pairs(args, &SET_KEYS)?;
     if pairs.is_empty() {
@@ -308,37 +343,45 @@ pub fn set(args: &mut Args) -> Result<Change, UsageError> {
     Ok(Change::Set(id, pairs))
 }
 
-/// All operands after the first, as keys and values.
+/// Removes all operands but the first from `args`, and parses them as `KEY=VALUE` pairs. Each key
+/// must be in `valid_keys`, and may occur only once.
 fn pairs(
     args: &mut Args,
-    known: &[&'static str],
+    valid_keys: &[&'static str],
 ) -> Result<Vec<(&'static str, YamlValue)>, UsageError> {
     let words = args.operands.split_off(args.operands.len().min(1));
     let mut pairs: Vec<(&'static str, YamlValue)> = Vec::new();
+
     for word in words {
         let word = word.to_string_lossy().into_owned();
         let Some((key, value)) = word.split_once('=') else {
-            return Err(args.error(format!("{word} is not KEY=VALUE: {}", known.join(", "))));
+            return Err(args.error(format!("{word} is not KEY=VALUE: {}", valid_keys.join(", "))));
         };
-        let Some(key) = known.iter().find(|known| **known == key) else {
-            let meant = nearest(key, known.iter().copied()).map(|key| format!("{key}={value}"));
-            let wrong = format!("unknown key {key}: valid keys are {}", known.join(", "));
-            return Err(args.error(wrong).suggesting(meant));
+
+        let Some(key) = valid_keys.iter().find(|valid| **valid == key) else {
+            let suggestion =
+                nearest(key, valid_keys.iter().copied()).map(|key| format!("{key}={value}"));
+            let message = format!("unknown key {key}: valid keys are {}", valid_keys.join(", "));
+            return Err(args.error(message).suggesting(suggestion));
         };
         if pairs.iter().any(|(taken, _)| taken == key) {
             return Err(args.error(format!("{key} is given twice")));
         }
+
         pairs.push((key, value_of(args, key, value)?));
     }
     Ok(pairs)
 }
 
+/// Converts the command-line `value` to the YAML type that `key` requires.
 fn value_of(args: &Args, key: &str, value: &str) -> Result<YamlValue, UsageError> {
     match key {
         "priority" => value.parse().map(YamlValue::Whole).map_err(|_| {
             args.error(format!("priority={value}: must be an integer from 0 to {}", u32::MAX))
         }),
         "role" => {
+            // Use the role's standard spelling. An unknown role is passed on unchanged, and is
+            // rejected when the resulting cluster.yaml is validated.
             let role = names::role(value).map(|role| names::of_role(role).to_owned());
             Ok(YamlValue::Word(role.unwrap_or_else(|| value.to_owned())))
         }

@@ -1,5 +1,8 @@
-//! `quorate operator`: issues, lists and revokes the keys for `--host`. A private key is generated
-//! in this process, and printed only after the cluster has committed its fingerprint.
+//! The `quorate operator` commands, which issue, list and revoke the keys for remote access with
+//! `--host`.
+//!
+//! A private key is generated in this process. It is printed only after the cluster has committed
+//! its fingerprint.
 
 use std::{fs, io};
 
@@ -29,22 +32,31 @@ use crate::query::selection::{SELECTING, Selection};
 use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Format};
 
+/// Parses the list of operators in the current cluster.yaml.
 pub fn operators(current: &CurrentDocument) -> Result<Vec<Operator>, Failure> {
     parse_operators(&current.report.body)
         .map_err(|problem| Failure::new(Exit::BadData, problem.to_string()))
 }
 
-/// The first operator adds a key to the document, with which older releases do not lead (R44).
+/// Checks that it is safe to add an operator.
+///
+/// Adding the first operator creates the `operators` section in cluster.yaml. A node whose release
+/// does not know that section could then not become master (R44). So before the first operator is
+/// added, all voters must be known to run the same release as this node.
 fn check_releases(socket: &ResolvedPath) -> Result<(), Failure> {
     if !operators(&CurrentDocument::of(socket)?)?.is_empty() {
         return Ok(());
     }
+
     let status = client::status(socket, ANSWER_LIMIT)?;
+    // Find a voter that has not reported the same release as this node's. An unknown release counts
+    // as different, because it may be older.
     let mut voters = status.peers.iter().filter(|peer| peer.role == MemberRole::Voter);
     let Some(other) = voters.find(|peer| peer.said.release.as_ref() != Some(&status.version))
     else {
         return Ok(());
     };
+
     let message = format!(
         "{} runs {}, and this node {}. A release that does not support `operators` cannot be \
          master once cluster.yaml has them: finish the upgrade, or use --force",
@@ -80,31 +92,45 @@ pub(super) const ADD: CommandSpec = CommandSpec {
 
 fn add(args: &mut Args) -> Parsed {
     let name = operator(args)?;
-    let wanted = permission(args)?;
+    let requested = permission(args)?;
     let is_forced = args.has("force");
+
     action(move |paths, console| {
         if !is_forced {
             check_releases(&paths.socket)?;
         }
         protect_output(console)?;
+
         let (private_key, pin) = new_key(&name);
         let file =
             KeyFile::new(name.clone(), private_key, &CurrentDocument::of(&paths.socket)?.config);
+
+        // The permission depends on the operator's existing entry in cluster.yaml, so the closure
+        // chooses it. It is stored outside the closure so that the final message can show it.
         let mut permission = Permission::Read;
         let report = edited(&paths.socket, |current| {
-            let present = operators(current)?.into_iter().find(|operator| operator.name == name);
-            if present.as_ref().is_some_and(Operator::has_key) {
+            let existing = operators(current)?.into_iter().find(|operator| operator.name == name);
+            if existing.as_ref().is_some_and(Operator::has_key) {
                 let message = format!(
                     "operator {name} has a key already, which cannot be printed again: for a new one, \
                  first run quorate operator remove {name}"
                 );
                 return Err(Failure::new(Exit::No, message));
             }
-            permission = wanted.or(present.as_ref().map(|it| it.permission)).unwrap_or(permission);
+
+            // Without `--permission`, an existing operator keeps its permission.
+            if let Some(requested) = requested {
+                permission = requested;
+            } else if let Some(existing) = &existing {
+                permission = existing.permission;
+            }
+
             let new = Operator { permission, pin, ..Operator::without_key(name.clone()) };
             let set = |key, text| new.edit(key, Some(YamlValue::Word(text)));
-            Ok(match present {
+            Ok(match existing {
                 None => vec![new.addition()],
+                // The operator exists but has no key yet, for example only a password. Add the key
+                // to the existing entry.
                 Some(_) => vec![
                     set("key", format!("SHA256:{pin}")),
                     set("permission", permission.word().to_owned()),
@@ -114,6 +140,7 @@ fn add(args: &mut Args) -> Parsed {
         if report.outcome != EditVerdict::Committed {
             return conclude(report, Format::Text, console);
         }
+
         console.print(&file.encode())?;
         console.note(&format!(
             "operator {name} has the permission {}. Keep this key secret; on another machine, run \
@@ -124,12 +151,14 @@ fn add(args: &mut Args) -> Parsed {
     })
 }
 
-/// A shell creates the file of `> FILE` readable by all.
+/// Restricts standard output to its owner if it is a regular file. With `> FILE`, the shell usually
+/// creates a world-readable file, which would expose the private key.
 fn protect_output(console: &Console<'_>) -> io::Result<()> {
-    let Some(outlet) = console.outlet else { return Ok(()) };
-    let found = fstat(outlet)?;
-    if FileType::from_raw_mode(found.st_mode).is_file() && found.st_mode & 0o077 != 0 {
-        fchmod(outlet, Mode::RUSR | Mode::WUSR)?;
+    let Some(stdout) = console.outlet else { return Ok(()) };
+    let stat = fstat(stdout)?;
+    let is_open_to_others = stat.st_mode & 0o077 != 0;
+    if FileType::from_raw_mode(stat.st_mode).is_file() && is_open_to_others {
+        fchmod(stdout, Mode::RUSR | Mode::WUSR)?;
     }
     Ok(())
 }
@@ -155,16 +184,19 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
 fn list(args: &mut Args) -> Parsed {
     let mut selection = Selection::parse(args)?;
     let format = args.format();
+
     action(move |paths, console| {
         let current = CurrentDocument::of(&paths.socket)?;
         let mut all = operators(&current)?;
         selection.retain(&mut all, |operator| operator.name.as_str())?;
+
         let width = all.iter().map(|operator| operator.name.as_str().len()).max().unwrap_or(0);
         for operator in &all {
             let name = operator.name.to_string();
             let key = format!("SHA256:{}", operator.pin);
             let permission = operator.permission.word().to_owned();
             let password = operator.password.is_some();
+
             match format {
                 Format::Text => {
                     let key = if operator.has_key() { key.as_str() } else { "no key" };
@@ -180,6 +212,7 @@ fn list(args: &mut Args) -> Parsed {
                 })?,
             }
         }
+
         if all.is_empty() && format == Format::Text {
             console.note("there are no operators: quorate operator add NAME issues a key");
         }
@@ -200,11 +233,17 @@ pub(super) const REMOVE: CommandSpec = CommandSpec {
 fn remove(args: &mut Args) -> Parsed {
     let name = operator(args)?;
     action(move |paths, console| {
+        // `edited` calls the closure again if another edit is committed first. After the last call,
+        // `index` is the operator's position in the list, or `None` if there is no such operator.
         let mut index = None;
         let mut report = edited(&paths.socket, |current| {
             index = operators(current)?.iter().position(|operator| operator.name == name);
-            Ok(index.map(|index| YamlEdit::RemoveItem("operators", index)).into_iter().collect())
+            Ok(match index {
+                Some(index) => vec![YamlEdit::RemoveItem("operators", index)],
+                None => Vec::new(),
+            })
         })?;
+
         if index.is_none() && report.outcome == EditVerdict::Unchanged {
             report.message = format!("there is no operator {name}: nothing was revoked");
         }
@@ -226,9 +265,12 @@ fn update(_: &mut Args) -> Parsed {
         let Some(remote) = &paths.socket.remote else {
             return Err(Failure::new(Exit::Usage, "on a node, operator update needs --host"));
         };
+
         let KeyFile { operator, private_key, .. } = read_key_file(&remote.key_file)?;
         let file = KeyFile::new(operator, private_key, &CurrentDocument::of(&paths.socket)?.config);
+
         let shown = remote.key_file.display();
+        // Resolve symbolic links, so that the key file is replaced and not a link to it.
         fs::canonicalize(&remote.key_file)
             .and_then(|path| {
                 atomic_file::replace(&path, file.encode().as_bytes(), atomic_file::SECRET)
@@ -236,21 +278,29 @@ fn update(_: &mut Args) -> Parsed {
             .map_err(|error| {
                 Failure::new(Exit::InputOutput, format!("cannot write {shown}: {error}"))
             })?;
+
         console.note(&format!("{shown} lists {}", names::count(file.nodes.len(), "node")));
         Ok(Exit::Done)
     })
 }
 
+/// Parses the `--permission` flag, if it is given.
 pub fn permission(args: &mut Args) -> Result<Option<Permission>, UsageError> {
-    let choices = Permission::ALL.map(|it| (it.word(), it));
-    args.has("permission").then(|| args.choice("permission", &choices)).transpose()
+    if !args.has("permission") {
+        return Ok(None);
+    }
+
+    let choices = Permission::ALL.map(|permission| (permission.word(), permission));
+    args.choice("permission", &choices).map(Some)
 }
 
+/// Parses the OPERATOR operand. Operator names follow the same rules as node names.
 pub fn operator(args: &mut Args) -> Result<NodeId, UsageError> {
     let word = args.operands.pop().ok_or_else(|| args.error("OPERATOR is missing"))?;
     named(args, &word.to_string_lossy())
 }
 
+/// Checks that `word` is a valid operator name.
 pub fn named(args: &Args, word: &str) -> Result<NodeId, UsageError> {
     NodeId::new(word)
         .ok_or_else(|| args.error("a name has 1 to 64 characters of A-Z a-z 0-9 . _ -"))

@@ -1,4 +1,4 @@
-//! Commands about the program itself: help, version, manual pages and shell completion.
+//! The commands about the program itself: help, version, manual pages and shell completion.
 
 use quorate_system::failure::Exit;
 use quorate_system::installation::with_paths;
@@ -18,21 +18,28 @@ pub(super) const HELP: CommandSpec = CommandSpec {
     ..spec("help", Program, "explain a command", explain)
 };
 
+/// Parses `quorate help`, which prints the help of a command or group, or an overview if no topic
+/// is given.
 fn explain(args: &mut Args) -> Parsed {
     let Some(topic) = alias::resolve_topic(&args.operands) else {
         let overview = if args.has("all") { help::full_overview() } else { help::overview() };
         return print(with_paths(&overview));
     };
+
+    // Only the first `topic.words` operands name the topic. If more follow, as in `help node list
+    // foo`, treat all operands as one name. Looking up that name then fails with "unknown command".
     let words: Vec<_> = args.operands.iter().map(|word| word.to_string_lossy()).collect();
     let name = if topic.words == words.len() { topic.name } else { words.join(" ") };
     if let Some(refusal) = help::full_build_refusal(&name) {
         return Err(args.error(refusal));
     }
-    let page = help::shown_names().find(|known| *known == name).and_then(help::explain);
-    print(page.as_deref().map(with_paths).ok_or_else(|| {
-        let meant = help::nearest_name(&name).map(|name| format!("quorate help {name}"));
-        args.error(format!("unknown command {name}")).suggesting(meant)
-    })?)
+
+    let page = help::shown_names().find(|shown| *shown == name).and_then(help::explain);
+    let Some(page) = page else {
+        let suggestion = help::nearest_name(&name).map(|name| format!("quorate help {name}"));
+        return Err(args.error(format!("unknown command {name}")).suggesting(suggestion));
+    };
+    print(with_paths(&page))
 }
 
 pub(super) const VERSION: CommandSpec = CommandSpec {
@@ -80,6 +87,7 @@ pub(super) const COMPLETE: CommandSpec = CommandSpec {
     ..spec("complete", Internal, "print completions of the last word", candidates)
 };
 
+/// Parses the internal command `quorate complete`, which the shell's completion script calls.
 fn candidates(args: &mut Args) -> Parsed {
     let words = std::mem::take(&mut args.operands);
     action(move |paths, console| {

@@ -1,4 +1,5 @@
-//! Offline commands for lost disks and lost majorities. `daemon::setup::recovery` does the work.
+//! The offline commands for recovering from a lost disk or a lost majority of voters. This module
+//! only parses their arguments; `quorate_node::setup::recovery` implements them.
 
 use std::path::PathBuf;
 
@@ -9,7 +10,8 @@ use crate::args::{Args, UsageError};
 use crate::command::CommandGroup::Recovery;
 use crate::command::{CommandSpec, Flag, Operand, Parsed, action, option, spec, switch};
 
-const STATES: &[(u8, &str)] = &[
+/// The exit codes that `backup`, `restore` and `confirm-moved` share, with their help texts.
+const STATE_EXITS: &[(u8, &str)] = &[
     (65, "the file is damaged, or not quorate's"),
     (66, "it does not exist"),
     (73, "existing data would be overwritten"),
@@ -25,7 +27,7 @@ pub(super) const BACKUP: CommandSpec = CommandSpec {
             know into FILE, with mode 0600 and a checksum. It contains no key, and nothing\n\
             of this node's own identity. It reads the state file, whether or not the\n\
             daemon is running. If FILE exists, it has to be a backup, or empty.",
-    exits: STATES,
+    exits: STATE_EXITS,
     examples: "quorate backup shop.backup",
     ..spec("backup", Recovery, "save the committed cluster state to a file", backup)
 };
@@ -40,7 +42,7 @@ pub(super) const RESTORE: CommandSpec = CommandSpec {
     about: "Restores the state from a backup, on a node that has no state. The node always\n\
             gets a new storage id, and cannot vote until cluster.yaml lists that id. The\n\
             command prints how to add the id to cluster.yaml.",
-    exits: STATES,
+    exits: STATE_EXITS,
     examples: "quorate restore shop.backup",
     ..spec("restore", Recovery, "restore this node's state from a backup, as a new disk", restore)
 };
@@ -50,7 +52,7 @@ fn restore(args: &mut Args) -> Parsed {
     action(move |paths, _| Ok(conclude(recovery::restore(paths, &file))))
 }
 
-/// The backup file.
+/// Parses the FILE operand, which is the path of the backup.
 fn file(args: &mut Args) -> Result<PathBuf, UsageError> {
     let word = args.operands.pop().filter(|word| !word.is_empty());
     word.map(PathBuf::from).ok_or_else(|| args.error("FILE is missing: name a backup"))
@@ -61,7 +63,7 @@ pub(super) const CONFIRM_MOVED: CommandSpec = CommandSpec {
             machine or disk, and no copy remains in the old place. Stop the daemon first.\n\n\
             Do not use it for a backup, a snapshot or a clone. A copy lacks recent votes,\n\
             which can result in two masters.",
-    exits: STATES,
+    exits: STATE_EXITS,
     examples: "quorate confirm-moved",
     ..spec(
         "confirm-moved",
@@ -107,13 +109,15 @@ pub(super) const RECOVER: CommandSpec = CommandSpec {
 
 fn recover(args: &mut Args) -> Parsed {
     if !args.has("generation") {
-        let wrong = "recover starts a new generation of the cluster, which cannot be reversed: \
+        let message = "recover starts a new generation of the cluster, which cannot be reversed: \
                      confirm that with --generation";
-        return Err(args.error(wrong));
+        return Err(args.error(message));
     }
+
     let files: Vec<_> = std::mem::take(&mut args.operands).into_iter().map(PathBuf::from).collect();
     let off = args.text("off")?.unwrap_or_default();
     let off: Vec<_> = off.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
     let name = args.text("cluster")?;
+
     action(move |paths, _| Ok(conclude(recovery::recover(paths, name.as_deref(), &off, &files))))
 }

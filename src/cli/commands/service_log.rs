@@ -1,5 +1,7 @@
-//! The log of a service that has failed on this node, for `service test`. A log may hold secrets,
-//! so the command reads it with the rights of its user, and the daemon never has it.
+//! Log excerpts that `service test` shows for a service that has failed on this node.
+//!
+//! A log may contain secrets. The command therefore reads it with the permissions of the calling
+//! user, and the log never passes through the daemon.
 
 use std::path::Path;
 
@@ -14,31 +16,40 @@ use quorate_system::init::Init;
 use crate::init_service::{self, InitService};
 use crate::terminal::width::sanitized;
 
-/// The ends of the logs that may explain `failure`, each below a heading.
+/// Returns the last lines of each log that may explain `failure`, with a heading for each log.
 pub(super) fn excerpts(paths: &Paths, service: &Service, failure: &ServiceFailure) -> String {
     let mut steps: Vec<&Step> = service.run.iter().collect();
-    // After a failed check, any step may have the cause.
+    // If the failure names the step that failed, show only that step's log. A failed health check
+    // names no step, so the logs of all steps are shown.
     if let Some(failed) = &failure.step {
         steps.retain(|step| step.to_string() == *failed);
     }
+
     let mut text = String::new();
     let mut needs_runner_log = false;
     for step in steps {
-        let Some((init, name)) = Init::running().zip(step.unit()) else {
+        // A step that is not a unit of the init system has no log of its own. Its output is in the
+        // service runner's log.
+        let (Some(init), Some(name)) = (Init::running(), step.unit()) else {
             needs_runner_log = true;
             continue;
         };
-        text += &with_parts(Unit { init, name });
-        // An init script prints to the process that calls it.
+        text += &excerpts_with_parts(Unit { init, name });
+        // An OpenRC init script writes its output to the process that called it. That is the
+        // service runner, so its log is needed too.
         needs_runner_log |= init == Init::OpenRc;
     }
+
     if needs_runner_log {
-        text += &of_runner(paths);
+        text += &runner_excerpt(paths);
     }
+
     text
 }
 
-fn with_parts(unit: Unit<'_>) -> String {
+/// Returns the log excerpts of `unit` and of its parts, such as the units that a systemd target
+/// starts.
+fn excerpts_with_parts(unit: Unit<'_>) -> String {
     let mut text = excerpt(unit);
     match unit.parts() {
         Ok(parts) => text.extend(parts.iter().map(|name| excerpt(Unit { name, ..unit }))),
@@ -47,7 +58,11 @@ fn with_parts(unit: Unit<'_>) -> String {
     text
 }
 
-fn of_runner(paths: &Paths) -> String {
+/// Returns the last lines of the service runner's log. If the runner is not a system service,
+/// returns a hint on where to find its output.
+fn runner_excerpt(paths: &Paths) -> String {
+    // The service runner that the init system starts serves only the node in the system-wide
+    // node.yaml. So show its log only if this node uses that file.
     if paths.config.path == Path::new(SYSTEM_CONFIG)
         && let Some(InitService { init, .. }) = InitService::find(init_service::RUNNER)
     {
@@ -56,6 +71,8 @@ fn of_runner(paths: &Paths) -> String {
     "\nThe output of the steps is in the daemon's log, which goes to standard error.\n".to_owned()
 }
 
+/// Returns the last lines of the log of `unit`, or a message that explains why they are
+/// unavailable.
 fn excerpt(unit: Unit<'_>) -> String {
     let name = unit.name;
     let log = match unit.log() {
@@ -63,6 +80,7 @@ fn excerpt(unit: Unit<'_>) -> String {
         Ok(None) => return format!("\n{name} has no log of its own: {}\n", unit.log_advice()),
         Err(why) => return format!("\nThe log of {name} cannot be read: {why}\n"),
     };
+
     let mut text = format!("\nThe log of {name} ends with:\n");
     for line in log.lines() {
         text += &format!("  {}\n", sanitized(line));

@@ -1,8 +1,26 @@
-//! `service pull`: installs the wanted service files on this node, and deletes those of removed
-//! services, after root has confirmed that.
+//! `quorate service pull`: installs the cluster's current service files on this node, and deletes
+//! the files of removed services. Root has to confirm both.
 //!
-//! The steps of a service run as root, and other nodes are not trusted with that. So each file is
-//! fetched once, and the same text is checked, shown and written.
+//! The *wanted* definition of a service is the version of its file that every node should have. It
+//! is identified by a digest.
+//!
+//! The steps of a service run as root, so a file from another node is not trusted until the user
+//! has reviewed it. Each file is fetched only once. The other node thus cannot show one text for
+//! the review and supply another for the installation.
+//!
+//! `Pull::run` takes these steps:
+//!
+//! 1. Ask the master for the list of services.
+//! 2. Show the files of removed services, and delete them after a confirmation.
+//! 3. For each other service, choose the node to fetch from (module `source`). Then fetch, show and
+//!    check its file (module `review`).
+//! 4. Install all files that have passed, after one confirmation.
+//!
+//! A confirmation can take a long time. The local file and the master's list are therefore checked
+//! again directly before each file is deleted or written.
+
+mod source;
+mod review;
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -10,17 +28,15 @@ use std::time::Duration;
 
 use quorate_config::settings::names;
 use quorate_config::settings::paths::Paths;
-use quorate_config::settings::service::{self, Service};
-use quorate_config::settings::suggest::did_you_mean;
+use quorate_config::settings::service;
 use quorate_config::wire::control::{Request, Response, StatusReport};
-use quorate_config::wire::services::{
-    FileAnswer, FileNames, FileQuery, ServiceProblem, ServiceRequest,
-};
+use quorate_config::wire::services::{FileAnswer, FileNames, FileQuery, ServiceRequest};
 use quorate_protocol::text::one_line;
 use quorate_protocol::types::NodeId;
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 
+use self::source::Source;
 use super::services::{self, file_of, unchanged};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
@@ -28,13 +44,17 @@ use crate::command::CommandGroup::Services;
 use crate::command::{
     CommandSpec, DRY_RUN, Flag, Operand, Parsed, UNREACHABLE, action, spec, switch,
 };
-use crate::edit::rebase::answers_yes;
+use crate::edit::rebase::ask_yes_or_no;
 use crate::input;
 use crate::terminal::console::{Console, Outcome};
 use crate::terminal::diff::{service_difference, unmasked_difference};
 
+/// Timeout for one request that the daemon forwards to another node.
 const FETCH_WITHIN: Duration = Duration::from_secs(15);
+/// The maximum length, in bytes, of a message that quotes text from another node. A longer message
+/// is truncated.
 const MESSAGE_BYTES_MAX: usize = 600;
+/// The advice that is appended to the message if the files cannot be pulled.
 const BY_HAND: &str = "You can also copy the service files by hand, and then reload quorate";
 
 pub(super) const PULL: CommandSpec = CommandSpec {
@@ -68,17 +88,23 @@ pub(super) const PULL: CommandSpec = CommandSpec {
     ..spec("service pull", Services, "bring the services of this node up to date", parse)
 };
 
-/// How root agrees to the installation.
+/// How the user confirms the changes, depending on the flags and on standard input.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Consent {
+    /// The user is prompted on the terminal.
     Ask,
+    /// `--yes` was given.
     Given,
+    /// `--dry-run` was given: the changes are shown, but not made.
     DryRun,
+    /// `--yes` is missing, and there is no terminal on which to prompt the user.
     NoTerminal,
 }
 
+/// The context of one run of `service pull`.
 struct Pull<'a> {
     paths: &'a Paths,
+    /// The local daemon's status at the start of the command.
     status: StatusReport,
     consent: Consent,
     is_forced: bool,
@@ -87,9 +113,24 @@ struct Pull<'a> {
 /// A service file that is ready to be installed.
 struct PulledFile {
     name: String,
-    /// The local file with which it was compared; empty if there is none.
+    /// The text of the local file that `text` was compared with. Empty if there is no local file.
     old: String,
+    /// The fetched text.
     text: String,
+}
+
+/// Prints the failure of each service that cannot be pulled, and remembers the exit code of the
+/// first failure.
+#[derive(Default)]
+struct FailureLog {
+    first_exit: Option<Exit>,
+}
+
+impl FailureLog {
+    fn report(&mut self, name: &str, failure: &Failure, console: &mut Console<'_>) {
+        console.note(&format!("quorate: service {name}: {}", printable(&failure.message)));
+        self.first_exit.get_or_insert(failure.exit);
+    }
 }
 
 fn parse(args: &mut Args) -> Parsed {
@@ -97,6 +138,7 @@ fn parse(args: &mut Args) -> Parsed {
     while !args.operands.is_empty() {
         named.insert(services::service_name(args)?);
     }
+
     let consent = match (args.has("dry-run"), args.has("yes")) {
         (true, _) => Consent::DryRun,
         (false, true) => Consent::Given,
@@ -104,6 +146,7 @@ fn parse(args: &mut Args) -> Parsed {
         (false, false) => Consent::NoTerminal,
     };
     let is_forced = args.has("force");
+
     action(move |paths, console| {
         let status = client::status(&paths.socket, ANSWER_LIMIT)?;
         Pull { paths, status, consent, is_forced }.run(named, console)
@@ -111,13 +154,17 @@ fn parse(args: &mut Args) -> Parsed {
 }
 
 impl Pull<'_> {
-    /// A service that fails does not hold up the others. The first failure sets the exit code.
+    /// Pulls the `selected` services, or all services if `selected` is empty.
+    ///
+    /// A failure of one service does not prevent the others from being pulled. The first failure
+    /// determines the exit code.
     fn run(&self, mut selected: BTreeSet<String>, console: &mut Console<'_>) -> Outcome {
         let master = self.master()?;
-        let FileAnswer::Names(names) = self.fetch(master, FileQuery::Names)? else {
-            return Err(self.unexpected_reply());
-        };
-        let is_removed = |name: &String| names.wanted.get(name) == Some(&None);
+        let names = self.fetch_names(master)?;
+        let is_removed = |name: &String| is_marked_removed(&names, name);
+
+        // Remember which services the user has named on the command line. If there are none, select
+        // every service that the master knows.
         let named = selected.clone();
         if selected.is_empty() {
             selected = &names.in_force | &names.required;
@@ -125,59 +172,76 @@ impl Pull<'_> {
             if !selected.iter().all(|name| service::is_name(name)) {
                 return Err(unchanged(Exit::BadData, &format!("{master} sent an invalid name")));
             }
-            selected.retain(|it| !is_removed(it) || file_of(self.paths, it).exists());
+
+            // A removed service matters only while this node still has its file.
+            selected.retain(|name| !is_removed(name) || file_of(self.paths, name).exists());
             self.note_other_services(&selected, &names, console);
         }
-        self.note_mistakes(master, console);
+
+        self.note_invalid_files(master, console);
         self.warn_of_risks(&selected, console);
+
         // Removals come first: a new service may have the address or the unit of a removed one.
         let (removed, wanted): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_removed);
-        let removal = self.remove(&removed, console);
-        let mut files = Vec::new();
-        let mut exit = None;
-        let mut report = |name: &str, failure: Failure, console: &mut Console<'_>| {
-            console.note(&format!("quorate: service {name}: {}", printable(&failure.message)));
-            exit.get_or_insert(failure.exit);
-        };
-        if let Err(failure) = removal {
-            report(&removed.join(", "), failure, console);
+        let mut failures = FailureLog::default();
+        if let Err(failure) = self.remove(&removed, console) {
+            failures.report(&removed.join(", "), &failure, console);
         }
+
+        // Fetch, show and check every file before the user is asked to confirm.
+        let mut files = Vec::new();
         for name in &wanted {
-            let is_trial = names.tried_on.get(name) == Some(&self.status.node);
-            let source = if is_trial && named.contains(name) {
+            // A service may have been changed on a follower without the master having pulled that
+            // change yet. `tried_on` then names that follower.
+            //
+            // If it is this node, and the user has named the service explicitly, undo the change by
+            // pulling the master's file.
+            let is_changed_here = names.tried_on.get(name) == Some(&self.status.node);
+            let source = if is_changed_here && named.contains(name) {
                 console.note(&format!(
                     "warning: {name} was changed on this node, and this pull takes that back. To \
                      keep the change, run quorate service pull on {master} instead"
                 ));
-                Ok((master, None))
+                Ok(Source { node: master, digest: None })
             } else {
                 self.source(name, &names, console)
             };
+
             match source.and_then(|source| self.review(name, source, console)) {
-                Ok(file) => files.extend(file),
+                Ok(Some(file)) => files.push(file),
+                Ok(None) => {}
+                // `Console::print` reports a broken pipe as a failure with `Exit::Done`. The user
+                // has not seen the files then, so do not install them.
                 Err(failure) if failure.exit == Exit::Done => {
                     return Err(unchanged(Exit::InputOutput, "standard output is closed"));
                 }
-                Err(failure) => report(name, failure, console),
+                Err(failure) => failures.report(name, &failure, console),
             }
         }
+
         if !files.is_empty() && self.confirm(&question_about(&files), console)? {
             for file in &files {
                 match self.install(file, console) {
                     Ok(()) => console.note(&format!("installed {}", file.name)),
-                    Err(failure) => report(&file.name, failure, console),
+                    Err(failure) => failures.report(&file.name, &failure, console),
                 }
             }
         }
-        Ok(exit.unwrap_or(Exit::Done))
+
+        Ok(failures.first_exit.unwrap_or(Exit::Done))
     }
 
+    /// Returns the master's name. Fails if there is no master, or if this node cannot become master
+    /// and therefore needs no service files.
     fn master(&self) -> Result<&str, Failure> {
         if !self.status.may_lead() {
             let why = "this node cannot become master, so it needs no services. If the node is \
                        still joining, repeat the command when `quorate status` lists it as a voter";
             return Err(unchanged(Exit::No, why));
         }
+
+        // The master's name comes from another node and is printed later, so accept only a valid
+        // node name. An invalid name is treated as if there were no master.
         let master = self.status.master.as_ref().map(|it| it.id.as_str());
         master.filter(|it| NodeId::new(it).is_some()).ok_or_else(|| {
             let why = format!(
@@ -188,6 +252,7 @@ impl Pull<'_> {
         })
     }
 
+    /// Sends `query` to `node` through the local daemon, and returns the answer.
     fn fetch(&self, node: &str, query: FileQuery) -> Result<FileAnswer, Failure> {
         let request = ServiceRequest::Fetch { node: node.to_owned(), query };
         let answer = client::ask(&self.paths.socket, &Request::Service { request }, FETCH_WITHIN);
@@ -197,11 +262,20 @@ impl Pull<'_> {
         })
     }
 
+    /// Fetches the list of services from `master`.
+    fn fetch_names(&self, master: &str) -> Result<FileNames, Failure> {
+        let FileAnswer::Names(names) = self.fetch(master, FileQuery::Names)? else {
+            return Err(self.unexpected_reply());
+        };
+        Ok(names)
+    }
+
     fn unexpected_reply(&self) -> Failure {
         ClientError::UnexpectedReply(self.paths.socket.path.clone()).into()
     }
 
-    fn note_mistakes(&self, master: &str, console: &mut Console<'_>) {
+    /// Prints a note for each service file on the master that has an error and is not in effect.
+    fn note_invalid_files(&self, master: &str, console: &mut Console<'_>) {
         let all = self.status.services.iter().flat_map(|it| &it.nodes);
         for mistake in all.filter(|it| it.node == master).filter_map(|it| it.mistake.as_ref()) {
             console.note(&format!(
@@ -211,10 +285,13 @@ impl Pull<'_> {
         }
     }
 
+    /// Warns if the definition to be pulled has already failed on some node, or if the pull would
+    /// discard a conflicting local change.
     fn warn_of_risks(&self, selected: &BTreeSet<String>, console: &mut Console<'_>) {
         for name in selected {
             let service = services::find(&self.status, name);
             let own = service.and_then(|it| it.on(&self.status.node));
+
             if own.is_some_and(|it| it.differs)
                 && let Some(failure) = service.and_then(|it| it.failure_of_wanted())
             {
@@ -224,6 +301,7 @@ impl Pull<'_> {
                     printable(&failure.detail())
                 ));
             }
+
             if own.is_some_and(|it| it.conflicts) {
                 console.note(&format!(
                     "warning: the file of {name} on this node conflicts with a change on another \
@@ -233,7 +311,10 @@ impl Pull<'_> {
         }
     }
 
-    /// Names the services that the master does not know: one of 0.10 keeps no record of removals.
+    /// Prints a note for each service that exists on some node, but is unknown to the master.
+    ///
+    /// Such a service may have been removed from the cluster while the master ran release 0.10,
+    /// which does not record removals. That is only a guess, so the service's file is not deleted.
     fn note_other_services(
         &self,
         wanted: &BTreeSet<String>,
@@ -243,10 +324,16 @@ impl Pull<'_> {
         if wanted.is_empty() {
             console.note("the master has no services: see quorate help service add");
         }
-        let all = self.status.services.iter();
-        let all = all.filter(|it| it.nodes.iter().any(|it| it.digest.is_some())).map(|it| &it.name);
-        let all = all.filter(|it| !wanted.contains(*it) && !names.wanted.contains_key(*it));
-        for name in all.filter(|it| service::is_name(it)) {
+
+        let defined = self
+            .status
+            .services
+            .iter()
+            .filter(|service| service.nodes.iter().any(|node| node.digest.is_some()));
+        let unknown_to_master = defined
+            .map(|service| &service.name)
+            .filter(|name| !wanted.contains(*name) && !names.wanted.contains_key(*name));
+        for name in unknown_to_master.filter(|name| service::is_name(name)) {
             let advice = if file_of(self.paths, name).exists() {
                 format!("It stays on this node until you run quorate service remove {name}")
             } else {
@@ -256,7 +343,7 @@ impl Pull<'_> {
         }
     }
 
-    /// Shows the local files of the `removed` services, and deletes them.
+    /// Shows the local files of the `removed` services, and deletes them if the user confirms.
     fn remove(&self, removed: &[String], console: &mut Console<'_>) -> Result<(), Failure> {
         let mut files = Vec::new();
         for name in removed {
@@ -270,178 +357,60 @@ impl Pull<'_> {
                 console.print(&format!("{name} was removed, and this node has no file of it\n"))?;
             }
         }
-        let list = files.iter().map(|it| it.0).collect::<Vec<_>>().join(", ");
+
+        let list = files.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
         if files.is_empty() || !self.confirm(&format!("Delete {list} on this node?"), console)? {
             return Ok(());
         }
+
         for (name, old) in files {
+            // The user may have taken a long time to confirm. Check again that the local file is
+            // unchanged, and that the cluster still lists the service as removed.
             self.refuse_if_changed(name, &old)?;
             if !self.is_removed(name)? {
                 return Err(Failure::new(Exit::TryAgain, "it was added again: repeat the command"));
             }
+
             services::delete(self.paths, name)?;
             services::put_into_effect(self.paths, name, console)?;
             console.note(&format!("deleted {name}"));
         }
+
         Ok(())
     }
 
-    /// Asks the master again, since root may have taken long to confirm.
+    /// Returns whether the service `name` is currently marked as removed. This queries the master
+    /// again, because the user may have taken a long time to confirm.
     fn is_removed(&self, name: &str) -> Result<bool, Failure> {
-        let FileAnswer::Names(names) = self.fetch(self.master()?, FileQuery::Names)? else {
-            return Err(self.unexpected_reply());
-        };
-        Ok(names.wanted.get(name) == Some(&None))
+        let names = self.fetch_names(self.master()?)?;
+        Ok(is_marked_removed(&names, name))
     }
 
-    /// The node that supplies a service, and the digest that its file must have.
-    fn source<'a>(
-        &'a self,
-        name: &str,
-        names: &'a FileNames,
-        console: &mut Console<'_>,
-    ) -> Result<(&'a str, Option<&'a String>), Failure> {
-        let wanted = names.wanted.get(name).and_then(Option::as_ref);
-        if names.in_force.contains(name) {
-            return Ok((self.master()?, wanted));
-        }
-        let Some(sources) = names.sources.get(name) else {
-            return Ok((self.other_source(name)?, None));
-        };
-        let sources: Vec<_> = sources.iter().map(String::as_str).collect();
-        let is_heard = |id: &str| self.status.peers.iter().any(|it| it.id == id && it.heard);
-        let own = sources.iter().find(|it| **it == self.status.node);
-        if let Some(source) = own.or(sources.iter().find(|it| is_heard(it))) {
-            return Ok((source, wanted));
-        }
-        let why = match sources[..] {
-            [] => "no node has the wanted definition in effect".to_owned(),
-            _ => {
-                format!("no node with the wanted definition is reachable ({})", sources.join(", "))
-            }
-        };
-        // An outdated definition is better than none.
-        if let (false, Ok(source)) = (file_of(self.paths, name).exists(), self.other_source(name)) {
-            console.note(&printable(&format!("note: {why}, so {name} comes from {source}")));
-            return Ok((source, None));
-        }
-        Err(Failure::new(Exit::TryAgain, format!("{why}: see quorate service list")))
-    }
-
-    /// The node that supplies a service if the order of its definitions is of no help.
-    fn other_source(&self, name: &str) -> Result<&str, Failure> {
-        let service = services::find(&self.status, name).ok_or_else(|| {
-            let known: Vec<_> = self.status.services.iter().map(|it| it.name.as_str()).collect();
-            Failure::new(Exit::NoInput, format!("no node has it{}", did_you_mean(name, &known)))
-        })?;
-        let excluded = [ServiceProblem::Unreachable, ServiceProblem::NeverLeads].map(Some);
-        let mut holders: Vec<_> = service.nodes.iter().collect();
-        holders.retain(|it| it.digest.is_some() && !excluded.contains(&it.problem));
-        let Some(first) = holders.iter().min_by_key(|it| it.node != self.status.node) else {
-            let why = "no reachable node has a valid file in effect: see quorate service list";
-            return Err(Failure::new(Exit::TryAgain, why));
-        };
-        if holders.iter().any(|it| it.digest != first.digest) {
-            let nodes: Vec<_> = holders.iter().map(|it| it.node.as_str()).collect();
-            let why = format!(
-                "the master lacks it, and the files of {} differ. {BY_HAND}",
-                names::listed(&nodes)
-            );
-            return Err(Failure::new(Exit::No, why));
-        }
-        Ok(&first.node)
-    }
-
-    /// Fetches, shows and checks one file. Returns none if there is nothing to install.
-    fn review(
-        &self,
-        name: &str,
-        (source, digest): (&str, Option<&String>),
-        console: &mut Console<'_>,
-    ) -> Result<Option<PulledFile>, Failure> {
-        let old = self.local_text(name)?;
-        if source == self.status.node && !old.is_empty() {
-            let why = match (digest, self.master()? == source) {
-                (_, true) => "this node is master",
-                (Some(_), false) => "this node has the wanted definition",
-                (None, false) => "the master lacks it",
-            };
-            console.print(&format!("{name}: nothing to pull, because {why}\n"))?;
-            return Ok(None);
-        }
-        let FileAnswer::Text(text) = self.fetch(source, FileQuery::Text(name.to_owned()))? else {
-            return Err(self.unexpected_reply());
-        };
-        let origin = printable(&format!("{name}.yaml on {source}"));
-        refuse_invisible(&text, &origin)?;
-        let new = service::parse(name, &text, &origin).map_err(input::invalid)?;
-        if digest.is_some_and(|it| *it != new.digest) {
-            let why = format!("it has just been changed on {source}: repeat the command");
-            return Err(Failure::new(Exit::TryAgain, why));
-        }
-        let local = service::parse(name, &old, "").ok();
-        let lost = if !self.is_forced
-            && let Some(local) = &local
-        {
-            lost_interface(local, &new)
-        } else {
-            None
-        };
-        if text == old && self.is_in_force(&new) {
-            console.print(&format!("{name} is up to date\n"))?;
-            return Ok(None);
-        }
-        if let Some(interface) = lost
-            && local.as_ref().is_some_and(|it| it.digest == new.digest)
-        {
-            console.print(&format!(
-                "{name} differs only in its interfaces, and keeps {interface}; --force replaces it\n"
-            ))?;
-            return Ok(None);
-        }
-        let path = file_of(self.paths, name).display().to_string();
-        let compared = if text == old { "" } else { &old };
-        console.print(&self.difference(compared, &text, [&path, &origin]))?;
-        if let Some(interface) = lost {
-            let why = format!(
-                "skipped, because only the local file names the interface {interface}. Make the \
-                 change here with quorate service set {name}, or replace the file with --force"
-            );
-            return Err(Failure::new(Exit::NeedsForce, why));
-        }
-        if !services::could_run(self.paths, &new, &old, console)? && !self.is_forced {
-            let why = "skipped, because this node could not run it. Correct the errors above and \
-                       repeat the command, or install the file anyway with --force";
-            return Err(Failure::new(Exit::NeedsForce, why));
-        }
-        Ok(Some(PulledFile { name: name.to_owned(), old, text }))
-    }
-
+    /// Returns the diff from `old` to `new`. `sides` holds the labels of the two texts.
     fn difference(&self, old: &str, new: &str, sides: [&str; 2]) -> String {
-        // A mask could hide a command from the person who reviews the file.
+        // If a person reviews the file, show its secrets unmasked. A mask could hide a malicious
+        // command from the reviewer.
         match self.consent {
             Consent::Ask | Consent::DryRun => unmasked_difference(old, new, sides),
             Consent::Given | Consent::NoTerminal => service_difference(old, new, sides),
         }
     }
 
+    /// Returns the text of the local file of the service `name`, or an empty string if there is
+    /// none.
     fn local_text(&self, name: &str) -> Result<String, Failure> {
         let path = file_of(self.paths, name);
         if path.exists() { input::read(&path) } else { Ok(String::new()) }
     }
 
-    fn is_in_force(&self, service: &Service) -> bool {
-        let report = services::find(&self.status, &service.name);
-        let own = report.and_then(|it| it.on(&self.status.node));
-        own.is_some_and(|it| it.digest.as_ref() == Some(&service.digest) && it.mistake.is_none())
-    }
-
+    /// Returns whether to make the changes, and prompts the user if necessary. Returns false for a
+    /// dry run. Fails if the user declines or cannot be asked.
     fn confirm(&self, question: &str, console: &mut Console<'_>) -> Result<bool, Failure> {
         let question = format!("{question} [y/N]");
         match self.consent {
             Consent::Given => Ok(true),
             Consent::DryRun => Ok(false),
-            Consent::Ask if answers_yes(&question, console)? => Ok(true),
+            Consent::Ask if ask_yes_or_no(&question, console)? => Ok(true),
             Consent::Ask => Err(unchanged(Exit::No, "declined")),
             Consent::NoTerminal => {
                 Err(unchanged(Exit::NeedsForce, "there is no terminal to ask on; add --yes"))
@@ -449,17 +418,23 @@ impl Pull<'_> {
         }
     }
 
+    /// Writes a reviewed service file, and puts it into effect.
     fn install(&self, file: &PulledFile, console: &mut Console<'_>) -> Result<(), Failure> {
         self.refuse_if_changed(&file.name, &file.old)?;
-        // A new file could add the service again.
+
+        // Check that the service has not been removed in the meantime. Writing its file could add
+        // it to the cluster again.
         if self.is_removed(&file.name)? {
             return Err(Failure::new(Exit::TryAgain, "it has been removed since it was shown"));
         }
-        // The old file may have been readable because it had no secrets.
+
+        // Always restrict the file's permissions. The old file may have been readable by others
+        // because it had no secrets, but the new text may contain some.
         services::store(&file_of(self.paths, &file.name), &file.text, atomic_file::SECRET)?;
         services::activate(self.paths, &file.name, console).map(drop)
     }
 
+    /// Fails if the local file no longer has the text that was `shown` to the user.
     fn refuse_if_changed(&self, name: &str, shown: &str) -> Result<(), Failure> {
         if self.local_text(name)? == shown {
             return Ok(());
@@ -469,10 +444,18 @@ impl Pull<'_> {
     }
 }
 
+/// Returns whether the cluster has removed the service `name`. The cluster marks a removed service
+/// with an entry in `wanted` whose digest is `None`.
+fn is_marked_removed(names: &FileNames, name: &str) -> bool {
+    names.wanted.get(name) == Some(&None)
+}
+
+/// Returns the confirmation prompt for installing `files`.
 fn question_about(files: &[PulledFile]) -> String {
-    // The length reveals a file whose beginning has scrolled out of sight.
-    let describe = |it: &PulledFile| {
-        format!("{} ({})", it.name, names::count(it.text.lines().count(), "line"))
+    // Include each file's line count. If the start of a long file has scrolled off the screen, the
+    // user can then notice that.
+    let describe = |file: &PulledFile| {
+        format!("{} ({})", file.name, names::count(file.text.lines().count(), "line"))
     };
     let list = files.iter().map(describe).collect::<Vec<_>>().join(", ");
     format!("Services run as root. Install {list} on this node?")
@@ -484,36 +467,8 @@ impl Answer for FileAnswer {
     }
 }
 
-/// A message that may quote another node.
+/// Makes `message` safe to print by reducing it to one line of limited length. It may contain text
+/// from another node, which is not trusted.
 fn printable(message: &str) -> String {
     one_line(message, MESSAGE_BYTES_MAX)
-}
-
-/// The YAML reader refuses control characters. A reviewer would also miss those of zero width.
-fn refuse_invisible(text: &str, origin: &str) -> Result<(), Failure> {
-    // After a letter, `escape_debug` keeps combining marks, and escapes all that is not printable.
-    let is_invisible = |c: &char| {
-        !c.is_ascii_graphic() && *c != '\t' && format!("a{c}").escape_debug().count() > 2
-    };
-    for (number, line) in (1_usize..).zip(text.lines()) {
-        if let Some(code) = line.chars().find(is_invisible).map(u32::from) {
-            let why = format!(
-                "line {number} of {origin} contains the invisible character U+{code:04X}: remove \
-                 the character there, and reload quorate"
-            );
-            return Err(Failure::new(Exit::BadData, why));
-        }
-    }
-    Ok(())
-}
-
-/// An interface that `local` names and `new` does not. Such names may differ between nodes.
-fn lost_interface<'a>(local: &'a Service, new: &Service) -> Option<&'a String> {
-    interfaces(local).find(|name| interfaces(new).all(|it| it != *name))
-}
-
-fn interfaces(service: &Service) -> impl Iterator<Item = &String> {
-    let of_addresses = service.addresses.iter().filter_map(|it| it.interface.as_ref());
-    let of_routes = service.routes.iter().filter_map(|it| it.interface.as_ref());
-    of_addresses.chain(of_routes).chain(&service.interfaces)
 }

@@ -1,5 +1,8 @@
-//! `quorate service test`: tries a service on this node, and shows what the cluster has recorded
-//! against it. `status` recommends this command, so it must show the fault.
+//! `quorate service test`: tests a service on this node, and shows the failures that the cluster
+//! has recorded for it.
+//!
+//! `quorate status` recommends this command when a service fails, so its output must include that
+//! failure.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -29,8 +32,9 @@ use crate::input;
 use crate::takeover::WATCH_FOR;
 use crate::terminal::console::{Console, Outcome};
 
-/// How long the daemon may take to clear a failure, and then to show that in its status.
+/// How long the daemon may take to clear a recorded failure.
 const CLEARED_WITHIN: Duration = Duration::from_secs(15);
+/// How long it may take until the status shows this node as ready, after the failure was cleared.
 const SHOWN_WITHIN: Duration = Duration::from_secs(5);
 
 pub(super) const TEST: CommandSpec = CommandSpec {
@@ -58,50 +62,71 @@ pub(super) const TEST: CommandSpec = CommandSpec {
 };
 
 fn test(args: &mut Args) -> Parsed {
-    let word = args.name("SERVICE|FILE")?;
-    let has_steps = args.has("steps");
+    let operand = args.name("SERVICE|FILE")?;
+    let runs_steps = args.has("steps");
     let is_forced = args.has("force");
+
     action(move |paths, console| {
-        let is_installed = service::is_name(&word);
-        let path = if is_installed { file_of(paths, &word) } else { PathBuf::from(&word) };
+        // The operand is either the name of an installed service or the path of a file.
+        let is_installed = service::is_name(&operand);
+        let path = if is_installed { file_of(paths, &operand) } else { PathBuf::from(&operand) };
+
+        // The service is named after its file. A placeholder is used if that is not a valid name.
         let name = path.file_stem().and_then(|it| it.to_str()).filter(|it| service::is_name(it));
         let name = name.unwrap_or("test");
-        let service = service::parse(name, &read(&path, &word)?, &path.display().to_string())
+        let service = service::parse(name, &read(&path, &operand)?, &path.display().to_string())
             .map_err(input::invalid)?;
+
+        // The definition that this node currently has under that name, if any.
         let installed = input::read(&file_of(paths, name))
             .ok()
             .and_then(|text| service::parse(name, &text, "").ok());
+
+        // Run the tests that do not start the service.
         let trial = trial(paths)?;
         let mut results = vec![TrialResult::Fine(format!("{} is valid", path.display()))];
         results.extend(examine(paths, &trial, &service, installed.as_ref()));
         results.extend(conflicts(&paths.socket, &trial, name, service.addresses.clone()));
         results.extend(trial.probe(&service));
+
+        // For an installed service, add its current state and its recorded failures.
         let mut own_failure = None;
-        match is_installed.then(|| client::status(&paths.socket, ANSWER_LIMIT)) {
-            // The trial of the steps shows whether that is still so.
-            Some(Ok(status)) if has_steps => {
-                results.extend(failures(&status, name).into_iter().map(TrialResult::Warning));
+        if is_installed {
+            match client::status(&paths.socket, ANSWER_LIMIT) {
+                // With `--steps`, recorded failures are only warnings. Running the steps below
+                // shows whether the service still fails.
+                Ok(status) if runs_steps => {
+                    results.extend(failures(&status, name).into_iter().map(TrialResult::Warning));
+                }
+                Ok(status) => {
+                    add_state(&mut results, &status, &trial, &service);
+                    own_failure = own_entry(&status, name).and_then(|own| own.last_failure.clone());
+                }
+                Err(error) => {
+                    let why = format!("it is not known whether {name} is running: {error}");
+                    results.push(TrialResult::Warning(why));
+                }
             }
-            Some(Ok(status)) => {
-                add_state(&mut results, &status, &trial, &service);
-                own_failure = own_entry(&status, name).and_then(|it| it.last_failure.clone());
-            }
-            Some(Err(error)) => {
-                let why = format!("it is not known whether {name} is running: {error}");
-                results.push(TrialResult::Warning(why));
-            }
-            None => {}
         }
+
         let is_fine = print_results(results.iter(), console)?;
         if let Some(failure) = &own_failure {
             console.print(&service_log::excerpts(paths, &service, failure))?;
         }
-        if !has_steps || !is_fine {
-            return Ok(if is_fine { Exit::Done } else { Exit::No });
+
+        if !is_fine {
+            return Ok(Exit::No);
         }
+        if !runs_steps {
+            return Ok(Exit::Done);
+        }
+
+        // The rest handles `--steps`, which starts, checks and stops the service on this node.
+        // First make sure that the cluster is not running the service, unless `--force` is given.
         if !is_forced {
             refuse_if_running(&paths.socket, name)?;
         }
+
         match try_steps(paths, &trial, &service, console)? {
             StepsTried::Failed => Ok(Exit::No),
             StepsTried::Proven(span) if is_installed => {
@@ -112,11 +137,13 @@ fn test(args: &mut Args) -> Parsed {
     })
 }
 
+/// Returns this node's entry in the status of the service `name`.
 fn own_entry<'a>(status: &'a StatusReport, name: &str) -> Option<&'a ServiceNodeReport> {
     find(status, name)?.nodes.iter().find(|it| it.node == status.node)
 }
 
-/// Adds the results of `check` if this node runs the service, and the recorded failures.
+/// Adds the service's current state and its recorded failures to `results`. If this node runs the
+/// service, also runs its `check` probes and adds their results.
 fn add_state(
     results: &mut Vec<TrialResult>,
     status: &StatusReport,
@@ -125,67 +152,93 @@ fn add_state(
 ) {
     let name = &service.name;
     let Some(report) = find(status, name) else { return };
-    let in_force = own_entry(status, name).and_then(|it| it.digest.as_ref());
+    let digest_in_force = own_entry(status, name).and_then(|it| it.digest.as_ref());
     let is_here = report.node.as_ref() == Some(&status.node);
     let place = report.node.as_deref().unwrap_or("the master");
-    if in_force.is_some_and(|it| *it != service.digest) {
+
+    // Run the checks only if the tested file is the definition that is in effect.
+    if digest_in_force.is_some_and(|it| *it != service.digest) {
         let why = "the file has changed, and is not in effect yet: reload quorate";
         results.push(TrialResult::Warning(why.to_owned()));
     } else if is_here && matches!(report.state, ServiceState::Running | ServiceState::Failed) {
         results.extend(trial.check(service));
     }
+
+    // Warn if the service is not running. Skip the warning for an outage, which the code below
+    // reports as an error.
     if !matches!(report.state, ServiceState::Running) && report.outage().is_none() {
         let state = report.state.word();
         results.push(TrialResult::Warning(format!("{name} is {state} on {place}")));
     }
+
     for failure in failures(status, name) {
-        let is_shown = |it: &TrialResult| matches!(it, TrialResult::Error(it) if *it == failure);
+        let is_shown =
+            |result: &TrialResult| matches!(result, TrialResult::Error(text) if *text == failure);
         if !results.iter().any(is_shown) {
             results.push(TrialResult::Error(failure));
         }
     }
 }
 
-/// Why the service is down, and why the cluster does not count on this node for it.
+/// Returns messages that explain why the service is down, and why this node is considered unable to
+/// run it. Each cause is listed only once.
 fn failures(status: &StatusReport, name: &str) -> Vec<String> {
-    let outage = find(status, name).and_then(|it| it.outage());
-    let mut found: Vec<_> =
-        outage.map(|why| format!("{name} is down: {why}")).into_iter().collect();
-    let last = last_failure(status, name);
-    if let Some(last) = last {
+    let mut found = Vec::new();
+    if let Some(why) = find(status, name).and_then(|service| service.outage()) {
+        found.push(format!("{name} is down: {why}"));
+    }
+
+    if let Some(last) = last_failure(status, name) {
         found.push(format!(
             "{}; after the repair, run quorate transfer {}",
             last.message, status.node
         ));
     }
+
+    // Add up to two reasons from this node's entry:
+    //
+    // - `obstacle` says why this node cannot run the service. It is added only if the cause lies in
+    //   the service itself.
+    // - `failure` says why the service's `backup` steps are not running.
     if let Some(own) = own_entry(status, name) {
-        let is_of_service =
+        let is_service_problem =
             matches!(own.problem, Some(ServiceProblem::CannotRun | ServiceProblem::FailedStop));
-        let obstacle = if is_of_service { own.obstacle.as_ref() } else { None };
+        let obstacle = if is_service_problem { own.obstacle.as_ref() } else { None };
         for why in obstacle.into_iter().chain(&own.failure) {
+            // Skip `why` if it is about the service's last failure, and `found` already has a
+            // message about that failure.
             if let Some(last) = &own.last_failure
                 && why.ends_with(&last.reason)
                 && found.iter().any(|it| it.contains(&last.detail()))
             {
                 continue;
             }
-            // The same cause may follow other words.
+
+            // Two messages may give the same cause after different prefixes, so compare only the
+            // text after the first colon.
             let cause = why.split_once(": ").map_or(why.as_str(), |(_, cause)| cause);
             if !found.iter().any(|it| it.contains(cause)) {
                 found.push(why.clone());
             }
         }
     }
+
     found
 }
 
-/// The finding that the service failed when this node last ran it, unless the cause was shared.
+/// Returns the finding that the service failed when this node last ran it, provided that the
+/// operator needs to act on it.
+///
+/// No action is needed if the service has since failed on the master too, and then recovered there.
+/// That suggests that this node was not at fault.
 fn last_failure<'a>(status: &'a StatusReport, name: &str) -> Option<&'a Finding> {
     let own = status.findings.iter().filter(|it| it.is_on(&status.node));
     let mut failures = own.filter(|it| it.is(Code::StartFailed) && it.needs_action());
     failures.find(|it| it.service.as_deref() == Some(name))
 }
 
+/// Fails if the cluster is running the service, or if that cannot be determined. The test must not
+/// start a second instance.
 fn refuse_if_running(socket: &ResolvedPath, name: &str) -> Result<(), Failure> {
     let why = match client::status(socket, ANSWER_LIMIT) {
         Ok(status) if find(&status, name).is_none_or(|it| it.state == ServiceState::Stopped) => {
@@ -194,17 +247,21 @@ fn refuse_if_running(socket: &ResolvedPath, name: &str) -> Result<(), Failure> {
         Ok(_) => format!("the cluster runs {name}: stop it with quorate service stop {name}"),
         Err(error) => format!("it is not known whether {name} is running: {error}"),
     };
+
     Err(Failure::new(Exit::NeedsForce, format!("{why}; --force starts the steps anyway")))
 }
 
+/// The outcome of running a service's steps with `--steps`.
 enum StepsTried {
     Failed,
-    /// They have worked, but another node may have answered a check.
+    /// The steps succeeded, but that proves nothing: one of the service's health checks may have
+    /// been answered by another node.
     Inconclusive,
-    /// They have worked for that long.
+    /// The steps succeeded, and the service kept working for this duration.
     Proven(Duration),
 }
 
+/// Starts, checks and stops the steps of `service` on this node, and prints the results.
 fn try_steps(
     paths: &Paths,
     trial: &Trial,
@@ -212,12 +269,21 @@ fn try_steps(
     console: &mut Console<'_>,
 ) -> Result<StepsTried, Failure> {
     let failed = |error| Failure::new(Exit::No, format!("cannot try the steps: {error}"));
-    // Other nodes may have services that this one lacks.
+
+    // Find the health checks that probe an IP address of any service. Another node may hold that
+    // address and answer the probe, so a success would prove nothing about this node.
+    //
+    // The addresses are collected from the local service files and from the cluster's status. The
+    // status also covers the services that this node has no file for.
     let status = client::status(&paths.socket, ANSWER_LIMIT).ok();
-    let reported = status.iter().flat_map(|it| &it.services).flat_map(|it| &it.addresses);
+    let reported =
+        status.iter().flat_map(|status| &status.services).flat_map(|report| &report.addresses);
     let reported: Vec<IpAddr> = reported.filter_map(|it| it.parse().ok()).collect();
     let directory = service::directory(&paths.config.path);
-    let foreign = trial.foreign_checks(service, &directory, &reported).map_err(failed)?;
+    let foreign_checks = trial.foreign_checks(service, &directory, &reported).map_err(failed)?;
+
+    // If this version of the service has failed on this node before, it must stay up for `trial_ms`
+    // before that failure is cleared. So run the test for at least that long.
     let own = status.as_ref().and_then(|it| own_entry(it, &service.name));
     let own = own.filter(|it| it.digest.as_ref() == Some(&service.digest));
     let span =
@@ -226,28 +292,41 @@ fn try_steps(
         let seconds = milliseconds(span).div_ceil(1000);
         console.note(&format!("running the steps for {seconds} s, to outlive their last failure"));
     }
+
     let StepResults { start, stop } = trial.run_steps(service, span).map_err(failed)?;
-    let left = matches!(stop, TrialResult::Error(_)).then(|| repeat_stop(&paths.socket, service));
-    let mut results: Vec<_> = [start, stop].into_iter().chain(left).collect();
+
+    // If the steps could not be stopped, leave it to the service runner to retry.
+    let has_stop_failed = matches!(stop, TrialResult::Error(_));
+    let mut results = vec![start, stop];
+    if has_stop_failed {
+        results.push(repeat_stop(&paths.socket, service));
+    }
+
     let node = status.as_ref().map_or("NODE", |it| &it.node);
-    results.extend(foreign.iter().map(|why| {
+    results.extend(foreign_checks.iter().map(|why| {
         TrialResult::Warning(format!(
             "{why}, so its result proves nothing about this node, and an earlier failure here \
              still counts: try the service with quorate transfer {node}"
         ))
     }));
-    Ok(match (print_results(results.iter(), console)?, foreign.is_empty()) {
-        (false, _) => StepsTried::Failed,
-        (true, false) => StepsTried::Inconclusive,
-        (true, true) => StepsTried::Proven(span),
+
+    let is_fine = print_results(results.iter(), console)?;
+    Ok(if !is_fine {
+        StepsTried::Failed
+    } else if foreign_checks.is_empty() {
+        StepsTried::Proven(span)
+    } else {
+        StepsTried::Inconclusive
     })
 }
 
-/// Leaves the steps that could not be stopped to the service runner (R253).
+/// Asks the service runner to keep trying to stop the steps of `service`, after the test has failed
+/// to stop them (R253). Returns a warning that tells the user whether the runner has accepted.
 fn repeat_stop(socket: &ResolvedPath, service: &Service) -> TrialResult {
     let name = service.name.clone();
     let digest = service.digest.clone();
     let request = Request::Service { request: ServiceRequest::StopFailed { name, digest } };
+
     TrialResult::Warning(match client::ask::<()>(socket, &request, ANSWER_LIMIT) {
         Ok(()) => {
             "the service runner repeats the stop until it succeeds: see quorate status".into()
@@ -259,7 +338,8 @@ fn repeat_stop(socket: &ResolvedPath, service: &Service) -> TrialResult {
     })
 }
 
-/// Tells the daemon that the steps of `service` have worked on this node for `span`.
+/// Tells the daemon that a test of `service` on this node has run successfully for `span`, which
+/// clears any recorded failure. Then prints whether this node is ready to run the service.
 fn clear_failure(
     socket: &ResolvedPath,
     service: &Service,
@@ -267,12 +347,18 @@ fn clear_failure(
     console: &mut Console<'_>,
 ) -> Outcome {
     let name = &service.name;
-    // A daemon that is not running was reported above.
+
+    // If the daemon is not running, an earlier step of the command has already reported that.
     let Ok(before) = client::status(socket, ANSWER_LIMIT) else { return Ok(Exit::Done) };
+
+    // If this node has no definition of the service in effect, there is no failure to clear.
     if own_entry(&before, name).is_none_or(|it| it.digest.is_none()) {
         return Ok(Exit::Done);
     }
-    // The status has no such finding on the master, or while the service is stopped.
+
+    // Ask the daemon to clear the service's recorded failure, even if the status shows none. The
+    // status hides such a failure while this node is master or the service is stopped. `had_failed`
+    // only affects the wording of the messages.
     let had_failed = last_failure(&before, name).is_some();
     let digest = service.digest.clone();
     let worked_ms = milliseconds(span);
@@ -284,6 +370,8 @@ fn clear_failure(
         };
         return Ok(if print_results([result].iter(), console)? { Exit::Done } else { Exit::No });
     }
+
+    // Poll the status until it shows no obstacle to running the service on this node.
     let again = if had_failed { " again" } else { "" };
     let node = &before.node;
     let began = Stopwatch::start();

@@ -1,4 +1,5 @@
-//! `quorate set`: changes top-level keys of cluster.yaml, as `check set` changes those of a check.
+//! `quorate set`: changes top-level keys of cluster.yaml, in the same way that `check set` changes
+//! the keys of a check.
 
 use quorate_config::settings::keys::{Key, Shape};
 use quorate_config::settings::yaml_edit::YamlEdit;
@@ -25,38 +26,47 @@ pub(super) const SET: CommandSpec = CommandSpec {
 };
 
 fn set(args: &mut Args) -> Parsed {
-    let mut words = Vec::new();
+    let mut operands = Vec::new();
     while let Some(word) = args.operand()? {
-        words.push(word);
+        operands.push(word);
     }
-    if words.is_empty() {
+    if operands.is_empty() {
         return Err(args.error("KEY=VALUE is missing: write quorate set timing=lan, for example"));
     }
-    let pairs = pairs(&words).map_err(|why| args.error(why))?;
+
+    let pairs = pairs(&operands).map_err(|why| args.error(why))?;
+    // The empty path merges the pairs into the top level of cluster.yaml.
     Change::Entries(vec![YamlEdit::Merge(Vec::new(), pairs)]).into_action(args)
 }
 
-/// Whether this command changes `key`. One word must not replace or delete all nodes or checks.
+/// Returns whether `quorate set` may change `key`. Lists of entries are excluded, so that a single
+/// argument cannot replace or delete all nodes or all checks.
 pub(crate) fn is_settable(key: &Key) -> bool {
     !matches!(key.shape, Shape::Entries(_))
 }
 
-fn pairs(words: &[String]) -> Result<Vec<(String, String)>, String> {
+/// Parses the `KEY=VALUE` operands. Rejects duplicate keys, and keys that this command may not set.
+fn pairs(operands: &[String]) -> Result<Vec<(String, String)>, String> {
     let top = cluster::file().top;
-    let pairs = assignment::usual_pairs(top, words, None)?;
+    let pairs = assignment::usual_pairs(top, operands, None)?;
+
     for (index, (key, _)) in pairs.iter().enumerate() {
         if pairs[..index].iter().any(|(earlier, _)| earlier == key) {
             return Err(format!("{key} is given twice"));
         }
+
         let name = key.split_once('.').map_or(key.as_str(), |(first, _)| first);
         if top.get(name).is_some_and(|it| !is_settable(it)) {
-            let noun = name.strip_suffix('s').filter(|it| help::find_group(it).is_some());
-            let own = noun.map(|it| format!("a command of quorate {it} --help, or "));
-            return Err(format!(
-                "`{name}` is a list of entries: use {}quorate edit",
-                own.unwrap_or_default()
-            ));
+            // If the list has its own commands, as `nodes` has `quorate node`, refer to them.
+            let alternative = match name.strip_suffix('s') {
+                Some(noun) if help::find_group(noun).is_some() => {
+                    format!("a command of quorate {noun} --help, or ")
+                }
+                Some(_) | None => String::new(),
+            };
+            return Err(format!("`{name}` is a list of entries: use {alternative}quorate edit"));
         }
     }
+
     Ok(pairs)
 }

@@ -1,4 +1,5 @@
-//! `init`, `join` and `serve`. The daemon's modules do the work, and print its outcome.
+//! The commands `init`, `join` and `serve`. This module mainly parses their arguments. The
+//! `quorate_node` crate does the work and prints the result.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -56,26 +57,32 @@ fn initialize(args: &mut Args) -> Parsed {
     let cluster = args.text("cluster")?;
     let from = args.path("from")?;
     let renew = args.has("renew");
+
     if renew && (cluster.is_some() || from.is_some()) {
-        let alone = "--renew gives this disk a new storage id: use it without --cluster and --from";
-        return Err(args.error(alone));
+        let message =
+            "--renew gives this disk a new storage id: use it without --cluster and --from";
+        return Err(args.error(message));
     }
     if cluster.is_some() && from.is_some() {
-        let both = "--cluster prints a new cluster.yaml, --from reads one: use only one of them";
-        return Err(args.error(both));
+        let message = "--cluster prints a new cluster.yaml, --from reads one: use only one of them";
+        return Err(args.error(message));
     }
+
     let starts = args.has("start");
     if starts && cluster.is_none() {
         return Err(args.error("--start creates a cluster: name it with --cluster NAME"));
     }
+
     action(move |paths, console| {
         let options = InitOptions { paths: paths.clone(), name, advertise, cluster, from };
         if starts && let Some(cluster) = options.cluster.as_deref() {
+            // `by_hand` is the command that the error message suggests if `--start` cannot be used.
             let by_hand = format!("quorate init --cluster {cluster} | quorate init --from -");
             let service = daemon_service(paths, &by_hand)?;
-            let found = || founder::found_to_start(&options, cluster);
-            return start(service, paths, cluster, &found, console).map(Exit::code);
+            let create_cluster = || founder::found_to_start(&options, cluster);
+            return start(service, paths, cluster, &create_cluster, console).map(Exit::code);
         }
+
         Ok(if renew { init::conclude(recovery::renew(&options)) } else { init::init(&options) })
     })
 }
@@ -128,20 +135,25 @@ fn join(args: &mut Args) -> Parsed {
             return Err(args.error(message));
         }
     };
+
     let at = args.address("at")?;
-    if let Some(Err(error)) = at.as_deref().map(Address::parse) {
-        let at = at.unwrap_or_default();
+    if let Some(at) = &at
+        && let Err(error) = Address::parse(at)
+    {
         return Err(args.error(format!("--at {}: {error}", at.escape_debug())));
     }
+
     let name = args.text("name")?;
     let advertise = args.address("advertise")?;
     let timeout = args.duration("wait", Duration::from_secs(30))?;
     let starts = args.has("start");
+
     action(move |paths, console| {
         let options = JoinOptions { paths: paths.clone(), token, name, at, advertise, timeout };
         if !starts {
             return Ok(join::join(&options));
         }
+
         let service = daemon_service(paths, "quorate join TOKEN")?;
         let token = join::read_token(&options.token)?;
         let join = || join::join_to_start(&options, token.clone());

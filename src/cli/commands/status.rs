@@ -1,5 +1,6 @@
-//! `status`, `is-master`, `has-quorum` and `master`: queries about the state of a node. When in
-//! doubt, the answer is not yes.
+//! `status`, `is-master`, `has-quorum` and `master`: queries about the state of a node.
+//!
+//! The yes/no queries exit with 0 only if the answer is certainly yes.
 
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::wire::control::{Request, Response, StatusReport};
@@ -36,6 +37,7 @@ fn status(args: &mut Args) -> Parsed {
             };
             return watch::watch(&paths.socket, Box::new(query), format, console);
         }
+
         client::status(&paths.socket, ANSWER_LIMIT)?.print(format, console)?;
         Ok(Exit::Done)
     })
@@ -50,23 +52,28 @@ pub(super) const IS_MASTER: CommandSpec = CommandSpec {
     ..spec("is-master", Query, "exit 0 if this node is master, 1 if not", is_master)
 };
 
-/// Yes only if the lease was still valid when the answer arrived.
+/// Implements `is-master`. The daemon replies with the time that is left of its lease. The command
+/// succeeds only if that is more than the request took, so that the lease is still valid when the
+/// reply arrives.
 fn is_master(_: &mut Args) -> Parsed {
     action(|paths, _| {
         let asked = Stopwatch::start();
         let age_ms = || milliseconds(asked.elapsed());
-        Ok(yes_or_no(match client::ask(&paths.socket, &Request::Acting {}, ANSWER_LIMIT) {
+
+        let may_act = match client::ask(&paths.socket, &Request::Acting {}, ANSWER_LIMIT) {
             Ok(ActingLeft(left_ms)) => left_ms.is_some_and(|left| left > age_ms()),
-            // A daemon up to release 0.10 has the answer only in its status.
+            // Daemons up to release 0.10 reject `Request::Acting`, so read their status instead.
             Err(ClientError::Refused(_)) => {
                 is_acting(&client::status(&paths.socket, ANSWER_LIMIT)?, age_ms())
             }
             Err(error) => return Err(error.into()),
-        }))
+        };
+        Ok(yes_or_no(may_act))
     })
 }
 
-/// The content of `Response::Acting`.
+/// The payload of `Response::Acting`: for how many more milliseconds the node may act as master. It
+/// is `None` if the node does not act as master.
 struct ActingLeft(Option<u64>);
 
 impl Answer for ActingLeft {
@@ -75,7 +82,8 @@ impl Answer for ActingLeft {
     }
 }
 
-/// Whether the node of `report` may still act, `age_ms` after the status was requested.
+/// Returns whether the node that sent `report` may still act as master. `age_ms` is the time since
+/// the report was requested, and is deducted from the time that the report says is left.
 pub fn is_acting(report: &StatusReport, age_ms: u64) -> bool {
     report.role == CurrentRole::Master && report.acting_left_ms.is_some_and(|left| left > age_ms)
 }
@@ -94,8 +102,8 @@ fn has_quorum(_: &mut Args) -> Parsed {
     action(|paths, _| Ok(yes_or_no(client::status(&paths.socket, ANSWER_LIMIT)?.quorum.ok)))
 }
 
-fn yes_or_no(is_so: bool) -> Exit {
-    if is_so { Exit::Done } else { Exit::No }
+fn yes_or_no(is_yes: bool) -> Exit {
+    if is_yes { Exit::Done } else { Exit::No }
 }
 
 pub(super) const MASTER: CommandSpec = CommandSpec {
@@ -114,6 +122,7 @@ fn master(args: &mut Args) -> Parsed {
             let message = format!("{} knows of no master: {}", report.node, report.reason);
             return Err(Failure::new(Exit::TryAgain, message));
         };
+
         let text = if wants_address { master.address } else { master.id };
         console.print(&format!("{text}\n"))?;
         Ok(Exit::Done)

@@ -1,90 +1,102 @@
-//! Commands that change one thing in cluster.yaml: the entry of a node, a check or a contact, a
-//! `standby`, or `maintenance`. Each edits the committed text and proposes it like `quorate apply`.
-//! The master decides whether the change is allowed. Obvious harm is reported before that.
+//! Commands that change one thing in cluster.yaml, such as the entry of a node, check or contact, a
+//! node's `standby`, or `maintenance`.
+//!
+//! Each command edits the committed text and proposes the result, as `quorate apply` does. The
+//! master decides whether the change is allowed. Obviously harmful changes, such as one that would
+//! lose the quorum, are rejected here before they are proposed.
+//!
+//! `Change` describes the change, and `edit` carries it out in one or more attempts (see
+//! `PendingChange`). The module `yaml_edits` translates the change into edits of the text, and the
+//! module `impact` checks its effect on the cluster.
 
-use std::path::Path;
+mod yaml_edits;
+mod impact;
+
 use std::time::Duration;
 
 use quorate_config::settings::address::{Address, with_default_port};
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::suggest::did_you_mean;
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, entries};
-use quorate_config::settings::{ConfigError, cluster, names};
-use quorate_config::settings::{extension, yaml};
-use quorate_config::wire::control::{DocumentReport, EditReport, Request, StatusReport};
+use quorate_config::settings::yaml_edit::{
+    self, EditedText, YamlEdit, YamlEditError, YamlValue, entries,
+};
+use quorate_config::settings::{ConfigError, cluster, extension, yaml};
+use quorate_config::wire::control::{DocumentReport, EditReport, Request};
 use quorate_config::wire::words::EditVerdict;
-use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
+use self::impact::CheckedChange;
 use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, ClientError, committed};
 use crate::command::{Parsed, action};
 use crate::edit::lock::EditLock;
-use crate::edit::overrides;
-use crate::edit::plan::{self, Step};
 use crate::edit::propose::{
-    DECIDED_WITHIN, TRY_EVERY, check, conclude, is_moved, unchanged, warn_of_outdated_voters,
-    warnings,
+    DECIDED_WITHIN, TRY_EVERY, check, conclude, is_moved, unchanged, warnings,
 };
-use crate::edit::run_plan::{self, StepCounter};
-use crate::handover::{end_hold_off, hand_over};
-use crate::input::{self, invalid};
+use crate::edit::{overrides, run_plan};
+use crate::handover::end_hold_off;
+use crate::input::invalid;
 use crate::node_name::in_other_case;
 use crate::terminal::console::{Console, Format, Outcome};
-use crate::terminal::diff::difference;
 
-/// Name of the text in messages.
+/// The file name that error messages use for the edited text.
 const NAME: &str = "cluster.yaml";
-/// What else can be done while there is no master.
-const MORE: &str = "If more addresses have changed, give them here in the same way";
+/// The hint that is added to the error message if a node's new address cannot be committed because
+/// there is no master.
+const MORE_HINT: &str = "If more addresses have changed, give them here in the same way";
 
-/// One change of the document.
+/// One change to cluster.yaml, as requested by a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
     Add(NewNode),
     Remove(NodeId),
-    /// `node promote`: to a voter.
+    /// `node promote`: makes the node a voter.
     Promote(NodeId),
-    /// `node demote`: to an observer.
+    /// `node demote`: makes the node an observer.
     Demote(NodeId),
-    /// `node set`: keys of a node's line.
+    /// `node set`: sets the given keys in the node's entry.
     Set(NodeId, Vec<(&'static str, YamlValue)>),
-    /// `standby`, possibly for a limited time.
+    /// `standby`: lets the node be master only if no other node can. The duration is an optional
+    /// time limit.
     Standby(NodeId, Option<Duration>),
+    /// `online`: ends the node's standby.
     Online(NodeId),
-    /// `maintenance on`, possibly for a limited time.
+    /// `maintenance on`: turns failover off. The duration is an optional time limit.
     MaintenanceOn(Option<Duration>),
-    /// `maintenance on --stop`, possibly for a limited time.
+    /// `maintenance on --stop`: stops everything that runs on the master. The duration is an
+    /// optional time limit for this state.
     Suspend(Option<Duration>),
     MaintenanceOff,
-    /// `set`, and the commands about checks, contacts and maintenance windows.
+    /// Ready-made YAML edits, from `set` or from a command for checks, contacts or maintenance
+    /// windows.
     Entries(Vec<YamlEdit>),
 }
 
 /// The source of a new node's entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NewNode {
-    /// Standard input: the line that `quorate init` printed.
+    /// The entry is read from standard input, in the form that `quorate init` prints.
     Printed,
-    /// The command line.
+    /// The entry was built from command-line arguments.
     Line(YamlValue),
 }
 
-/// The flags of such a change.
+/// The command-line flags shared by all commands that make a `Change`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ChangeFlags {
     /// Only show what would change.
     pub dry_run: bool,
-    /// Hand mastership over first if the master would lose its vote.
+    /// If the change makes the current master ineligible, transfer mastership to another node
+    /// first.
     pub transfer: bool,
-    /// Propose it although there seems to be no quorum afterwards.
+    /// Propose the change even if it appears to leave the cluster without a quorum.
     pub force: bool,
-    /// How long to retry while no decision is possible.
+    /// How long to retry while the cluster cannot decide on the change, for example during an
+    /// election.
     pub timeout: Duration,
-    /// The output format.
     pub format: Format,
 }
 
@@ -100,8 +112,273 @@ impl ChangeFlags {
     }
 }
 
+/// Applies `change` to the committed cluster.yaml, proposes the result, and prints the outcome.
+pub fn edit(
+    socket: &ResolvedPath,
+    change: &Change,
+    flags: ChangeFlags,
+    console: &mut Console<'_>,
+) -> Outcome {
+    // `online` also ends the hold-off, the period after a step-down in which a node does not run
+    // for election.
+    if let Change::Online(id) = change
+        && !flags.dry_run
+    {
+        end_hold_off(socket, id, console)?;
+    }
+
+    let edits = yaml_edits::translate(socket, change)?;
+    let _lock = EditLock::take(socket, flags.timeout);
+    let mut pending = PendingChange {
+        socket,
+        change,
+        edits,
+        flags,
+        began: Stopwatch::start(),
+        before: committed(socket)?,
+        address_hint: None,
+        unconfirmed: None,
+    };
+
+    loop {
+        match pending.attempt(console)? {
+            Attempt::Finished(exit) => return Ok(exit),
+            Attempt::Retry(reason) => pending.prepare_retry(reason, console)?,
+        }
+    }
+}
+
+/// A change that is being made, and the state that is kept from one attempt to the next.
+///
+/// Each attempt edits the committed text, checks the result, transfers mastership if necessary, and
+/// proposes the text. The transfer comes after the checks, because it restarts everything that runs
+/// on the master.
+///
+/// An attempt can ask for a retry by returning a `RetryReason`, as long as `flags.timeout` has not
+/// expired. The next attempt starts from the latest committed text.
+struct PendingChange<'a> {
+    socket: &'a ResolvedPath,
+    change: &'a Change,
+    edits: Vec<YamlEdit>,
+    flags: ChangeFlags,
+    /// The time since the first attempt began.
+    began: Stopwatch,
+    /// The committed cluster.yaml from which the current attempt starts.
+    before: DocumentReport,
+    /// Set once `await_new_addresses` has sent a node's new address to the local daemon. The value
+    /// is a sentence that tells the user so.
+    address_hint: Option<String>,
+    /// The report of an earlier attempt whose outcome is unknown.
+    unconfirmed: Option<EditReport>,
+}
+
+/// The result of an attempt that has not failed.
+enum Attempt {
+    /// The outcome has been printed.
+    Finished(Exit),
+    Retry(RetryReason),
+}
+
+/// The reason for another attempt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RetryReason {
+    /// The change has no effect on this node's copy of cluster.yaml, but that copy is outdated.
+    CopyOutdated,
+    /// The change gives a node an address that cluster.yaml still lists for another node. This
+    /// duplicate makes the text invalid until a master has recorded the other node's new address.
+    AddressesOutdated,
+    /// The last attempt's outcome is unknown, and the change is safe to repeat.
+    Unconfirmed,
+    /// Another edit was committed first.
+    Overtaken,
+}
+
+impl PendingChange<'_> {
+    fn time_left(&self) -> Duration {
+        self.began.left_of(self.flags.timeout)
+    }
+
+    /// Makes one attempt, based on the text in `self.before`.
+    fn attempt(&mut self, console: &mut Console<'_>) -> Result<Attempt, Failure> {
+        let edited = match yaml_edit::write_with_effects(&self.before.body, &self.edits) {
+            Ok(edited) => edited,
+            Err(YamlEditError::Wrong(problem)) if self.flags.dry_run => {
+                return Err(invalid_change(self.change, problem));
+            }
+            Err(YamlEditError::Wrong(problem)) => {
+                return self.await_new_addresses(problem, console);
+            }
+            // Removing a node that is not listed changes nothing, and is not an error.
+            Err(YamlEditError::Absent(_)) if matches!(self.change, Change::Remove(_)) => {
+                return self.confirm_no_effect(console);
+            }
+            Err(error) => return Err(edit_failure(error)),
+        };
+        if edited.text == self.before.body {
+            return self.confirm_no_effect(console);
+        }
+
+        let checked = self.check_consequences(&edited, console)?;
+        if self.flags.dry_run {
+            run_plan::refuse_impossible(&self.before.body, &edited.text)?;
+            return checked.show(console).map(Attempt::Finished);
+        }
+        self.propose(&edited.text, &checked, console)
+    }
+
+    /// Handles an edited cluster.yaml that is invalid because of `problem`. Normally this returns
+    /// an error.
+    ///
+    /// The exception is a change of a node's address while there is no master. Several nodes may
+    /// have moved at once, and the user can update only one per command. For example, if node A has
+    /// taken over B's old address, updating A lists that address twice.
+    ///
+    /// In that case the new address is sent directly to the local daemon, and the change is
+    /// retried. Once a master is elected, it records the new addresses of all nodes in one edit.
+    fn await_new_addresses(
+        &mut self,
+        problem: ConfigError,
+        console: &mut Console<'_>,
+    ) -> Result<Attempt, Failure> {
+        if self.address_hint.is_none() {
+            self.address_hint = send_address_to_daemon(self.socket, self.change, console)?;
+        }
+        let Some(hint) = &self.address_hint else {
+            return Err(invalid_change(self.change, problem));
+        };
+
+        if self.time_left().is_zero() {
+            let why = &problem.message;
+            let message = format!("cluster.yaml is unchanged: {why}; {hint}. {MORE_HINT}");
+            return Err(Failure::new(Exit::TryAgain, message));
+        }
+        Ok(Attempt::Retry(RetryReason::AddressesOutdated))
+    }
+
+    /// Handles a change that has no effect on this node's copy of cluster.yaml. Confirms that the
+    /// copy is current before reporting that there is nothing to do.
+    fn confirm_no_effect(&self, console: &mut Console<'_>) -> Result<Attempt, Failure> {
+        let left = self.time_left();
+        let report = unchanged(self.socket, &self.before, left)?;
+        if is_moved(&report) && !left.is_zero() {
+            return Ok(Attempt::Retry(RetryReason::CopyOutdated));
+        }
+
+        let report = nothing_to_do(self.change, &self.before.body, report);
+        conclude(report, self.flags.format, console).map(Attempt::Finished)
+    }
+
+    /// Checks the edited text, and shows the user its consequences.
+    fn check_consequences(
+        &self,
+        edited: &EditedText,
+        console: &mut Console<'_>,
+    ) -> Result<CheckedChange, Failure> {
+        let old = &self.before.body;
+        let new = &edited.text;
+        if let Some(warning) = extension::new_warning(old, new, clock::wall_ms()) {
+            return Err(Failure::new(Exit::BadData, format!("nothing was changed: {warning}")));
+        }
+
+        show_warnings(old, new, console).map_err(|it| invalid_change(self.change, it))?;
+        let checked =
+            CheckedChange::check_impact(self.socket, &self.before, new, self.flags, console)?;
+        for effect in &edited.effects {
+            console.note(&format!("note: {effect}"));
+        }
+        Ok(checked)
+    }
+
+    /// Proposes `text`, and decides whether the master's answer is final.
+    fn propose(
+        &mut self,
+        text: &str,
+        checked: &CheckedChange,
+        console: &mut Console<'_>,
+    ) -> Result<Attempt, Failure> {
+        let hint = send_address_to_daemon(self.socket, self.change, console)?;
+        let counted = checked.hand_over_first(self.socket, console)?;
+
+        // If `unconfirmed` is set, this attempt repeats an earlier one whose outcome is unknown. It
+        // then gets only the remaining time, not the full timeout.
+        let timeout =
+            if self.unconfirmed.is_some() { self.time_left() } else { self.flags.timeout };
+        let report = run_plan::propose_steps(
+            self.socket,
+            self.before.revision,
+            &self.before.body,
+            text,
+            timeout,
+            counted,
+            console,
+        )?;
+
+        // If it is unknown whether the change was committed, try again, provided that the change is
+        // idempotent. Such a change is safe to repeat even if other edits were committed meanwhile.
+        let has_time = !self.time_left().is_zero();
+        if has_time && report.outcome == EditVerdict::Unknown && self.change.is_repeatable() {
+            self.unconfirmed = Some(report);
+            return Ok(Attempt::Retry(RetryReason::Unconfirmed));
+        }
+        if has_time && is_moved(&report) {
+            return Ok(Attempt::Retry(RetryReason::Overtaken));
+        }
+
+        let report = final_report(report, self.unconfirmed.take(), hint);
+        conclude(report, self.flags.format, console).map(Attempt::Finished)
+    }
+
+    /// Prepares the next attempt by fetching the latest committed cluster.yaml. Pauses briefly
+    /// first, unless `reason` is `CopyOutdated`.
+    fn prepare_retry(
+        &mut self,
+        reason: RetryReason,
+        console: &mut Console<'_>,
+    ) -> Result<(), Failure> {
+        if reason == RetryReason::Unconfirmed {
+            console.note("the master has not confirmed the change: repeating it");
+        }
+        // Pause before the retry. `CopyOutdated` needs no pause: it means that a newer revision
+        // exists, and the local daemon already has it.
+        if reason != RetryReason::CopyOutdated {
+            pause(self.time_left().min(TRY_EVERY));
+        }
+
+        self.before = committed(self.socket)?;
+        if reason == RetryReason::Overtaken {
+            let revision = self.before.revision;
+            console.note(&format!(
+                "another edit was committed first: repeating this one on revision {revision}"
+            ));
+        }
+        Ok(())
+    }
+}
+
 impl Change {
-    /// Whether making it twice has the same result as making it once.
+    /// Parses the shared flags, and returns the action that makes this change. A command's parser
+    /// calls this as its last step.
+    pub(crate) fn into_action(mut self, args: &mut Args) -> Parsed {
+        let flags = ChangeFlags::parse(args)?;
+        action(move |paths, console| {
+            self.correct_case(&paths.socket, console);
+            self.keep_port(&paths.socket)?;
+            let outcome = edit(&paths.socket, &self, flags, console)?;
+
+            let is_applied = outcome == Exit::Done && !flags.dry_run;
+            if is_applied && matches!(self, Self::MaintenanceOn(None)) {
+                console.note("failover is off without a time limit, until quorate maintenance off");
+            }
+            if is_applied && matches!(self, Self::Suspend(_)) {
+                return overrides::await_stop(&paths.socket, console);
+            }
+
+            Ok(outcome)
+        })
+    }
+
+    /// Returns whether the change is idempotent, and can therefore be retried if its outcome is
+    /// unknown.
     fn is_repeatable(&self) -> bool {
         match self {
             Self::Standby(..)
@@ -118,8 +395,10 @@ impl Change {
         }
     }
 
-    /// Spells the node's name as cluster.yaml does. A removal needs the exact name, so that
-    /// repeating it never removes a second node.
+    /// Corrects the letter case of the node's name to match cluster.yaml.
+    ///
+    /// For a removal, the user only gets a hint. Suppose that there are nodes `a` and `A`, and
+    /// `node remove a` is run twice. If the name were corrected, the second run would remove `A`.
     fn correct_case(&mut self, socket: &ResolvedPath, console: &mut Console<'_>) {
         match self {
             Self::Promote(id)
@@ -145,179 +424,91 @@ impl Change {
         }
     }
 
-    /// A node keeps its port if its new address has none.
+    /// If this change sets a node's address without a port, appends the node's current port.
     fn keep_port(&mut self, socket: &ResolvedPath) -> Result<(), Failure> {
-        if let Self::Set(id, keys) = self
-            && let Some((_, YamlValue::Text(new))) = keys.iter_mut().find(|it| it.0 == "address")
-            && Address::parse(new).is_err()
-        {
-            let config = cluster::parse_agreed(&committed(socket)?.body, NAME).map_err(invalid)?;
-            let old = config.members.all().find(|it| it.id == *id).map(|it| it.address.to_string());
-            if let Some(Ok(old)) = old.as_deref().map(Address::parse) {
-                *new = with_default_port(new, old.port);
-            }
+        let Self::Set(id, keys) = self else { return Ok(()) };
+        let address = keys.iter_mut().find(|(key, _)| *key == "address");
+        let Some((_, YamlValue::Text(new))) = address else { return Ok(()) };
+
+        // `Address::parse` requires a port. If it succeeds, there is no port to add.
+        if Address::parse(new).is_ok() {
+            return Ok(());
+        }
+
+        let config = cluster::parse_agreed(&committed(socket)?.body, NAME).map_err(invalid)?;
+        let member = config.members.all().find(|member| member.id == *id);
+        let old = member.map(|member| member.address.to_string());
+        if let Some(Ok(old)) = old.as_deref().map(Address::parse) {
+            *new = with_default_port(new, old.port);
         }
         Ok(())
     }
-
-    /// Ends the parser of a command that makes this change.
-    pub(crate) fn into_action(mut self, args: &mut Args) -> Parsed {
-        let flags = ChangeFlags::parse(args)?;
-        action(move |paths, console| {
-            self.correct_case(&paths.socket, console);
-            self.keep_port(&paths.socket)?;
-            let outcome = edit(&paths.socket, &self, flags, console)?;
-            if matches!(self, Self::MaintenanceOn(None)) && outcome == Exit::Done && !flags.dry_run
-            {
-                console.note("failover is off without a time limit, until quorate maintenance off");
-            }
-            let is_suspended = matches!(self, Self::Suspend(_)) && outcome == Exit::Done;
-            if is_suspended && !flags.dry_run {
-                return overrides::await_stop(&paths.socket, console);
-            }
-            Ok(outcome)
-        })
-    }
 }
 
-pub fn edit(
-    socket: &ResolvedPath,
-    change: &Change,
-    flags: ChangeFlags,
-    console: &mut Console<'_>,
-) -> Outcome {
-    if let (Change::Online(id), false) = (change, flags.dry_run) {
-        end_hold_off(socket, id, console)?;
+/// Returns the report to show to the user, given the `report` of the last attempt.
+///
+/// - `unconfirmed` is the report of an earlier attempt whose outcome is unknown.
+/// - `address_hint` is set if there was no master and a node's new address was sent directly to the
+///   local daemon. It is the sentence that tells the user so.
+fn final_report(
+    report: EditReport,
+    unconfirmed: Option<EditReport>,
+    address_hint: Option<String>,
+) -> EditReport {
+    // If a retry was rejected, the earlier attempt (`unconfirmed`) may still have been committed.
+    // So report the outcome as unknown, as that attempt did, and not as a rejection.
+    let mut report = match unconfirmed {
+        Some(earlier) if report.outcome == EditVerdict::Rejected => earlier,
+        Some(_) | None => report,
+    };
+
+    if let Some(hint) = address_hint
+        && report.outcome == EditVerdict::Rejected
+    {
+        report.message =
+            format!("there is still no master, so cluster.yaml is unchanged; {hint}. {MORE_HINT}");
     }
-    let edits = edits(socket, change)?;
-    let _lock = EditLock::take(socket, flags.timeout);
-    let asked = Stopwatch::start();
-    let mut before = committed(socket)?;
-    let mut located = None;
-    let mut unconfirmed = None::<EditReport>;
-    loop {
-        let (text, effects) = match yaml_edit::write_with_effects(&before.body, &edits) {
-            Ok(edited) => (edited.text, edited.effects),
-            Err(YamlEditError::Wrong(problem)) if !flags.dry_run => {
-                // The address may be that of another node, which has moved, too: the master writes
-                // the new addresses of all in one edit.
-                if located.is_none() {
-                    located = locate(socket, change, console)?;
-                }
-                let Some(hint) = &located else {
-                    return Err(invalid_change(change, problem));
-                };
-                let left = asked.left_of(flags.timeout);
-                if left.is_zero() {
-                    let why = &problem.message;
-                    let message = format!("cluster.yaml is unchanged: {why}; {hint}. {MORE}");
-                    return Err(Failure::new(Exit::TryAgain, message));
-                }
-                pause(left.min(TRY_EVERY));
-                before = committed(socket)?;
-                continue;
-            }
-            Err(error) => match (error, change) {
-                (YamlEditError::Absent(_), Change::Remove(_)) => (before.body.clone(), Vec::new()),
-                (YamlEditError::Wrong(problem), _) => return Err(invalid_change(change, problem)),
-                (error, _) => return Err(unwritten(error)),
-            },
-        };
-        if text == before.body {
-            let left = asked.left_of(flags.timeout);
-            let report = unchanged(socket, &before, left)?;
-            if !is_moved(&report) || left.is_zero() {
-                return conclude(
-                    nothing_to_do(change, &before.body, report),
-                    flags.format,
-                    console,
-                );
-            }
-            before = committed(socket)?;
-            continue;
-        }
-        if let Some(warning) = extension::new_warning(&before.body, &text, clock::wall_ms()) {
-            return Err(Failure::new(Exit::BadData, format!("nothing was changed: {warning}")));
-        }
-        warn(&before.body, &text, console).map_err(|it| invalid_change(change, it))?;
-        let next = Next::check_impact(socket, &before, &text, flags, console)?;
-        effects.iter().for_each(|effect| console.note(&format!("note: {effect}")));
-        if flags.dry_run {
-            run_plan::refuse_impossible(&before.body, &text)?;
-            return next.show(console);
-        }
-        let hint = locate(socket, change, console)?;
-        let counted = next.hand_over_first(socket, console)?;
-        let is_unconfirmed = unconfirmed.is_some();
-        let report = run_plan::carry_out(
-            socket,
-            before.revision,
-            &before.body,
-            &text,
-            if is_unconfirmed { asked.left_of(flags.timeout) } else { flags.timeout },
-            counted,
-            console,
-        )?;
-        // An edit by others does not remove what this change is about.
-        let left = asked.left_of(flags.timeout);
-        if report.outcome == EditVerdict::Unknown && change.is_repeatable() && !left.is_zero() {
-            console.note("the master has not confirmed the change: repeating it");
-            unconfirmed = Some(report);
-            pause(left.min(TRY_EVERY));
-            before = committed(socket)?;
-            continue;
-        }
-        if !is_moved(&report) || left.is_zero() {
-            // That a repetition was rejected does not mean that nothing was changed.
-            let report = match unconfirmed {
-                Some(earlier) if report.outcome == EditVerdict::Rejected => earlier,
-                Some(_) | None => report,
-            };
-            let message = match hint {
-                Some(hint) if report.outcome == EditVerdict::Rejected => format!(
-                    "there is still no master, so cluster.yaml is unchanged; {hint}. {MORE}"
-                ),
-                Some(_) | None => report.message,
-            };
-            return conclude(EditReport { message, ..report }, flags.format, console);
-        }
-        pause(left.min(TRY_EVERY));
-        before = committed(socket)?;
-        let now = before.revision;
-        console.note(&format!(
-            "another edit was committed first: repeating this one on revision {now}"
-        ));
-    }
+    report
 }
 
-/// Names what is missing, if `change` removes something that the current document does not have.
+/// If `change` removes an entry that cluster.yaml (`body`) does not contain, replaces the message
+/// of `report` with one that names the missing entry.
 fn nothing_to_do(change: &Change, body: &str, mut report: EditReport) -> EditReport {
     if report.outcome != EditVerdict::Unchanged {
         return report;
     }
+
     if let Change::Remove(id) = change {
         report.message = format!("there is no node {id}: nothing to do");
     } else if let Change::Entries(edits) = change
         && let Some(YamlEdit::RemoveEntry(list, name)) = edits.first()
     {
-        let meant = yaml::read(body, NAME).map(|tree| {
-            let known: Vec<_> = entries::named(&tree, list).iter().map(|it| it.0).collect();
-            did_you_mean(name, &known)
-        });
-        let meant = meant.unwrap_or_default();
-        report.message = format!("there is no {name} among the {list}: nothing to do{meant}");
+        // Suggest the entry with the most similar name.
+        let suggestion = match yaml::read(body, NAME) {
+            Ok(tree) => {
+                let known: Vec<_> =
+                    entries::named(&tree, list).iter().map(|(name, _)| *name).collect();
+                did_you_mean(name, &known)
+            }
+            Err(_) => String::new(),
+        };
+        report.message = format!("there is no {name} among the {list}: nothing to do{suggestion}");
     } else if let Change::Entries(edits) = change
         && let Some(YamlEdit::RemoveEqual(list, _)) = edits.first()
     {
         report.message = format!("`{list}` has no such entry: nothing to do; see quorate show");
     }
+
     report
 }
 
-/// The document cannot be changed without a master, and if all addresses have changed, there is no
-/// master until a node learns the new ones. So the local daemon is told the address directly.
-/// Returns what it was told.
-fn locate(
+/// If `change` sets another node's address while there is no master, sends the new address directly
+/// to the local daemon. Returns a sentence that tells the user so, or `None` if no address was
+/// sent.
+///
+/// This breaks a deadlock. Changing cluster.yaml requires a master. But if all addresses have
+/// changed, the nodes cannot reach each other to elect one.
+fn send_address_to_daemon(
     socket: &ResolvedPath,
     change: &Change,
     console: &mut Console<'_>,
@@ -331,17 +522,20 @@ fn locate(
         }
     });
     let Some(address) = address else { return Ok(None) };
+
     let status = client::status(socket, ANSWER_LIMIT)?;
     if status.master.is_some() || status.node == id.as_str() {
         return Ok(None);
     }
+
     let request = Request::Locate { node: id.to_string(), address: address.clone() };
     match client::ask(socket, &request, ANSWER_LIMIT) {
         Ok(()) => {}
-        // A daemon of an earlier release does not know that request.
+        // A daemon of an earlier release does not support `Request::Locate`.
         Err(ClientError::Refused(_)) => return Ok(None),
         Err(error) => return Err(error.into()),
     }
+
     let hint = format!("{} now looks for {id} at {address}", status.node);
     console.note(&format!(
         "there is no master to change cluster.yaml: {hint}, and identifies it by its key. As soon \
@@ -350,237 +544,42 @@ fn locate(
     Ok(Some(hint))
 }
 
-/// The edits that make up a change.
-fn edits(socket: &ResolvedPath, change: &Change) -> Result<Vec<YamlEdit>, Failure> {
-    // An invited node loses its pending promotion.
-    let over = |id: &NodeId| ["becomes", "approval"].map(|key| YamlEdit::of_node(id, key, None));
-    let role = |id: &NodeId, role: MemberRole| {
-        let word = YamlValue::Word(names::of_role(role).to_owned());
-        over(id).into_iter().chain([YamlEdit::of_node(id, "role", Some(word))]).collect()
-    };
-    Ok(match change {
-        Change::Add(NewNode::Line(line)) => added(socket, line.clone())?,
-        Change::Add(NewNode::Printed) => {
-            let text = input::read(Path::new("-"))?;
-            let line = yaml_edit::node_of(&text, "standard input").map_err(invalid)?;
-            added(socket, line.or_with("role", names::of_role(MemberRole::Observer)))?
-        }
-        Change::Remove(id) => vec![YamlEdit::RemoveNode(id.clone())],
-        Change::Promote(id) => role(id, MemberRole::Voter),
-        Change::Demote(id) => role(id, MemberRole::Observer),
-        Change::Set(id, keys) => {
-            let set = |(key, value): &(&'static str, YamlValue)| {
-                YamlEdit::of_node(id, key, Some(value.clone()))
-            };
-            let sets_role = keys.iter().any(|(key, _)| *key == "role");
-            let mut edits = Vec::new();
-            if sets_role {
-                edits.extend(over(id));
-            }
-            edits.extend(keys.iter().map(set));
-            edits
-        }
-        Change::Standby(id, span) => {
-            let entry = overrides::entry(socket, Some(id), *span, false)?;
-            entry.map(|it| YamlEdit::of_node(id, "standby", Some(it))).into_iter().collect()
-        }
-        Change::Online(id) => vec![YamlEdit::of_node(id, "standby", None)],
-        Change::MaintenanceOn(span) | Change::Suspend(span) => {
-            let stops = matches!(change, Change::Suspend(_));
-            let entry = overrides::entry(socket, None, *span, stops)?;
-            entry.map(|it| YamlEdit::at(&["maintenance"], Some(it))).into_iter().collect()
-        }
-        Change::Entries(edits) => edits.clone(),
-        Change::MaintenanceOff => vec![YamlEdit::at(&["maintenance"], None)],
-    })
-}
-
-/// The edit that adds the entry of a node, unless the document lists that very node: the same name,
-/// key and disk.
-fn added(socket: &ResolvedPath, line: YamlValue) -> Result<Vec<YamlEdit>, Failure> {
-    let members = cluster::parse_agreed(&committed(socket)?.body, NAME).map_err(invalid)?.members;
-    let YamlValue::Table(entries) = &line else {
-        return Ok(vec![YamlEdit::AddItem("nodes", line)]);
-    };
-    let has = |wanted: &str, text: &str| {
-        entries.iter().any(|(key, value)| match value {
-            YamlValue::Text(value) | YamlValue::Word(value) => key == wanted && value == text,
-            YamlValue::Whole(_)
-            | YamlValue::Switch(_)
-            | YamlValue::Table(_)
-            | YamlValue::List(_) => false,
-        })
-    };
-    let is_there = members.all().any(|member| {
-        has("id", member.id.as_str())
-            && has("key", &format!("SHA256:{}", member.pin))
-            && has("storage", &member.storage.to_string())
-    });
-    Ok(if is_there { Vec::new() } else { vec![YamlEdit::AddItem("nodes", line)] })
-}
-
-/// Prints the warnings about `text` that do not apply to the text `before`.
-fn warn(before: &str, text: &str, console: &mut Console<'_>) -> Result<(), ConfigError> {
+/// Validates the new `text`, and prints those of its warnings that did not already apply to the old
+/// text, `before`.
+fn show_warnings(before: &str, text: &str, console: &mut Console<'_>) -> Result<(), ConfigError> {
     let notes = check(before, &ClusterDocument::parse(text, NAME)?, text, NAME)?;
-    let known = ClusterDocument::parse(before, NAME).map(|it| warnings(&it)).unwrap_or_default();
-    notes.iter().filter(|note| !known.contains(note)).for_each(|note| console.note(note));
+    let old_warnings =
+        ClusterDocument::parse(before, NAME).map(|it| warnings(&it)).unwrap_or_default();
+
+    for note in notes.iter().filter(|note| !old_warnings.contains(note)) {
+        console.note(note);
+    }
     Ok(())
 }
 
-/// An entry from the command line has no line in cluster.yaml to point to.
+/// Returns the error for a change that would make cluster.yaml invalid.
+///
+/// For `Change::Entries`, the message omits the line number. The faulty entry comes from the
+/// command line and was never stored, so the number would not help the user.
 fn invalid_change(change: &Change, problem: ConfigError) -> Failure {
     let Change::Entries(_) = change else { return invalid(problem) };
-    let ConfigError { message, hint, needs_mapping, .. } = problem;
-    let nested = needs_mapping.then_some("write nested keys with a dot, as in email.to=ADDRESS");
-    let lines = [Some(message.as_str()), hint.as_deref(), nested];
-    let why = lines.into_iter().flatten().collect::<Vec<_>>().join("\n  ");
+
+    let mut lines = vec![problem.message];
+    lines.extend(problem.hint);
+    if problem.needs_mapping {
+        lines.push("write nested keys with a dot, as in email.to=ADDRESS".to_owned());
+    }
+
+    let why = lines.join("\n  ");
     Failure::new(Exit::BadData, format!("nothing was changed: {why}"))
 }
 
-fn unwritten(error: YamlEditError) -> Failure {
+/// Converts an error from editing the YAML text into the command's failure.
+fn edit_failure(error: YamlEditError) -> Failure {
     match error {
         YamlEditError::Wrong(problem) => invalid(problem),
         error @ (YamlEditError::Absent(_) | YamlEditError::ByHand(_)) => {
             Failure::new(Exit::No, format!("nothing was changed: {error}"))
-        }
-    }
-}
-
-/// A change that has been checked.
-struct Next {
-    /// The node that mastership moves to first, if it has to.
-    transfer: Option<NodeId>,
-    /// Whether that node's data may be older than the master's.
-    is_forced: bool,
-    steps: Vec<Step>,
-}
-
-impl Next {
-    /// Reports what the change does to the quorum and to the text. Fails if it would do harm.
-    fn check_impact(
-        socket: &ResolvedPath,
-        before: &DocumentReport,
-        text: &str,
-        flags: ChangeFlags,
-        console: &mut Console<'_>,
-    ) -> Result<Self, Failure> {
-        warn_of_outdated_voters(socket, text, console)?;
-        let members = |body: &str| {
-            cluster::parse_agreed(body, NAME).map(|config| config.members).map_err(invalid)
-        };
-        let [old, new] = [members(&before.body)?, members(text)?];
-        let changes_voters = plan::changes_voters(&old, &new);
-        if changes_voters {
-            console.note(&plan::arithmetic(&old, &new));
-        }
-        if flags.format == Format::Text {
-            console.print(&difference(&before.body, text, ["committed", "wanted"]))?;
-        }
-        let status = client::status(socket, ANSWER_LIMIT)?;
-        if changes_voters {
-            refuse_lost_majority(&new, &status, flags)?;
-        }
-        let transfer = successor(&old, &new, &status, flags)?;
-        let steps = plan::steps(&before.body, text).map_err(unwritten)?;
-        Ok(Self { transfer, is_forced: flags.force, steps })
-    }
-
-    fn titles(&self) -> Vec<String> {
-        let moved = self.transfer.iter().map(|to| format!("mastership moves to {to}"));
-        moved.chain(self.steps.iter().map(|step| step.title.clone())).collect()
-    }
-
-    /// Prints the steps, for a dry run.
-    fn show(&self, console: &mut Console<'_>) -> Outcome {
-        if let Some(list) = run_plan::listed(&self.titles()) {
-            console.note(&list);
-        }
-        Ok(Exit::Done)
-    }
-
-    /// Hands mastership over if necessary. Returns the number of steps that took.
-    fn hand_over_first(
-        &self,
-        socket: &ResolvedPath,
-        console: &mut Console<'_>,
-    ) -> Result<StepCounter, Failure> {
-        let Some(to) = &self.transfer else { return Ok(StepCounter::default()) };
-        let titles = self.titles();
-        console.note(&format!("step 1 of {}: {}", titles.len(), titles[0]));
-        let to = to.as_str().to_owned();
-        let request = if self.is_forced {
-            Request::ForceTransfer { to }
-        } else {
-            Request::Transfer { to: Some(to) }
-        };
-        let report = hand_over(socket, &request, console)?;
-        console.note(&report.message);
-        Ok(StepCounter { done: 1 })
-    }
-}
-
-/// The master would refuse it too, but the user may know better if this node has few connections.
-fn refuse_lost_majority(
-    new: &Membership,
-    status: &StatusReport,
-    flags: ChangeFlags,
-) -> Result<(), Failure> {
-    let have = new.voters().filter(|member| is_heard(status, member)).count();
-    let need = new.majority();
-    if have >= need || flags.force {
-        return Ok(());
-    }
-    let message = format!(
-        "nothing was changed: {} is connected to only {have} of the nodes that would vote, but the \
-         quorum would be {need}; --force proposes it anyway",
-        status.node
-    );
-    Err(Failure::new(Exit::NeedsForce, message))
-}
-
-fn is_heard(status: &StatusReport, member: &Member) -> bool {
-    let id = member.id.as_str();
-    status.node == id || status.peers.iter().any(|peer| peer.heard && peer.id == id)
-}
-
-/// Moving mastership restarts what runs under it, so it needs a flag.
-fn successor(
-    old: &Membership,
-    new: &Membership,
-    status: &StatusReport,
-    flags: ChangeFlags,
-) -> Result<Option<NodeId>, Failure> {
-    let Some(master) = &status.master else { return Ok(None) };
-    let is_master = |member: &&Member| member.id.as_str() == master.id;
-    if !old.all().any(|member| is_master(&member))
-        || new.all().any(|m| is_master(&m) && m.may_lead())
-    {
-        return Ok(None);
-    }
-    if !flags.transfer {
-        let message = format!(
-            "nothing was changed: {} is the master, and would no longer be eligible; hand \
-             mastership over with quorate transfer NODE, or use --transfer to do that as the \
-             first step",
-            master.id
-        );
-        return Err(Failure::new(Exit::No, message));
-    }
-    let may_follow = |member: &&Member| {
-        let before = old.find(&member.id);
-        member.may_lead()
-            && member.standby.is_none()
-            && before.is_some_and(Member::may_lead)
-            && is_heard(status, member)
-    };
-    match new.all().find(may_follow) {
-        Some(member) => Ok(Some(member.id.clone())),
-        None => {
-            let message = format!(
-                "nothing was changed: {} is the master, and no other node could take over now",
-                master.id
-            );
-            Err(Failure::new(Exit::No, message))
         }
     }
 }

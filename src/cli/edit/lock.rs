@@ -1,6 +1,8 @@
-//! Lock that lets simultaneous edits on one machine follow one another. Each edit is checked
-//! against the whole document, so of several at the same time all but one would be rejected.
-//! It only saves time: the master decides which edit is accepted (R43).
+//! A lock that serializes concurrent edits of cluster.yaml on one machine.
+//!
+//! If several edits start from the same revision, the master accepts one, and the others have to be
+//! retried. The lock only avoids those retries. It is not needed for correctness, because the
+//! master decides which edit is accepted (R43).
 
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -16,40 +18,53 @@ use crate::client::{self, ANSWER_LIMIT};
 /// Time between attempts to get the lock.
 const TRY_EVERY: Duration = Duration::from_millis(50);
 
-/// Held until it is dropped. The lock is on the directory of the control socket.
+/// An exclusive `flock` on the directory of the control socket. It is released when this value is
+/// dropped.
 pub(crate) struct EditLock {
+    /// The locked directory, or `None` if the edit proceeds without the lock.
     _directory: Option<OwnedFd>,
 }
 
 impl EditLock {
-    /// Waits for the lock. If another process holds it, and no edit is committed for `timeout`,
-    /// that process hangs: then the edit is made without the lock.
+    /// Waits for the lock, but proceeds without it if it cannot be obtained.
+    ///
+    /// The wait continues as long as other edits are being committed. If the revision does not
+    /// change for `timeout`, the process that holds the lock is assumed to be hung.
     pub(crate) fn take(socket: &ResolvedPath, timeout: Duration) -> Self {
-        let without = Self { _directory: None };
+        let unlocked = Self { _directory: None };
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let folder = socket.path.parent().unwrap_or(Path::new("."));
-        let Ok(directory) = open(folder, flags, Mode::empty()) else { return without };
+        let Ok(directory) = open(folder, flags, Mode::empty()) else { return unlocked };
+
+        // The revision of cluster.yaml at the previous timeout. If it has not changed by the next
+        // timeout, the holder of the lock is making no progress.
         let mut revision = None;
         loop {
+            // Try to get the lock until `timeout` has elapsed.
             let asked = Stopwatch::start();
             loop {
                 match flock(&directory, FlockOperation::NonBlockingLockExclusive) {
                     Ok(()) => return Self { _directory: Some(directory) },
                     Err(Errno::WOULDBLOCK | Errno::INTR) => {}
                     // The file system does not support locks.
-                    Err(_) => return without,
+                    Err(_) => return unlocked,
                 }
+
                 let left = asked.left_of(timeout);
                 if left.is_zero() {
                     break;
                 }
                 pause(left.min(TRY_EVERY));
             }
-            let now = client::status(socket, ANSWER_LIMIT).ok().map(|status| status.revision);
-            if now.is_none() || now == revision {
-                return without;
+
+            // The wait for the lock has timed out. Keep waiting if the revision of cluster.yaml has
+            // changed since the previous timeout, because other edits are then making progress.
+            // Proceed without the lock if it has not changed, or if the daemon does not respond.
+            let current = client::status(socket, ANSWER_LIMIT).ok().map(|status| status.revision);
+            if current.is_none() || current == revision {
+                return unlocked;
             }
-            revision = now;
+            revision = current;
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Changes of cluster.yaml, as several commands make them: plan, merge, propose.
+//! Code shared by the commands that change cluster.yaml. It splits a change into steps, merges it
+//! with concurrent edits, and proposes it to the master.
 
 pub mod change;
 pub(crate) mod lock;

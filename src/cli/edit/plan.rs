@@ -1,6 +1,8 @@
-//! Steps that turn one cluster.yaml into another. An edit can add or remove only one voter, so new
-//! nodes are added as observers, then promoted, and then others are removed. The master decides
-//! about each step.
+//! Splits a change of cluster.yaml into steps that can each be committed as one edit.
+//!
+//! One edit can add or remove only one voter. New nodes are therefore first added as observers and
+//! then promoted one at a time. After that, departing voters are removed one at a time. The master
+//! accepts or rejects each step separately.
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::names;
@@ -8,105 +10,131 @@ use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlVal
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
 
-/// Name of the text in messages.
+/// The file name that error messages use.
 const FILE: &str = "cluster.yaml";
 
+/// One edit within a change of cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Step {
-    /// What it does, for the user.
+    /// A description of the step for the user.
     pub title: String,
-    /// The whole document after it.
+    /// The complete text of cluster.yaml after this step.
     pub body: String,
 }
 
-/// The steps from `before` to `after`. Changes of voters get a step each, unless there is only one;
-/// the last step includes all other changes.
+/// Returns the steps that turn the text `before` into the text `after`. Each change to the set of
+/// voters gets its own step. The last step also contains all other changes.
 ///
 /// # Errors
-/// The steps cannot be written.
+/// Fails if either text is invalid, or if the text for an intermediate step cannot be generated.
 pub fn steps(before: &str, after: &str) -> Result<Vec<Step>, YamlEditError> {
     let read = |body: &str| cluster::parse_agreed(body, FILE).map_err(YamlEditError::Wrong);
-    let [old, new] = [read(before)?.members, read(after)?.members];
+    let old = read(before)?.members;
+    let new = read(after)?.members;
     let moves = Moves::between(&old, &new);
-    let room_first = [&moves.leave, &moves.enter, &moves.promote, &moves.renew];
-    let votes_first = [&moves.enter, &moves.promote, &moves.leave, &moves.renew];
-    // If a new member needs the entry, address or key of one that is removed, the removal comes
-    // first.
-    written(before, after, &votes_first).or_else(|_| written(before, after, &room_first))
+
+    let removals_first = [&moves.leave, &moves.enter, &moves.promote, &moves.renew];
+    let additions_first = [&moves.enter, &moves.promote, &moves.leave, &moves.renew];
+    // Normally new voters are added before old ones are removed. That order fails if a new member
+    // reuses the name, address or key of a removed one. In that case, do the removals first.
+    steps_for(before, after, &additions_first)
+        .or_else(|_| steps_for(before, after, &removals_first))
 }
 
-/// The quorum and the tolerated failures, before and after the change.
-pub fn arithmetic(before: &Membership, after: &Membership) -> String {
-    let words = |members: &Membership| {
-        let [count, need] = [members.voters().count(), members.majority()];
-        let survived = match count.saturating_sub(need) {
+/// Describes the number of voters, the quorum and the tolerated failures, before and after a
+/// change.
+pub fn describe_quorum_change(before: &Membership, after: &Membership) -> String {
+    let describe = |members: &Membership| {
+        let count = members.voters().count();
+        let need = members.majority();
+        let tolerance = match count.saturating_sub(need) {
             0 => "tolerates no failure".to_owned(),
             1 => "tolerates 1 failure".to_owned(),
             losses => format!("tolerates any {losses} failures"),
         };
         let voters = if count == 1 { "voter" } else { "voters" };
-        format!("{count} {voters}, quorum {need}, {survived}")
+        format!("{count} {voters}, quorum {need}, {tolerance}")
     };
-    format!("{} -> {}", words(before), words(after))
+
+    format!("{} -> {}", describe(before), describe(after))
 }
 
-/// Whether some node gets, loses or changes its vote.
+/// Returns whether a voter is added or removed, or gets a different key or storage id.
 pub(crate) fn changes_voters(before: &Membership, after: &Membership) -> bool {
     !Moves::between(before, after).all().is_empty()
 }
 
-/// A change that fits into one edit.
+/// A membership change that is small enough for a single edit.
 enum Move {
-    /// Add these as observers, so that all nodes know them.
+    /// Adds these future voters as observers, so that all nodes know them before they vote.
     Enter(Vec<Member>),
-    /// Promote this observer.
+    /// Promotes an observer to the given role.
     Promote(NodeId, MemberRole),
-    /// Remove this voter.
+    /// Removes a voter.
     Remove(NodeId),
-    /// Demote this voter to an observer, possibly with another key and disk.
+    /// Demotes a voter to an observer, and sets its key and storage id to those of the given
+    /// member.
     Demote(Member),
 }
 
+/// All the moves that lead from one membership to another. A move is a change that fits into one
+/// edit. The moves are grouped by kind, so that the groups can be reordered.
 #[derive(Default)]
 struct Moves {
+    /// The moves that add future voters to the cluster, at first as observers.
     enter: Vec<Move>,
+    /// The promotions of nodes that had no vote before.
     promote: Vec<Move>,
+    /// The removals and demotions of voters.
     leave: Vec<Move>,
-    /// Voters that return with another key or disk.
+    /// Replacing a voter's key or storage id takes two moves. The move in `leave` demotes the voter
+    /// to an observer, and the move in this list promotes it again.
     renew: Vec<Move>,
 }
 
 impl Moves {
     fn between(old: &Membership, new: &Membership) -> Self {
-        let keeps = |members: &Membership, member: &Member| {
+        // A voter counts as the same only if its name, its disk and its key all match.
+        let has_same_voter = |members: &Membership, member: &Member| {
             let same = members.voter(&member.id, member.storage);
             same.is_some_and(|same| same.pins().any(|pin| pin == member.pin))
         };
+
+        // Find the voters that the change adds.
         let mut moves = Self::default();
         let mut newcomers = Vec::new();
-        for member in new.voters().filter(|member| !keeps(old, member)) {
+        for member in new.voters().filter(|member| !has_same_voter(old, member)) {
             let promotion = Move::Promote(member.id.clone(), member.role);
-            let known = old.find(&member.id);
-            if known.is_some_and(Member::votes) {
+            let existing = old.find(&member.id);
+            // The node is already a voter, but gets a new key or storage id.
+            if existing.is_some_and(Member::votes) {
                 moves.renew.push(promotion);
                 continue;
             }
-            let is_ready =
-                |known: &Member| (known.storage, known.pin) == (member.storage, member.pin);
-            if !known.is_some_and(is_ready) {
+
+            // An observer that already has the right key and storage id only needs to be promoted.
+            let is_ready = |existing: &Member| {
+                (existing.storage, existing.pin) == (member.storage, member.pin)
+            };
+            if !existing.is_some_and(is_ready) {
                 newcomers.push(member.clone());
             }
             moves.promote.push(promotion);
         }
+
         if !newcomers.is_empty() {
             moves.enter.push(Move::Enter(newcomers));
         }
-        for member in old.voters().filter(|member| !keeps(new, member)) {
+
+        // Find the voters that have to leave: those that are removed or demoted, and those that get
+        // a new key or storage id.
+        for member in old.voters().filter(|member| !has_same_voter(new, member)) {
             moves.leave.push(match new.find(&member.id) {
                 None => Move::Remove(member.id.clone()),
                 Some(after) => Move::Demote(after.clone()),
             });
         }
+
         moves
     }
 
@@ -133,17 +161,21 @@ impl Move {
         }
     }
 
-    /// The edits for this move. `after` has the entries of new nodes.
+    /// Returns the YAML edits that make this membership change in the text `before`. The entries of
+    /// new nodes are copied from `after`, the final text.
     fn edits(&self, before: &str, after: &str) -> Result<Vec<YamlEdit>, YamlEditError> {
         let role = |id: &NodeId, role: MemberRole| {
             YamlEdit::of_node(id, "role", Some(YamlValue::Word(names::of_role(role).to_owned())))
         };
+
         Ok(match self {
             Self::Enter(members) => {
                 let mut edits = Vec::new();
                 for member in members {
+                    // If cluster.yaml already lists the node, update its key and storage id.
+                    // Otherwise add its entry.
                     if yaml_edit::node_in(before, &member.id).is_ok() {
-                        edits.extend(renewed(member));
+                        edits.extend(identity_edits(member));
                     } else {
                         let line = yaml_edit::node_in(after, &member.id)?;
                         edits.push(YamlEdit::AddItem("nodes", line));
@@ -153,12 +185,14 @@ impl Move {
                 edits
             }
             Self::Promote(id, to) => {
-                let over = ["becomes", "approval"].map(|key| YamlEdit::of_node(id, key, None));
-                over.into_iter().chain([role(id, *to)]).collect()
+                // Also delete the keys that describe the pending promotion of an invited node.
+                let clear_pending =
+                    ["becomes", "approval"].map(|key| YamlEdit::of_node(id, key, None));
+                clear_pending.into_iter().chain([role(id, *to)]).collect()
             }
             Self::Remove(id) => vec![YamlEdit::RemoveNode(id.clone())],
             Self::Demote(member) => {
-                let mut edits = renewed(member);
+                let mut edits = identity_edits(member);
                 edits.push(role(&member.id, MemberRole::Observer));
                 edits
             }
@@ -166,26 +200,29 @@ impl Move {
     }
 }
 
-/// Edits that set the key and the disk of a node.
-fn renewed(member: &Member) -> Vec<YamlEdit> {
+/// Returns the edits that set a node's key and storage id to those of `member`.
+fn identity_edits(member: &Member) -> Vec<YamlEdit> {
     let set = |key, text: String| YamlEdit::of_node(&member.id, key, Some(YamlValue::Text(text)));
     vec![set("key", format!("SHA256:{}", member.pin)), set("storage", member.storage.to_string())]
 }
 
-/// The steps for `moves`, in this order.
-fn written(before: &str, after: &str, moves: &[&Vec<Move>]) -> Result<Vec<Step>, YamlEditError> {
+/// Returns one step for each of the `moves`, in the given order. The last step always produces the
+/// text `after`.
+fn steps_for(before: &str, after: &str, moves: &[&Vec<Move>]) -> Result<Vec<Step>, YamlEditError> {
     let mut steps = Vec::new();
     let mut body = before.to_owned();
     let moves: Vec<&Move> = moves.iter().copied().flatten().collect();
-    for (index, one) in moves.iter().enumerate() {
+
+    for (index, next_move) in moves.iter().enumerate() {
         let is_last = index + 1 == moves.len();
         body = if is_last {
             after.to_owned()
         } else {
-            yaml_edit::write(&body, &one.edits(&body, after)?)?
+            yaml_edit::write(&body, &next_move.edits(&body, after)?)?
         };
-        steps.push(Step { title: one.title(), body: body.clone() });
+        steps.push(Step { title: next_move.title(), body: body.clone() });
     }
+
     if steps.is_empty() {
         steps.push(Step { title: "cluster.yaml is updated".to_owned(), body: after.to_owned() });
     }

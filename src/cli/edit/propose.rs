@@ -1,4 +1,5 @@
-//! Proposes a new text of cluster.yaml, and reports the outcome. The master decides (R43).
+//! Proposes a new text of cluster.yaml to the cluster, and reports the outcome. The master decides
+//! whether to accept it (R43).
 
 use std::time::Duration;
 
@@ -24,31 +25,36 @@ use crate::handover::unknown_outcome;
 use crate::input::invalid;
 use crate::terminal::console::{Console, Format, Outcome};
 
-/// Time limit for the master's decision. A long lease may have to expire first.
+/// Timeout for the master's decision on an edit. It is generous because a long lease may have to
+/// expire first.
 const DECISION_LIMIT: Duration = Duration::from_secs(120);
-/// How long an edit is retried by default while no decision is possible, or others come first.
+/// The default time for which an edit is retried after a temporary rejection, or after another edit
+/// was committed first.
 pub const DECIDED_WITHIN: Duration = Duration::from_secs(10);
-/// Time between attempts while no decision is possible.
+/// The interval between retries of an edit.
 pub const TRY_EVERY: Duration = Duration::from_millis(200);
 
-/// Fails if the daemon has sent `committed` with masks, as it does for every key but an
-/// administrator's.
+/// Fails if the secrets in `committed`, the text of cluster.yaml, are masked. The daemon masks them
+/// for every operator key that lacks the admin permission.
 pub fn require_secrets(committed: &str) -> Result<(), Failure> {
     if masks::has_masks(committed) {
-        let words = "permission denied: this needs a key with the permission admin";
-        return Err(Failure::new(Exit::Permission, words));
+        let message = "permission denied: this needs a key with the permission admin";
+        return Err(Failure::new(Exit::Permission, message));
     }
     Ok(())
 }
 
-/// `document` with the line ends that every new text has, for comparison with one. An earlier
-/// release kept those of the host.
-pub(crate) fn comparable(document: DocumentReport) -> DocumentReport {
+/// Converts `document` to Unix line endings, so that it can be compared with a new text, which
+/// always has them. This is needed because earlier releases stored cluster.yaml with whatever line
+/// endings it came with.
+pub(crate) fn with_unix_line_ends(document: DocumentReport) -> DocumentReport {
     DocumentReport { body: unix_line_ends(document.body), ..document }
 }
 
-/// Warnings about `document`, which is `text` parsed. Fails for a misspelt time zone that the text
-/// `before` does not have.
+/// Checks the time zones in a new cluster.yaml, and returns its warnings. `document` is the parsed
+/// form of `text`, and `name` is the file name for error messages.
+///
+/// Fails if `text` names an unknown time zone that was not already in the previous text, `before`.
 pub fn check(
     before: &str,
     document: &ClusterDocument,
@@ -59,22 +65,24 @@ pub fn check(
     Ok(warnings(document))
 }
 
-/// All notes on `document`; some depend on the time.
+/// Returns all informational notes and warnings about `document`. Some depend on the current time.
 pub(crate) fn notes(document: &ClusterDocument) -> Vec<String> {
     [document_notes(document), warnings_now(document)].concat()
 }
 
+/// Returns the warnings about `document`, without the informational notes.
 pub fn warnings(document: &ClusterDocument) -> Vec<String> {
     [document_warnings(document), warnings_now(document)].concat()
 }
 
-/// The warnings that depend on the time.
+/// Returns the warnings about `document` that depend on the current time.
 fn warnings_now(document: &ClusterDocument) -> Vec<String> {
     let warnings = document.sections.warnings_at(clock::wall_ms());
     warnings.iter().map(|warning| format!("warning: {warning}")).collect()
 }
 
-/// Warns if `text` uses monitoring, and voters run a release that has none.
+/// Warns if the cluster.yaml in `text` uses monitoring, but some voters run a release that does not
+/// support it.
 pub fn warn_of_outdated_voters(
     socket: &ResolvedPath,
     text: &str,
@@ -88,7 +96,8 @@ pub fn warn_of_outdated_voters(
     Ok(())
 }
 
-/// Proposes `text` in place of `revision`, and retries while no decision is possible.
+/// Proposes `text` as the successor of `revision`. Retries for up to `timeout` while the edit is
+/// rejected for a temporary reason, such as a missing master.
 pub fn propose(
     socket: &ResolvedPath,
     revision: u64,
@@ -112,13 +121,17 @@ impl Answer for EditReport {
     }
 }
 
-/// Whether another edit was committed first.
+/// Returns whether the edit was rejected because another edit was committed first.
 pub fn is_moved(report: &EditReport) -> bool {
     report.is_rejected_as(Code::RejectedRevisionMoved)
 }
 
-/// The report on an edit that changes nothing in `before`. It is rejected unless the cluster
-/// confirms that this document is current.
+/// Returns the report for an edit that would leave `before` unchanged. Such an edit is not sent to
+/// the master.
+///
+/// `before` is only the local copy of cluster.yaml, and may be outdated. So the cluster is asked
+/// whether it is the current revision. The outcome is "unchanged" if the cluster confirms that, and
+/// "rejected" otherwise.
 pub fn unchanged(
     socket: &ResolvedPath,
     before: &DocumentReport,
@@ -135,11 +148,12 @@ pub fn unchanged(
     }
 }
 
-/// Prints the outcome, and returns the exit code for it.
+/// Prints the outcome of an edit, and returns the corresponding exit code.
 pub fn conclude(report: EditReport, format: Format, console: &mut Console<'_>) -> Outcome {
     if format == Format::Json {
         console.print_json(&report)?;
     }
+
     let exit = match report.outcome.known() {
         Some(EditVerdict::Committed | EditVerdict::Unchanged) => {
             if format == Format::Text {
@@ -148,12 +162,14 @@ pub fn conclude(report: EditReport, format: Format, console: &mut Console<'_>) -
             return Ok(Exit::Done);
         }
         Some(EditVerdict::Rejected) if !report.is_temporary() => Exit::No,
+        // `None` stands for a verdict that this program does not know, because it comes from a
+        // newer release.
         Some(EditVerdict::Rejected | EditVerdict::Unknown) | None => Exit::TryAgain,
     };
     Err(Failure::new(exit, report.message))
 }
 
-/// The committed document, parsed.
+/// The committed cluster.yaml, both as the daemon sent it and in parsed form.
 pub struct CurrentDocument {
     pub report: DocumentReport,
     pub config: ClusterConfig,
@@ -170,7 +186,8 @@ impl CurrentDocument {
     }
 }
 
-/// Makes an edit of the committed document, and repeats it if another one came first.
+/// Applies the edits that `change` returns to the committed cluster.yaml, and proposes the result.
+/// If another edit is committed first, calls `change` again with the new revision and retries.
 pub fn edited(
     socket: &ResolvedPath,
     mut change: impl FnMut(&CurrentDocument) -> Result<Vec<YamlEdit>, Failure>,
@@ -180,12 +197,15 @@ pub fn edited(
         let current = CurrentDocument::of(socket)?;
         let text = yaml_edit::write(&current.report.body, &change(&current)?)
             .map_err(|error| Failure::new(Exit::No, error.to_string()))?;
+
         let left = asked.left_of(DECIDED_WITHIN);
         let report = if text == current.report.body {
             unchanged(socket, &current.report, left)?
         } else {
             propose(socket, current.report.revision, &text, left)?
         };
+
+        // Retry only if another edit was committed first, and there is time left.
         if !is_moved(&report) || left.is_zero() {
             return Ok(report);
         }

@@ -1,4 +1,4 @@
-//! Keeps revoked credentials out of a new cluster.yaml, unless `--readmit` is given.
+//! Prevents a new cluster.yaml from restoring revoked credentials, unless `--readmit` is given.
 
 use quorate_config::settings::credentials::{Credentials, Readmission, describe, keep_revoked};
 use quorate_config::settings::paths::ResolvedPath;
@@ -9,7 +9,8 @@ use crate::client;
 use crate::input::invalid;
 use crate::terminal::console::Console;
 
-/// For `apply`: `text` without the revoked credentials that it would add to `present`.
+/// Removes from `text` the revoked credentials that it would restore, and warns about them.
+/// `present` is the committed cluster.yaml. Used by `quorate apply`.
 pub(crate) fn without_revoked(
     socket: &ResolvedPath,
     present: &DocumentReport,
@@ -20,6 +21,9 @@ pub(crate) fn without_revoked(
     if found.is_empty() {
         return Ok(text);
     }
+
+    // Remove the revoked credentials from the text, so that they stay revoked. If that is not
+    // possible, reject the whole text.
     let kept = keep_revoked(&text, &found).map_err(|why| {
         let refusal = refusal(&found);
         Failure::new(refusal.exit, format!("{}\n({why})", refusal.message))
@@ -28,11 +32,14 @@ pub(crate) fn without_revoked(
         "warning: omitted revoked or used credentials: {}. To restore them, use --readmit",
         describe(&found)
     ));
+
     Ok(kept)
 }
 
-/// For `edit`: a text that the user has just typed is refused rather than changed. Raising an
-/// operator's permission is an ordinary use of the editor.
+/// Fails if `text` would restore revoked credentials. `quorate edit` uses this, because it should
+/// not silently alter what the user has just typed.
+///
+/// Raising an operator's permission is allowed, because that is an ordinary use of the editor.
 pub(crate) fn refuse_revoked(
     socket: &ResolvedPath,
     present: &DocumentReport,
@@ -43,6 +50,8 @@ pub(crate) fn refuse_revoked(
     if found.is_empty() { Ok(()) } else { Err(refusal(&found)) }
 }
 
+/// Returns the credentials that were revoked or used up, and that `text` would restore if it
+/// replaced `present`.
 fn find(
     socket: &ResolvedPath,
     present: &DocumentReport,
@@ -50,6 +59,9 @@ fn find(
 ) -> Result<Vec<Readmission>, Failure> {
     let new = Credentials::parse(text).map_err(invalid)?;
     let old = Credentials::parse(&present.body).map_err(invalid)?;
+
+    // If the text adds a credential, fetch the earlier revisions of cluster.yaml. They show whether
+    // that credential was there before.
     let adds_keys = !new.ids().is_subset(&old.ids());
     let earlier = if adds_keys { client::archive(socket)?.documents } else { Vec::new() };
     Ok(new.readmissions(&old, &present.revoked, earlier.iter().map(|it| it.body.as_str())))

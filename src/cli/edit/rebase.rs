@@ -1,6 +1,7 @@
-//! Offers to merge an edit with others that were committed first: shows what the document was, what
-//! the others changed and what the user wanted.
-//! It merges only with the user's mode, and only if no line was changed by both.
+//! Offers to merge the user's edit of cluster.yaml with edits that were committed in the meantime.
+//!
+//! It shows the other edits and the user's edit, each as a diff against their common base. It
+//! merges them only if the user agrees and no line was changed by both.
 
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
@@ -15,37 +16,39 @@ use quorate_system::failure::Failure;
 
 use crate::client::committed;
 use crate::edit::merge::{merge, shown};
-use crate::edit::propose::comparable;
+use crate::edit::propose::with_unix_line_ends;
 use crate::terminal::console::Console;
 use crate::terminal::diff::difference;
 
-/// How long the committed document may take to reach the local node.
+/// How long to wait for a newly committed revision to reach the local node.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(5);
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
-/// Who decides whether to merge.
+/// How the user agrees to a merge.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RebaseMode {
-    /// The user did, with a flag.
+    /// The user has already agreed to the merge by passing `--rebase`.
     Given,
-    /// The user is asked, if there is a terminal.
+    /// The user is prompted. Without a terminal, this is the same as `Hinted`.
     Asked,
-    /// Nobody: only the command for it is shown.
+    /// The edit is not merged. Instead, a hint shows the command that would merge it.
     Hinted,
 }
 
-/// An edit that the user has made.
+/// The user's edited version of cluster.yaml.
 #[derive(Debug)]
 pub(crate) struct Draft<'a> {
-    /// The document on which it is based.
+    /// The revision that the user started from.
     pub(crate) base: &'a DocumentReport,
     pub(crate) text: &'a str,
-    /// Name of the text in messages.
+    /// The name that messages use for `text`, such as its file name.
     pub(crate) name: &'a str,
 }
 
-/// Shows the three texts. Returns the committed document, and the edit merged into it if that is
-/// possible and wanted.
+/// Shows the edits committed since `draft.base` and the user's own edit, and tries to merge them.
+///
+/// Returns the latest committed revision and the merged text. Returns `None` if the edits conflict,
+/// if the merged text is invalid, or if the user does not agree.
 pub(crate) fn offer(
     socket: &ResolvedPath,
     draft: &Draft<'_>,
@@ -53,17 +56,26 @@ pub(crate) fn offer(
     console: &mut Console<'_>,
 ) -> Result<Option<(DocumentReport, String)>, Failure> {
     let Draft { base, text, name } = *draft;
-    let theirs = newer_than(socket, base.revision)?;
+    let theirs = await_newer_revision(socket, base.revision)?;
     show_theirs(base, &theirs, console);
+
     let title = format!("revision {}", base.revision);
     let mine = difference(&base.body, text, [&title, name]);
     console.note(&format!("Your change:\n{}", mine.trim_end()));
+
     let Ok(merged) = merge(&base.body, &theirs.body, text) else {
-        let sides = [(&*base.body, ""), (&theirs.body, "-theirs"), (text, "-yours")];
-        let [was, theirs, mine] = sides.map(|(side, mark)| masked_beside(side, &base.body, mark));
-        console.note(shown(&merge(&was, &theirs, &mine).err().unwrap_or_default()).trim_end());
+        // Merge again with the secrets masked, so that the printed conflicts do not reveal any.
+        let masked_base = masked_beside(&base.body, &base.body, "");
+        let masked_theirs = masked_beside(&theirs.body, &base.body, "-theirs");
+        let masked_mine = masked_beside(text, &base.body, "-yours");
+        let conflicts = merge(&masked_base, &masked_theirs, &masked_mine).err().unwrap_or_default();
+        console.note(shown(&conflicts).trim_end());
         return Ok(None);
     };
+
+    // Check that the merged text is valid, and that it does not send a secret to the wrong host.
+    // That would happen if one edit changes a host while the other adds a secret that is meant for
+    // the old host.
     let sides = [&theirs.body, text];
     if let Err(problem) =
         cluster::parse(&merged, name).and_then(|_| refuse_merged_secrets(&merged, sides, name))
@@ -74,11 +86,12 @@ pub(crate) fn offer(
         ));
         return Ok(None);
     }
+
     let revision = theirs.revision;
     console.note("No line was changed by both edits.");
     let is_wanted = match mode {
         RebaseMode::Given => true,
-        RebaseMode::Asked if io::stdin().is_terminal() => answers_yes(
+        RebaseMode::Asked if io::stdin().is_terminal() => ask_yes_or_no(
             &format!("Apply your change on top of revision {revision}? [y/N]"),
             console,
         )?,
@@ -91,35 +104,43 @@ pub(crate) fn offer(
             false
         }
     };
+
     Ok(is_wanted.then_some((theirs, merged)))
 }
 
-/// Shows what others changed since `base`, and the last author.
+/// Prints the diff from `base` to `theirs`, and the author of the latest edit.
 fn show_theirs(base: &DocumentReport, theirs: &DocumentReport, console: &mut Console<'_>) {
     let names = [base, theirs].map(|document| format!("revision {}", document.revision));
     let diff = difference(&base.body, &theirs.body, [&names[0], &names[1]]);
-    let who = match &theirs.author {
+    let authorship = match &theirs.author {
         Some(author) => format!("last edit by {author}"),
         None => "author unknown".to_owned(),
     };
-    console
-        .note(&format!("cluster.yaml was changed in the meantime ({who}):\n{}", diff.trim_end()));
+    console.note(&format!(
+        "cluster.yaml was changed in the meantime ({authorship}):\n{}",
+        diff.trim_end()
+    ));
 }
 
-/// Waits for a committed document that is newer than `revision`.
-pub(crate) fn newer_than(socket: &ResolvedPath, revision: u64) -> Result<DocumentReport, Failure> {
+/// Waits until the local node has a committed revision newer than `revision`, and returns it. After
+/// `ARRIVES_WITHIN`, returns the current revision even if it is not newer.
+pub(crate) fn await_newer_revision(
+    socket: &ResolvedPath,
+    revision: u64,
+) -> Result<DocumentReport, Failure> {
     let asked = Stopwatch::start();
     loop {
-        let now = comparable(committed(socket)?);
+        let latest = with_unix_line_ends(committed(socket)?);
         let left = asked.left_of(ARRIVES_WITHIN);
-        if now.revision > revision || left.is_zero() {
-            return Ok(now);
+        if latest.revision > revision || left.is_zero() {
+            return Ok(latest);
         }
         pause(left.min(POLL_EVERY));
     }
 }
 
-pub fn answers_yes(question: &str, console: &mut Console<'_>) -> Result<bool, Failure> {
+/// Prints `question`, reads one line from standard input, and returns whether the answer is yes.
+pub fn ask_yes_or_no(question: &str, console: &mut Console<'_>) -> Result<bool, Failure> {
     console.note(question);
     let mut answer = String::new();
     io::stdin().lock().read_line(&mut answer)?;

@@ -1,4 +1,4 @@
-//! Text output of the status and of the history, once or continuously.
+//! Text output of a node's status and history, printed once or refreshed continuously.
 
 pub mod masterships;
 pub(crate) mod peers;

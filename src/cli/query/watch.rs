@@ -1,4 +1,7 @@
-//! `status --watch` and `checks --watch`: show a report again every second and after each event.
+//! `status --watch` and `checks --watch`: redisplay a report every second and after each event.
+//!
+//! One background thread queries the daemon, and another listens for events. The main thread draws
+//! the report, and handles keys and signals.
 
 use core::time::Duration;
 use std::io;
@@ -18,24 +21,24 @@ use crate::terminal::screen::{self, Screen};
 use crate::terminal::style::{Style, Tone, span};
 use crate::terminal::width;
 
-/// Time between two refreshes if nothing happens.
+/// The interval between refreshes when no event arrives.
 const REDRAW_EVERY: Duration = Duration::from_secs(1);
 
-/// ^L: redraws the whole screen.
+/// Ctrl-L, the key that redraws the whole screen.
 const REDRAW_KEY: u8 = 0x0c;
 
-/// Age after which an answer is marked as outdated.
+/// The age at which the displayed report is marked as outdated.
 const STALE_AFTER: Duration = Duration::from_millis(2_500);
 
-/// A report of the daemon that a command prints.
+/// A report from the daemon that can be printed as text or as JSON.
 pub trait Printable: Send {
-    /// As one line of JSON, without its end.
+    /// Returns the report as one line of JSON, without a trailing newline.
     fn json(&self) -> String;
 
-    /// As whole lines for people.
+    /// Returns the report as human-readable text, in which every line ends with a newline.
     fn text(&self, style: Style) -> String;
 
-    /// The same on at most `rows` lines, none wider than the screen.
+    /// Returns the report as text on at most `rows` lines, none wider than the screen.
     fn screen(&self, style: Style, rows: usize) -> Vec<String> {
         first_lines(&self.text(style), style, rows)
     }
@@ -48,6 +51,7 @@ pub trait Printable: Send {
     }
 }
 
+/// Fits `text` into `rows` lines. If it is longer, the last line says how many lines were omitted.
 fn first_lines(text: &str, style: Style, rows: usize) -> Vec<String> {
     let mut lines = width::lines(text);
     if lines.len() > rows {
@@ -71,7 +75,8 @@ impl Printable for StatusReport {
     }
 }
 
-/// Shows the answers to `query` until ^C, `q` or a signal.
+/// Runs `query` repeatedly and displays each result, until the user presses Ctrl-C or `q`, or a
+/// signal ends the command.
 pub fn watch(
     socket: &ResolvedPath,
     query: Query,
@@ -80,13 +85,17 @@ pub fn watch(
 ) -> Outcome {
     let signals = signals::catch_terminal()?;
     let changes = changes(socket.clone())?;
+
+    // Text for a terminal is redrawn in place. In all other cases, each report is printed below the
+    // previous one, and keys are not read.
     let mut screen = match (format, console.style.size) {
         (Format::Text, Some(_)) => Some(Screen::enter()?),
         (Format::Text, None) | (Format::Json, _) => None,
     };
     let keys = if screen.is_some() { screen::keys()? } else { never() };
+
     let mut query = BackgroundQuery::begin(socket.clone(), query)?;
-    let mut news = News::Seen;
+    let mut has_new_answer = false;
     loop {
         match &mut screen {
             Some(screen) => {
@@ -94,26 +103,31 @@ pub fn watch(
                 let style = Style { size: Some(size), ..console.style };
                 screen.draw(&screen_text(&query, style), size)?;
             }
-            None if news == News::Fresh => print(&query, format, console)?,
+            None if has_new_answer => print(&query, format, console)?,
             None => {}
         }
-        news = News::Seen;
+        has_new_answer = false;
+
         select! {
+            // A resize only causes a redraw. Any other signal ends the command.
             recv(signals) -> signal => if signal != Ok(TerminalSignal::Resized) {
                 return Ok(Exit::Done);
             },
             recv(keys) -> key => match (key, &mut screen) {
                 (Ok(b'q' | b'Q') | Err(_), _) => return Ok(Exit::Done),
+                // Forgetting what is on the screen makes the next draw repaint all of it.
                 (Ok(REDRAW_KEY), Some(screen)) => screen.forget(),
                 (Ok(_), _) => {}
             },
             recv(query.answers) -> answer => {
                 let gone = |_| Failure::new(Exit::No, "the query thread has ended");
                 match answer.map_err(gone)? {
+                    // A permission error ends the command. Other errors are displayed, and the
+                    // queries continue.
                     Err(error @ ClientError::Forbidden(_)) => return Err(error.into()),
                     answer => query.store(answer),
                 }
-                news = News::Fresh;
+                has_new_answer = true;
             },
             recv(changes) -> _ => query.ask(),
             default(REDRAW_EVERY) => query.ask(),
@@ -121,39 +135,37 @@ pub fn watch(
     }
 }
 
-/// Whether the latest answer has been shown.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum News {
-    Seen,
-    Fresh,
-}
-
-/// The answer of a daemon.
+/// The result of one query to the daemon.
 pub type Answer = Result<Box<dyn Printable>, ClientError>;
-/// Asks a daemon.
+/// A function that requests a report from the daemon at the given socket.
 type Query = Box<dyn Fn(&ResolvedPath) -> Answer + Send>;
 
-/// Queries the daemon in a thread, so that keys and signals are handled while it does not answer.
+/// Queries the daemon in a separate thread, so that keys and signals are still handled while the
+/// daemon is not responding.
 struct BackgroundQuery {
+    /// Each message on this channel makes the thread run the query once.
     questions: Sender<()>,
     answers: Receiver<Answer>,
+    /// The most recent result. `None` until the first query has finished.
     latest: Option<Answer>,
-    heard: Stopwatch,
+    /// Measures the time since `latest` was received.
+    answer_age: Stopwatch,
 }
 
 impl BackgroundQuery {
-    /// Starts the first query.
+    /// Spawns the query thread, and starts the first query.
     fn begin(socket: ResolvedPath, query: Query) -> io::Result<Self> {
-        let (questions, wanted) = bounded(1);
-        let (answered, answers) = bounded(1);
+        let (questions, requests) = bounded(1);
+        let (answer_sender, answers) = bounded(1);
         thread::spawn("asks", move || {
-            while wanted.recv().is_ok() {
-                if answered.send(query(&socket)).is_err() {
+            while requests.recv().is_ok() {
+                if answer_sender.send(query(&socket)).is_err() {
                     return;
                 }
             }
         })?;
-        let query = Self { questions, answers, latest: None, heard: Stopwatch::start() };
+
+        let query = Self { questions, answers, latest: None, answer_age: Stopwatch::start() };
         query.ask();
         Ok(query)
     }
@@ -165,36 +177,40 @@ impl BackgroundQuery {
 
     fn store(&mut self, answer: Answer) {
         self.latest = Some(answer);
-        self.heard = Stopwatch::start();
+        self.answer_age = Stopwatch::start();
     }
 }
 
+/// Renders the whole screen: the latest report or error, followed by a footer.
 fn screen_text(query: &BackgroundQuery, style: Style) -> String {
-    let mut foot = vec![style.paint(Tone::Quiet, "  every second; q or ^C to quit")];
-    let age = query.heard.elapsed();
+    let mut footer = vec![style.paint(Tone::Quiet, "  every second; q or ^C to quit")];
+    let age = query.answer_age.elapsed();
     if age > STALE_AFTER {
         let age = span(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         let stale = format!("  the daemon has not answered for {age}: this is its last status");
-        foot.insert(0, style.paint(Tone::Bad, &stale));
+        footer.insert(0, style.paint(Tone::Bad, &stale));
     }
+
     let rows = style.rows();
-    let room = rows.saturating_sub(foot.len());
+    let room = rows.saturating_sub(footer.len());
     let mut lines = match &query.latest {
         Some(Ok(report)) => report.screen(style, room),
         Some(Err(error)) => {
-            let words = width::wrapped(&error.to_string(), style.columns());
-            words.iter().map(|line| style.paint(Tone::Bad, line)).take(room).collect()
+            let wrapped = width::wrapped(&error.to_string(), style.columns());
+            wrapped.iter().map(|line| style.paint(Tone::Bad, line)).take(room).collect()
         }
         None => vec!["waiting for the daemon".to_owned()],
     };
+
     if lines.len() < room {
         lines.push(String::new());
     }
-    lines.extend(foot.iter().map(|line| style.cut(line, style.columns())));
+    lines.extend(footer.iter().map(|line| style.cut(line, style.columns())));
     lines.join("\n")
 }
 
-/// Prints the latest answer to a pipe.
+/// Prints the latest answer as ordinary output. This is used for JSON, and when standard output is
+/// not a terminal.
 fn print(
     query: &BackgroundQuery,
     format: Format,
@@ -213,7 +229,8 @@ fn print(
     }
 }
 
-/// A channel that signals each change of the status. Several changes at once are signalled once.
+/// Spawns a thread that listens for the daemon's events, and returns a channel that signals them.
+/// Several events in quick succession may produce only one signal.
 fn changes(socket: ResolvedPath) -> io::Result<Receiver<()>> {
     let (sender, receiver) = bounded(1);
     thread::spawn("changes", move || {
@@ -227,6 +244,7 @@ fn changes(socket: ResolvedPath) -> io::Result<Receiver<()>> {
     Ok(receiver)
 }
 
+/// Subscribes to the daemon's events, and signals each one on `changed` until the connection ends.
 fn follow(socket: &ResolvedPath, changed: &Sender<()>) -> Result<(), ClientError> {
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
     client.send(&Request::Events { follow: true })?;

@@ -1,4 +1,5 @@
-//! Output of commands: data on standard output, messages on standard error.
+//! The output streams of a command: data goes to standard output, and messages go to standard
+//! error.
 
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::BorrowedFd;
@@ -17,25 +18,27 @@ pub enum Format {
     Json,
 }
 
-/// The outputs of a command.
+/// The output streams of a command.
 pub struct Console<'a> {
-    /// Data.
+    /// The stream for data, normally standard output.
     pub out: &'a mut dyn Write,
-    /// Messages.
+    /// The stream for messages to the user, normally standard error.
     pub err: &'a mut dyn Write,
-    /// The style of data.
+    /// How text that is written to `out` is formatted.
     pub style: Style,
-    /// Standard output, to detect that its reader is gone; `None` if that cannot be detected.
+    /// The file descriptor of standard output, used to detect that the reader has closed the pipe.
+    /// `None` if there is no descriptor to watch.
     pub outlet: Option<BorrowedFd<'a>>,
 }
 
 impl Console<'_> {
-    /// Prints data.
+    /// Writes `text` to standard output, and flushes it.
     pub fn print(&mut self, text: &str) -> Result<(), Failure> {
         let printed = self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush());
         printed.map_err(|error| {
             if error.kind() == io::ErrorKind::BrokenPipe {
-                // `quorate events --follow | head -1` is not an error.
+                // A closed pipe, as in `quorate events --follow | head -1`, ends the command
+                // successfully.
                 return Failure::new(Exit::Done, "");
             }
             Failure::new(Exit::InputOutput, format!("cannot print: {error}"))
@@ -48,14 +51,14 @@ impl Console<'_> {
         self.print(&format!("{line}\n"))
     }
 
-    /// Prints a message for the user.
+    /// Prints a message for the user on standard error.
     pub fn note(&mut self, message: &str) {
-        // If standard error is closed, nobody wants the message.
+        // A write error is ignored, because there is no other place to report it.
         let _ = writeln!(self.err, "{message}");
     }
 }
 
-/// The style of standard output.
+/// Returns the text style that suits standard output and the environment.
 pub(crate) fn style_of_stdout() -> Style {
     let size = io::stdout().is_terminal().then(screen::size);
     Style::decide(|name| std::env::var(name).ok(), size)

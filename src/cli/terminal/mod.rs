@@ -1,4 +1,5 @@
-//! Output: standard output and error, colours, column widths, the full-screen view.
+//! Terminal output: standard output and error, colours, column widths, tables, diffs and the
+//! full-screen view.
 
 pub mod console;
 pub mod diff;

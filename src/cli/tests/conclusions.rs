@@ -1,4 +1,5 @@
-//! What `quorate doctor` says at its end, and whom it names as the next master.
+//! Tests of the conclusions of `quorate doctor`: its last line, and its prediction of the next
+//! master.
 
 use quorate_cli::commands::doctor::facts::Facts;
 use quorate_cli::commands::doctor::findings::Diagnosis;
@@ -7,23 +8,34 @@ use quorate_cli::terminal::style::Style;
 use quorate_config::wire::control::{FactsReport, RankReport, RankingReport};
 use quorate_node::setup::inspect::Space;
 
+use self::Eligibility::{LastResort, Never, Ready};
 use super::doctor::facts;
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
-/// What is said of the failure of alpha, the master, when the ranking is `ranks`: for bravo and for
-/// charlie whether each is ready, or a last resort.
-fn after_alpha(ranks: [(bool, bool); 2], change: impl FnOnce(&mut FactsReport)) -> String {
-    let rank = |(id, (is_ready, last_resort)): (&str, (bool, bool))| RankReport {
+/// Whether a follower could become the next master.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Eligibility {
+    Ready,
+    /// The node becomes master only if no other node can.
+    LastResort,
+    Never,
+}
+
+/// Returns what `doctor` predicts for a failure of the master, alpha. `ranks` is the eligibility of
+/// bravo and charlie, and `change` modifies the daemon's report.
+fn if_alpha_fails(ranks: [Eligibility; 2], change: impl FnOnce(&mut FactsReport)) -> String {
+    let rank = |(id, eligibility): (&str, Eligibility)| RankReport {
         lagging: false,
         id: id.into(),
-        rank: is_ready.then_some(2),
-        able: is_ready,
-        last_resort,
+        rank: (eligibility == Ready).then_some(2),
+        able: eligibility == Ready,
+        last_resort: eligibility == LastResort,
         reason: String::new(),
         priority: 0,
         freshness: None,
         age_ms: 0,
     };
+
     let facts = facts(|report| {
         report.status.ranking = RankingReport {
             successor_within_lag: None,
@@ -37,59 +49,71 @@ fn after_alpha(ranks: [(bool, bool); 2], change: impl FnOnce(&mut FactsReport)) 
         };
         change(report);
     });
+
     let outlook = Diagnosis::of(&facts).outlook;
-    outlook.first().map_or_else(String::new, |one| format!("{}: {}", one.event, one.outcome))
+    outlook.first().map_or_else(String::new, |it| format!("{}: {}", it.event, it.outcome))
 }
 
 #[test]
-fn nobody_is_named_as_the_next_master_who_would_not_be() {
-    let [ready, last_resort, never] = [(true, false), (false, true), (false, false)];
-    let none = |_: &mut FactsReport| {};
+fn only_an_eligible_node_is_predicted_as_the_next_master() {
+    let unchanged = |_: &mut FactsReport| {};
     let manual = |report: &mut FactsReport| report.status.ranking.automatic = false;
     let cases = [
-        ("both are ready", after_alpha([ready, ready], none)),
-        ("only charlie is ready", after_alpha([last_resort, ready], none)),
-        ("bravo is the last resort", after_alpha([last_resort, never], none)),
-        ("neither may lead", after_alpha([never, never], none)),
-        ("failover is manual", after_alpha([ready, ready], manual)),
+        ("both are ready", if_alpha_fails([Ready, Ready], unchanged)),
+        ("only charlie is ready", if_alpha_fails([LastResort, Ready], unchanged)),
+        ("bravo is the last resort", if_alpha_fails([LastResort, Never], unchanged)),
+        ("neither may lead", if_alpha_fails([Never, Never], unchanged)),
+        ("failover is manual", if_alpha_fails([Ready, Ready], manual)),
     ];
     assert_snapshot_of_cases("doctor/successors", cases);
-    assert_eq!(after_alpha([ready, ready], |report| report.status.master = None), "");
-    assert_eq!(after_alpha([ready, ready], |report| report.status.quorum.ok = false), "");
+
+    // Without a master or without a quorum, there is no prediction.
+    assert_eq!(if_alpha_fails([Ready, Ready], |report| report.status.master = None), "");
+    assert_eq!(if_alpha_fails([Ready, Ready], |report| report.status.quorum.ok = false), "");
 }
 
 #[test]
-fn the_last_line_says_what_matters_most() {
-    let last = |facts: &Facts| {
+fn the_last_line_names_the_most_serious_finding() {
+    let last_line = |facts: &Facts| {
         let page = page(facts, &Diagnosis::of(facts), Style::PLAIN);
         page.lines().last().unwrap_or_default().to_owned()
     };
-    let well = |_: &mut FactsReport| {};
-    let ill = |report: &mut FactsReport| report.status.storage_failed = true;
-    let full = |change: fn(&mut FactsReport)| {
+    let healthy = |_: &mut FactsReport| {};
+    let failed_disk = |report: &mut FactsReport| report.status.storage_failed = true;
+    let with_full_disk = |change: fn(&mut FactsReport)| {
         let mut facts = facts(change);
         facts.space = Ok(Space { free_bytes: 1 << 20, free_files: None });
         facts
     };
-    assert_eq!(last(&full(ill)), last(&facts(ill)), "a failed disk matters more than a full one");
-    let cases = [("healthy", facts(well)), ("failed disk", facts(ill)), ("full disk", full(well))];
-    assert_snapshot_of_cases("doctor/last_line", cases.map(|(label, it)| (label, last(&it))));
+
+    assert_eq!(
+        last_line(&with_full_disk(failed_disk)),
+        last_line(&facts(failed_disk)),
+        "a failed disk matters more than a full one"
+    );
+
+    let cases = [
+        ("healthy", facts(healthy)),
+        ("failed disk", facts(failed_disk)),
+        ("full disk", with_full_disk(healthy)),
+    ];
+    assert_snapshot_of_cases("doctor/last_line", cases.map(|(label, it)| (label, last_line(&it))));
 }
 
 #[test]
 fn the_loss_of_data_is_named_as_a_consequence() {
-    let [ready, never] = [(true, false), (false, false)];
-    let lagging = after_alpha([ready, never], |it| it.status.ranking.nodes[0].lagging = true);
-    let barred =
-        after_alpha([never, never], |it| it.status.ranking.lag_blocker = Some(String::new()));
+    let lagging = if_alpha_fails([Ready, Never], |it| it.status.ranking.nodes[0].lagging = true);
+    let barred = if_alpha_fails([Never, Never], |report| {
+        report.status.ranking.lag_blocker = Some(String::new())
+    });
     assert_snapshot_of_cases("doctor/lag", [("lagging", lagging), ("barred", barred)]);
 }
 
 #[test]
-fn a_voter_that_cannot_vote_elects_no_successor() {
-    let outcome = after_alpha([(true, false), (false, false)], |it| {
-        it.status.ranking.nodes[1].age_ms = 60_000;
-        it.status.peers[1].vote_ready = Some(false);
+fn a_voter_that_cannot_vote_does_not_count_towards_electing_a_successor() {
+    let outcome = if_alpha_fails([Ready, Never], |report| {
+        report.status.ranking.nodes[1].age_ms = 60_000;
+        report.status.peers[1].vote_ready = Some(false);
     });
     assert_snapshot("doctor/voter_cannot_vote", &(outcome + "\n"));
 }

@@ -1,4 +1,8 @@
-//! `quorate history`: masterships and their durations, calculated from events.
+//! Tests of `quorate history`, which derives from the event log which node was master and for how
+//! long.
+//!
+//! The history is a list of periods. A period either has a master, or is of the kind `no-master`,
+//! or is of the kind `not-watched` if the daemon was not running.
 
 use quorate_cli::commands::history::table;
 use quorate_cli::query::masterships::{periods, periods_without_daemon};
@@ -8,16 +12,18 @@ use quorate_config::wire::control::{
     ChangeReport, EventReport, HistoryEnd, ReignReport, Request, Response,
 };
 
-use super::commands::World;
+use super::commands::TestNode;
 use super::reports::elected;
 use test_common::generated::assert_snapshot;
 
-/// An event so many milliseconds into one run, which began at eight o'clock.
+/// Returns an event that happened `uptime_ms` after the daemon started at 08:00.
 fn at(code: &str, uptime_ms: u64) -> EventReport {
     let time = format!("2027-01-15T08:{:02}:{:02}.000Z", uptime_ms / 60_000, uptime_ms / 1000 % 60);
     EventReport { code: code.to_owned(), time, uptime_ms, ..elected() }
 }
 
+/// Returns a `master-changed` event. `to` is the new master with its term, and `why` is the reason
+/// code.
 fn change(uptime_ms: u64, from: Option<&str>, to: Option<(&str, u64)>, why: &str) -> EventReport {
     let from = from.map(str::to_owned);
     let change = ChangeReport {
@@ -26,38 +32,43 @@ fn change(uptime_ms: u64, from: Option<&str>, to: Option<(&str, u64)>, why: &str
         term: to.map_or(1, |(_, term)| term),
         silent_ms: None,
     };
+
     let reason = Some(why.to_owned());
     EventReport { reason, change: Some(Box::new(change)), ..at("master-changed", uptime_ms) }
 }
 
-/// The same event in a later run of the daemon, an hour later.
+/// Moves `event` one hour later, into the next run of the daemon.
 fn next_run(event: EventReport) -> EventReport {
     EventReport { time: event.time.replacen("T08", "T09", 1), ..event }
 }
 
+/// Returns the marker that ends the history at the time of `event`.
 fn end(event: EventReport) -> HistoryEnd {
     HistoryEnd { time: event.time, uptime_ms: event.uptime_ms, unreadable: 0 }
 }
 
-/// Who or what, how long, and why it ended; a doubtful length is marked.
-fn told(periods: &[ReignReport]) -> Vec<(String, String, String)> {
+/// Summarizes each period as a row: the master and its term (or the kind of period), the duration
+/// in milliseconds, and the reason why the period ended. An inexact duration starts with `~`.
+fn summarize(periods: &[ReignReport]) -> Vec<(String, String, String)> {
     let short = |period: &ReignReport| {
         let who = match (&period.master, period.term) {
             (Some(master), Some(term)) => format!("{master} {term}"),
             _ => period.kind.clone(),
         };
-        let doubt = if period.exact { "" } else { "~" };
+        let inexact_mark = if period.exact { "" } else { "~" };
         let ended = period.ended.clone().unwrap_or_default();
-        (who, format!("{doubt}{}", period.lasted_ms), ended)
+        (who, format!("{inexact_mark}{}", period.lasted_ms), ended)
     };
     periods.iter().map(short).collect()
 }
 
+/// Returns an expected row, in the format of `summarize`.
 fn row(who: &str, lasted: &str, ended: &str) -> (String, String, String) {
     (who.to_owned(), lasted.to_owned(), ended.to_owned())
 }
 
-/// Alpha leads, falls silent, and bravo follows after a gap.
+/// Returns the events of a failover: alpha is master, stops responding, and is replaced by bravo
+/// after a gap.
 fn failover() -> Vec<EventReport> {
     vec![
         at("daemon-started", 0),
@@ -77,18 +88,22 @@ fn a_failover_is_two_masterships_with_a_gap_between() {
         row("no-master", "1200", "elected-here"),
         row("bravo 4", "10000", ""),
     ];
-    assert_eq!(told(&periods), wanted);
+
+    assert_eq!(summarize(&periods), wanted);
     assert_eq!(periods[3].until, None);
     assert_eq!(periods[1].until, Some(periods[2].from.clone()));
 }
 
 #[test]
-fn the_time_without_a_master_begins_when_a_silent_one_was_last_seen() {
+fn the_time_without_a_master_begins_when_the_failed_master_was_last_seen() {
     let mut events = failover();
     events.push(change(70_000, Some("bravo"), Some(("alpha", 5)), "announced"));
+    // Events 3 and 5 end the masterships of alpha and bravo. Record in each event how long the old
+    // master had already been silent.
     for (index, silent_ms) in [(3, 3_500), (5, 600)] {
         events[index].change.as_mut().unwrap().silent_ms = Some(silent_ms);
     }
+
     let periods = periods(&events, None);
     let wanted = [
         row("alpha 3", "~56500", "promise-expired"),
@@ -97,40 +112,47 @@ fn the_time_without_a_master_begins_when_a_silent_one_was_last_seen() {
         row("no-master", "~600", "announced"),
         row("alpha 5", "0", ""),
     ];
-    assert_eq!(told(&periods)[1..], wanted);
+
+    assert_eq!(summarize(&periods)[1..], wanted);
     assert_eq!(periods[2].from, "2027-01-15T08:00:57.500Z");
 }
 
 #[test]
-fn without_a_daemon_the_last_mastership_lasted_as_long_as_its_last_event_says() {
+fn without_a_daemon_the_last_mastership_ends_at_the_last_event() {
     let events = [failover(), vec![at("alarm-stall", 63_000)]].concat();
-    assert_eq!(told(&periods(&events, None)).pop(), Some(row("bravo 4", "300", "")));
+    assert_eq!(summarize(&periods(&events, None)).pop(), Some(row("bravo 4", "300", "")));
 }
 
 #[test]
-fn a_clock_that_is_set_changes_no_duration_within_a_run() {
+fn setting_the_clock_does_not_change_durations_within_one_run_of_the_daemon() {
     let mut events = failover();
     for event in &mut events[..3] {
         event.time = "1970-01-01T00:00:09.000Z".to_owned();
     }
+
     let periods = periods(&events, None);
-    assert_eq!(told(&periods)[1], row("alpha 3", "60000", "promise-expired"));
+    assert_eq!(summarize(&periods)[1], row("alpha 3", "60000", "promise-expired"));
 }
 
 #[test]
-fn a_master_that_takes_over_at_once_ended_the_one_before() {
+fn a_direct_change_of_master_ends_the_previous_mastership_as_superseded() {
     let mut events = failover();
     events.push(change(70_000, Some("bravo"), Some(("alpha", 5)), "announced"));
-    let told = told(&periods(&events, None));
-    assert_eq!(told[3], row("bravo 4", "7300", "ended-superseded"));
-    assert_eq!(told[4], row("alpha 5", "0", ""));
+    let rows = summarize(&periods(&events, None));
+    assert_eq!(rows[3], row("bravo 4", "7300", "ended-superseded"));
+    assert_eq!(rows[4], row("alpha 5", "0", ""));
 }
 
 #[test]
-fn a_killed_daemon_claims_nothing_after_its_last_event_or_write() {
+fn a_killed_daemon_leaves_an_unwatched_period_after_its_last_event_or_write() {
     let time = |uptime_ms| Some(at("", uptime_ms).time);
-    // No write, one before the last event, and one after it.
-    for (previous_write, master, unknown) in [
+    // The daemon is killed during bravo's mastership, and is restarted later. Each case lists:
+    //
+    // 1. When the killed daemon last wrote its state file: at an unknown time, before its last
+    //    event, or after its last event.
+    // 2. The expected duration of bravo's mastership, in milliseconds. `~` marks it as inexact.
+    // 3. The expected duration of the period in which the daemon was not running.
+    for (previous_write, master_ms, unwatched_ms) in [
         (None, "~0", "~3538000"),
         (time(5_000), "~0", "~3538000"),
         (time(3_595_000), "~3533000", "~5000"),
@@ -140,37 +162,42 @@ fn a_killed_daemon_claims_nothing_after_its_last_event_or_write() {
             next_run(change(2_000, None, Some(("alpha", 5)), "announced")),
         ];
         let events = [failover(), more.to_vec()].concat();
-        let told = told(&periods(&events, None));
-        assert_eq!(told[3], row("bravo 4", master, "ended-daemon-lost"));
-        assert_eq!(told[4], row("not-watched", unknown, "daemon-started"));
-        assert_eq!(told[5], row("no-master", "2000", "announced"));
+
+        let rows = summarize(&periods(&events, None));
+        assert_eq!(rows[3], row("bravo 4", master_ms, "ended-daemon-lost"));
+        assert_eq!(rows[4], row("not-watched", unwatched_ms, "daemon-started"));
+        assert_eq!(rows[5], row("no-master", "2000", "announced"));
     }
 }
 
 #[test]
-fn a_killed_daemon_that_is_still_down_claims_nothing_either() {
-    let [written, now] = [82_700, 100_000].map(|uptime_ms| at("", uptime_ms).time);
-    let told = told(&periods_without_daemon(&failover(), Some(&written), &now));
-    assert_eq!(told[3], row("bravo 4", "~20000", "ended-daemon-lost"));
-    assert_eq!(told[4..], [row("not-watched", "~18000", "")]);
+fn while_a_killed_daemon_is_down_the_time_since_its_last_write_is_unwatched() {
+    let written = at("", 82_700).time;
+    let now = at("", 100_000).time;
+
+    let rows = summarize(&periods_without_daemon(&failover(), Some(&written), &now));
+    assert_eq!(rows[3], row("bravo 4", "~20000", "ended-daemon-lost"));
+    assert_eq!(rows[4..], [row("not-watched", "~18000", "")]);
 }
 
 #[test]
-fn a_daemon_that_was_stopped_did_not_watch_until_it_started_again() {
+fn the_time_between_a_stop_and_the_next_start_of_the_daemon_is_not_watched() {
     let more = [
         at("daemon-stopped", 72_000),
         next_run(at("daemon-started", 0)),
         next_run(change(2_000, None, Some(("alpha", 5)), "announced")),
     ];
     let events = [failover(), more.to_vec()].concat();
-    let told = told(&periods(&events, None));
-    assert_eq!(told[3], row("bravo 4", "9300", "daemon-stopped"));
-    assert_eq!(told[4], row("not-watched", "3528000", "daemon-started"));
-    assert_eq!(told[5], row("no-master", "2000", "announced"));
+
+    let rows = summarize(&periods(&events, None));
+    assert_eq!(rows[3], row("bravo 4", "9300", "daemon-stopped"));
+    assert_eq!(rows[4], row("not-watched", "3528000", "daemon-started"));
+    assert_eq!(rows[5], row("no-master", "2000", "announced"));
 }
 
 #[test]
-fn a_mastership_that_outlasts_a_restart_of_the_daemon_is_one() {
+fn a_mastership_that_outlasts_a_restart_of_the_daemon_is_a_single_period() {
+    // The first run of the daemon is either killed or stopped cleanly.
     for stopped in [vec![], vec![at("daemon-stopped", 72_000)]] {
         let more = [
             next_run(at("daemon-started", 0)),
@@ -178,10 +205,11 @@ fn a_mastership_that_outlasts_a_restart_of_the_daemon_is_one() {
             next_run(change(4_000, Some("bravo"), None, "released")),
         ];
         let events = [failover(), stopped, more.to_vec()].concat();
-        let told = told(&periods(&events, None));
-        assert_eq!(told[3], row("bravo 4", "3542000", "released"));
-        assert_eq!(told[4], row("no-master", "0", ""));
-        assert_eq!(told.len(), 5);
+
+        let rows = summarize(&periods(&events, None));
+        assert_eq!(rows[3], row("bravo 4", "3542000", "released"));
+        assert_eq!(rows[4], row("no-master", "0", ""));
+        assert_eq!(rows.len(), 5);
     }
 }
 
@@ -195,6 +223,7 @@ fn a_table_of_the_longest_names_and_reasons_fits_80_columns() {
         period.master = Some("a-name-that-is-far-longer-than-a-column".to_owned());
         period.term = Some(99_999);
     }
+
     let text = table("alpha", &longest, Style::PLAIN);
     for line in text.lines() {
         assert!(width(line) <= 80, "{} columns: {line}", width(line));
@@ -203,18 +232,19 @@ fn a_table_of_the_longest_names_and_reasons_fits_80_columns() {
 }
 
 #[test]
-fn a_history_reads_from_the_oldest_to_the_newest() {
+fn the_history_is_printed_from_oldest_to_newest() {
     let periods = periods(&failover(), Some(&end(at("", 72_700))));
     assert_snapshot("history/failover", &table("alpha", &periods, Style::PLAIN));
 }
 
 #[test]
-fn the_daemon_is_asked_and_damaged_lines_are_owned_up_to() {
-    let world = World::new();
+fn the_history_is_requested_from_the_daemon_and_damaged_lines_are_reported() {
+    let test_node = TestNode::new();
     let mut answers: Vec<_> = failover().into_iter().map(Box::new).map(Response::Event).collect();
     answers.push(Response::EndOfHistory(HistoryEnd { unreadable: 3, ..end(at("", 72_700)) }));
-    let daemon = world.answer(answers);
-    let ran = world.run("history -n 2 --json");
+    let daemon = test_node.answer(answers);
+
+    let ran = test_node.run("history -n 2 --json");
     assert_eq!(daemon.join().unwrap(), Request::History {});
     assert_eq!((ran.code, ran.out.lines().count()), (0, 2));
     assert!(ran.out.ends_with("\"ended\":null}\n"), "{}", ran.out);
@@ -223,21 +253,25 @@ fn the_daemon_is_asked_and_damaged_lines_are_owned_up_to() {
 
 #[test]
 fn without_a_daemon_the_history_is_read_from_its_file() {
-    let world = World::new();
+    let test_node = TestNode::new();
     let lines = failover().into_iter().map(|event| serde_json::to_string(&event).unwrap() + "\n");
-    world.write("history.log", &lines.collect::<String>());
-    let ran = world.run("history");
+    test_node.write("history.log", &lines.collect::<String>());
+
+    let ran = test_node.run("history");
     assert_eq!((ran.code, ran.out.lines().count()), (0, 7), "{ran:?}");
     assert!(ran.message.contains("history.log"), "{}", ran.message);
-    let last: ReignReport = serde_json::from_str(&world.run("history -n 1 --json").out).unwrap();
+
+    let last: ReignReport =
+        serde_json::from_str(&test_node.run("history -n 1 --json").out).unwrap();
     assert_eq!(last.kind, "not-watched");
     assert!(ran.out.lines().last().unwrap().contains("(not watched)"), "{ran:?}");
-    assert_eq!(world.run("history --newest=2 --all").out.lines().count(), 2);
+
+    assert_eq!(test_node.run("history --newest=2 --all").out.lines().count(), 2);
 }
 
 #[test]
-fn neither_a_daemon_nor_a_history_is_a_daemon_that_is_not_reachable() {
-    let ran = World::new().run("history");
+fn without_a_daemon_and_a_history_file_the_daemon_is_reported_as_unreachable() {
+    let ran = TestNode::new().run("history");
     assert_eq!(ran.code, 69);
     assert!(ran.message.contains("history.log does not exist"), "{}", ran.message);
 }

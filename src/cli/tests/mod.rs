@@ -1,5 +1,6 @@
-//! What the commands of the small build request and print. `tests/spec/cli` tests the parser and the
-//! help, which need the commands of all crates.
+//! Tests of the requests and the output of the commands in the small build (the build without
+//! monitoring). The parser and the help texts are tested in `tests/spec/cli`, because they need the
+//! commands of all crates.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]

@@ -1,22 +1,30 @@
-//! The steps from one cluster.yaml to another, and their effect on the quorum.
+//! Tests of the plan that splits a change of cluster.yaml into safe steps, and of how such a change
+//! affects the quorum.
 
-use quorate_cli::edit::plan::{arithmetic, steps};
+use quorate_cli::edit::plan::{describe_quorum_change, steps};
 use quorate_config::settings::cluster;
 use quorate_protocol::membership::{Member, Membership};
 
 use test_common::generated::assert_snapshot_of_cases;
 
+/// The first lines of a cluster.yaml. They include a YAML comment, so that the tests can check that
+/// every step of a plan preserves comments.
 const HEAD: &str = "cluster: shop\nid: \"7d1c0000000000000000000000000001\"\nnodes:   # here\n";
 
+/// Returns a node's line in cluster.yaml. Its key fingerprint and storage id consist of the hex
+/// digit `seed`, repeated. `role` is inserted into the line as it is, so it is either empty or a
+/// text such as `, role: witness`.
 fn line(name: &str, address: &str, seed: char, role: &str) -> String {
-    let [pin, storage] = [64, 32].map(|digits| seed.to_string().repeat(digits));
+    let pin = seed.to_string().repeat(64);
+    let storage = seed.to_string().repeat(32);
     format!(
         "  - {{id: {name}, address: \"{address}:1\"{role}, key: \"SHA256:{pin}\", \
          storage: \"{storage}\"}}\n"
     )
 }
 
-/// Nodes by the first letter of their names, each with its role after a colon if it is no voter.
+/// Builds a cluster.yaml from a list of nodes such as `a b c:witness`. A node without a role is a
+/// voter. Each name must start with a different hex digit.
 fn document(nodes: &str) -> String {
     let lines = nodes.split_whitespace().map(|node| {
         let (name, role) = node.split_once(':').unwrap_or((node, ""));
@@ -30,29 +38,35 @@ fn members(body: &str) -> Membership {
     cluster::parse(body, "x").unwrap().members
 }
 
-/// The titles, one to a line, after a look at each step: at most one vote comes or goes.
+/// Returns the titles of the steps from `before` to `after`, one per line. Asserts that each step
+/// adds or removes at most one voter.
 fn titles(before: &str, after: &str) -> String {
     let steps = steps(before, after).unwrap();
-    let mut at = before.to_owned();
+
+    let mut current = before.to_owned();
     for step in &steps {
-        let [old, new] = [&at, &step.body].map(|body| members(body));
-        let comes = |one: &&Member| old.voter(&one.id, one.storage).is_none();
-        let goes = |one: &&Member| new.voter(&one.id, one.storage).is_none();
-        let changes = new.voters().filter(comes).count() + old.voters().filter(goes).count();
+        let old = members(&current);
+        let new = members(&step.body);
+        let is_added = |voter: &&Member| old.voter(&voter.id, voter.storage).is_none();
+        let is_removed = |voter: &&Member| new.voter(&voter.id, voter.storage).is_none();
+        let changes =
+            new.voters().filter(is_added).count() + old.voters().filter(is_removed).count();
         assert!(changes <= 1, "{} is {changes} changes", step.title);
-        at = step.body.clone();
+        current = step.body.clone();
     }
-    assert_eq!(at, after, "the last step is what was wanted, to the byte");
+
+    assert_eq!(current, after, "the last step must produce exactly the requested text");
     steps.into_iter().map(|step| step.title + "\n").collect()
 }
 
-/// The titles between two lists of nodes, with a label.
+/// Returns a snapshot case for the change between two lists of nodes: a label, and the titles of
+/// the steps.
 fn plan(before: &str, after: &str) -> (String, String) {
     (format!("{before} -> {after}"), titles(&document(before), &document(after)))
 }
 
 #[test]
-fn what_changes_one_vote_or_none_is_one_step() {
+fn a_change_of_at_most_one_voter_takes_one_step() {
     let three = document("a b c");
     let slower = three.replace("nodes:", "timing: wan\nnodes:");
     let cases = [
@@ -64,24 +78,31 @@ fn what_changes_one_vote_or_none_is_one_step() {
         plan("a b c d:observer", "a b c d"),
         plan("a b c d:observer", "a b c d:witness"),
     ];
+
     assert!(cases.iter().all(|(_, titles)| titles.lines().count() == 1), "{cases:?}");
     assert_snapshot_of_cases("plan/one_step", cases);
 }
 
 #[test]
-fn a_newcomer_enters_as_an_observer_and_votes_before_others_go() {
+fn a_new_node_joins_as_an_observer_and_gets_its_vote_before_others_leave() {
     let cases = [plan("a b c", "a b d e:witness"), plan("a b c", "a b:observer d")];
     assert_snapshot_of_cases("plan/newcomers", cases);
+
     let steps = steps(&document("a b c"), &document("a b d e:witness")).unwrap();
     assert!(steps.iter().all(|step| step.body.contains("nodes:   # here")));
 }
 
 #[test]
-fn where_the_newcomer_needs_the_place_of_another_that_one_goes_first() {
+fn an_old_node_is_removed_first_if_the_new_node_needs_its_address_or_voter_slot() {
     let before = document("a b c");
     let moved = format!("{}{}", document("a b"), line("d", "c", 'd', ""));
+
+    // A cluster can have at most nine voters. To replace one of nine, the plan must remove the old
+    // voter before it adds the new one.
     let nine = ["1", "2", "3", "4", "5", "6", "7", "8", "9"].map(|seed| format!("{seed}x"));
-    let [full, other] = [nine.join(" "), format!("{} ax", nine[..8].join(" "))];
+    let full = nine.join(" ");
+    let other = format!("{} ax", nine[..8].join(" "));
+
     let moved = ("d takes the address of c".to_owned(), titles(&before, &moved));
     assert_snapshot_of_cases("plan/replacement", [moved, plan(&full, &other)]);
 }
@@ -94,10 +115,12 @@ fn a_voter_with_another_disk_loses_its_vote_and_gets_it_back() {
 }
 
 #[test]
-fn the_arithmetic_of_a_change_is_said_in_one_line() {
-    let cases = [["a b c", "a b"], ["a b c d e", "a b c"], ["a b", "a b:observer"]].map(|nodes| {
-        let [before, after] = nodes.map(|nodes| members(&document(nodes)));
-        (nodes.join(" -> "), arithmetic(&before, &after))
+fn the_effect_of_a_change_on_the_quorum_is_summarized_in_one_line() {
+    let changes = [("a b c", "a b"), ("a b c d e", "a b c"), ("a b", "a b:observer")];
+    let cases = changes.map(|(before, after)| {
+        let summary =
+            describe_quorum_change(&members(&document(before)), &members(&document(after)));
+        (format!("{before} -> {after}"), summary)
     });
     assert_snapshot_of_cases("plan/arithmetic", cases);
 }

@@ -1,4 +1,4 @@
-//! The output of commands for people.
+//! Tests of the human-readable output of commands.
 
 use quorate_cli::query::render;
 use quorate_cli::terminal::style::{Style, round_trip, span};
@@ -14,7 +14,7 @@ const UNICODE: Style = Style { is_coloured: false, is_unicode: true, size: None 
 const SCREEN: Style = Style { is_coloured: true, is_unicode: true, size: Some((80, 24)) };
 
 #[test]
-fn a_follower_shows_whom_it_follows_and_why() {
+fn a_follower_shows_its_master_and_how_it_learned_of_that_master() {
     assert_snapshot("status/follower", &render::status(&follower(), UNICODE));
 }
 
@@ -25,7 +25,7 @@ fn a_master_shows_its_lease() {
 
 /// F12
 #[test]
-fn a_node_alone_says_what_is_missing_in_plain_ascii_too() {
+fn an_isolated_node_shows_what_is_missing_in_plain_ascii() {
     let text = render::status(&alone(), Style::PLAIN);
     assert_snapshot("status/alone", &text);
     assert!(text.is_ascii());
@@ -47,37 +47,39 @@ fn links_that_work_in_one_direction_are_shown_as_such() {
 }
 
 #[test]
-fn whatever_is_odd_about_a_peer_is_named() {
+fn every_anomaly_of_a_peer_is_shown() {
     let odd = PeerReport {
         vote_ready: Some(false),
         clock_deviant: true,
         follows: Some("delta".into()),
         ..peer("charlie")
     };
+
     let text = render::status(&StatusReport { peers: vec![odd], ..follower() }, UNICODE);
     assert_snapshot("status/odd_peer", &text);
 }
 
 #[test]
-fn what_binds_a_node_is_named() {
-    let bound = StatusReport {
+fn the_quiet_period_the_hold_off_and_a_failed_disk_are_shown() {
+    let report = StatusReport {
         quiet_left_ms: Some(600),
         hold_off_left_ms: Some(59_000),
         storage_failed: true,
         ..follower()
     };
-    assert_snapshot("status/bound_node", &render::status(&bound, UNICODE));
+
+    assert_snapshot("status/bound_node", &render::status(&report, UNICODE));
 }
 
 #[test]
-fn a_full_disk_is_named_and_a_nearly_full_one_too() {
+fn a_full_disk_and_a_nearly_full_disk_are_shown() {
     let text = |room| render::status(&StatusReport { room: Some(room), ..follower() }, UNICODE);
     let nearly = text(RoomReport { refusal: None, ..full_disk() });
     assert_snapshot_of_cases("status/disk", [("full", text(full_disk())), ("nearly full", nearly)]);
 }
 
 #[test]
-fn who_told_of_the_master_is_said_once() {
+fn the_peer_that_reported_the_master_is_named_only_once() {
     let master =
         follower().master.map(|master| MasterReport { known: "told-by c".into(), ..master });
     let reason = "reported by c; no direct link".to_owned();
@@ -86,15 +88,17 @@ fn who_told_of_the_master_is_said_once() {
 }
 
 #[test]
-fn a_long_line_about_this_node_is_broken_between_its_parts() {
+fn a_long_line_about_this_node_is_wrapped_between_its_parts() {
     let report = StatusReport {
         quiet_left_ms: Some(600),
         hold_off_left_ms: Some(59_000),
         storage_failed: true,
         ..follower()
     };
+
     let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
     assert_snapshot("status/wrapped_line", &text);
+
     let coloured = render::status(&report, SCREEN);
     assert_eq!(coloured.lines().count(), text.lines().count());
 }
@@ -109,6 +113,7 @@ fn nine_nodes_fit_80_columns_and_24_rows() {
         blockers: vec![long.into(), long.into()],
         ..master()
     };
+
     let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
     assert!(text.lines().count() <= 22, "{text}");
     for line in text.lines() {
@@ -117,23 +122,25 @@ fn nine_nodes_fit_80_columns_and_24_rows() {
 }
 
 #[test]
-fn colours_are_for_terminals_that_want_them() {
-    let look = |pairs: &[(&str, &str)], terminal| {
+fn colours_and_unicode_depend_on_the_terminal_and_the_environment() {
+    let style = |pairs: &[(&str, &str)], terminal| {
         let find = |name: &str| {
             let pair = pairs.iter().find(|(key, _)| *key == name);
             pair.map(|(_, value)| (*value).to_owned())
         };
         Style::decide(find, terminal)
     };
+
     let terminal = Some((80, 24));
-    assert!(look(&[("TERM", "xterm")], terminal).is_coloured);
-    assert!(!look(&[("TERM", "xterm")], None).is_coloured);
-    assert!(!look(&[("TERM", "xterm"), ("NO_COLOR", "1")], terminal).is_coloured);
-    assert!(look(&[("TERM", "xterm"), ("NO_COLOR", "")], terminal).is_coloured);
-    assert!(!look(&[("TERM", "dumb")], terminal).is_coloured);
-    assert!(look(&[("LANG", "de_DE.UTF-8")], None).is_unicode);
-    assert!(!look(&[("LANG", "de_DE.UTF-8"), ("LC_ALL", "C")], None).is_unicode);
-    assert!(!look(&[], None).is_unicode);
+    assert!(style(&[("TERM", "xterm")], terminal).is_coloured);
+    assert!(!style(&[("TERM", "xterm")], None).is_coloured);
+    assert!(!style(&[("TERM", "xterm"), ("NO_COLOR", "1")], terminal).is_coloured);
+    assert!(style(&[("TERM", "xterm"), ("NO_COLOR", "")], terminal).is_coloured);
+    assert!(!style(&[("TERM", "dumb")], terminal).is_coloured);
+
+    assert!(style(&[("LANG", "de_DE.UTF-8")], None).is_unicode);
+    assert!(!style(&[("LANG", "de_DE.UTF-8"), ("LC_ALL", "C")], None).is_unicode);
+    assert!(!style(&[], None).is_unicode);
 }
 
 #[test]
@@ -141,12 +148,13 @@ fn an_event_is_one_line_and_an_alarm_stands_out() {
     let line = render::event(&elected(), UNICODE);
     assert!(!line.contains('\n'), "{line}");
     assert_snapshot("events/elected", &(line + "\n"));
+
     let alarm = EventReport { level: "alarm".into(), code: "alarm".into(), ..elected() };
     assert!(render::event(&alarm, SCREEN).contains("\x1b[31;1malarm"));
 }
 
 #[test]
-fn spans_are_short_and_exact_enough() {
+fn durations_are_formatted_in_short_units() {
     let table = [
         (0, "0 ms"),
         (999, "999 ms"),
@@ -156,14 +164,16 @@ fn spans_are_short_and_exact_enough() {
         (11_520_000, "3 h 12 m"),
         (442_800_000, "5 d 3 h"),
     ];
+
     for (ms, expected) in table {
         assert_eq!(span(ms), expected);
     }
+
     assert_eq!([310, 12_400, 2_000_000].map(round_trip), ["0.31 ms", "12.4 ms", "2.0 s"]);
 }
 
 #[test]
-fn what_speaks_against_a_node_as_master_is_shown_with_its_reason() {
+fn failed_health_and_freshness_commands_are_shown_with_their_reasons() {
     let health = HealthReport {
         command: "/bin/ok".into(),
         state: "healthy".into(),
@@ -182,6 +192,7 @@ fn what_speaks_against_a_node_as_master_is_shown_with_its_reason() {
         PeerReport { healthy: Some(false), freshness: Some(7), ..peer("alpha") },
         peer("charlie"),
     ];
+
     let fine = StatusReport {
         health: Some(health.clone()),
         freshness: Some(fresh.clone()),
@@ -203,7 +214,7 @@ fn what_speaks_against_a_node_as_master_is_shown_with_its_reason() {
 }
 
 #[test]
-fn what_people_set_for_a_while_is_shown_with_who_since_when_and_until_when() {
+fn maintenance_and_standby_are_shown_with_their_author_start_and_end() {
     let entry = |what: &str, node: Option<&str>, until: Option<&str>| OverrideReport {
         what: what.into(),
         node: node.map(Into::into),
@@ -211,6 +222,7 @@ fn what_people_set_for_a_while_is_shown_with_who_since_when_and_until_when() {
         since: Some("2026-11-22T02:00:00Z".into()),
         until: until.map(Into::into),
     };
+
     let report = StatusReport {
         overrides: vec![
             entry("maintenance", None, None),
@@ -218,6 +230,7 @@ fn what_people_set_for_a_while_is_shown_with_who_since_when_and_until_when() {
         ],
         ..follower()
     };
+
     let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
     assert_snapshot("status/overrides", &text);
 }

@@ -1,82 +1,94 @@
-//! Which users' control sockets are trusted.
+//! Tests of the rules that decide whether a client trusts the process behind a control socket.
 
 use std::path::Path;
 
 use quorate_cli::trust::{self, PathComponent, SocketFacts};
 
+/// The user id of the client.
 const US: u32 = 1000;
+/// The user id of a dedicated account for the daemon.
 const DAEMON: u32 = 200;
+/// The user id of an unrelated user.
 const STRANGER: u32 = 4000;
 
-/// The way to a socket, from its own directory up: path, owner, mode.
-fn facts(answers: u32, way: &[(&str, u32, u32)]) -> SocketFacts {
-    let step = |&(path, owner, mode): &(&str, u32, u32)| PathComponent {
+/// The path, the owner's user id and the permission bits of a directory.
+type Directory = (&'static str, u32, u32);
+
+/// Returns the facts about a socket on which the user `server` listens. `directories` lists each
+/// directory from the socket's own up to the root.
+fn facts(server: u32, directories: &[Directory]) -> SocketFacts {
+    let component = |&(path, owner, mode): &Directory| PathComponent {
         path: path.into(),
         is_directory: true,
         owner,
         mode,
     };
-    let named: Vec<PathComponent> = way.iter().map(step).collect();
-    SocketFacts { us: US, answers, real: named.clone(), named }
+    let named: Vec<PathComponent> = directories.iter().map(component).collect();
+    SocketFacts { us: US, answers: server, real: named.clone(), named }
 }
 
-fn is_believed(answers: u32, way: &[(&str, u32, u32)]) -> bool {
-    trust::why_untrusted(&facts(answers, way)).is_none()
+fn is_trusted(server: u32, directories: &[Directory]) -> bool {
+    trust::why_untrusted(&facts(server, directories)).is_none()
 }
 
-const ROOT: (&str, u32, u32) = ("/", 0, 0o755);
-const RUN: (&str, u32, u32) = ("/run", 0, 0o755);
-const TMP: (&str, u32, u32) = ("/tmp", 0, 0o1777);
+const ROOT: Directory = ("/", 0, 0o755);
+const RUN: Directory = ("/run", 0, 0o755);
+const TMP: Directory = ("/tmp", 0, 0o1777);
 
 #[test]
-fn root_and_the_asking_user_are_believed() {
-    for answers in [0, US] {
-        assert!(is_believed(answers, &[("/run/quorate", 0, 0o755), RUN, ROOT]));
-        assert!(is_believed(answers, &[("/run/user/quorate", US, 0o700), RUN, ROOT]));
-        assert!(is_believed(answers, &[("/tmp/quorate-1000", US, 0o700), TMP, ROOT]));
+fn root_and_the_current_user_are_trusted() {
+    for server in [0, US] {
+        assert!(is_trusted(server, &[("/run/quorate", 0, 0o755), RUN, ROOT]));
+        assert!(is_trusted(server, &[("/run/user/quorate", US, 0o700), RUN, ROOT]));
+        assert!(is_trusted(server, &[("/tmp/quorate-1000", US, 0o700), TMP, ROOT]));
     }
 }
 
 #[test]
-fn a_user_made_for_the_daemon_is_believed_where_only_root_could_let_it_in() {
-    assert!(is_believed(DAEMON, &[("/run/quorate", DAEMON, 0o755), RUN, ROOT]));
-    assert!(is_believed(DAEMON, &[("/run/quorate", DAEMON, 0o770), RUN, ROOT]));
-    assert!(is_believed(DAEMON, &[("/run/quorate", 0, 0o755), RUN, ROOT]));
-    assert!(!is_believed(DAEMON, &[("/run/quorate", 0, 0o775), RUN, ROOT]));
-    assert!(!is_believed(DAEMON, &[("/run/quorate", DAEMON, 0o757), RUN, ROOT]));
+fn a_dedicated_daemon_user_is_trusted_if_only_it_or_root_could_create_the_socket() {
+    assert!(is_trusted(DAEMON, &[("/run/quorate", DAEMON, 0o755), RUN, ROOT]));
+    assert!(is_trusted(DAEMON, &[("/run/quorate", DAEMON, 0o770), RUN, ROOT]));
+    assert!(is_trusted(DAEMON, &[("/run/quorate", 0, 0o755), RUN, ROOT]));
+    assert!(!is_trusted(DAEMON, &[("/run/quorate", 0, 0o775), RUN, ROOT]));
+    assert!(!is_trusted(DAEMON, &[("/run/quorate", DAEMON, 0o757), RUN, ROOT]));
 }
 
 #[test]
-fn a_stranger_is_believed_nowhere_else() {
-    assert!(!is_believed(STRANGER, &[("/tmp/quorate-1000", STRANGER, 0o755), TMP, ROOT]));
-    assert!(!is_believed(STRANGER, &[("/tmp/quorate-1000", US, 0o700), TMP, ROOT]));
-    assert!(!is_believed(STRANGER, &[TMP, ROOT]));
-    assert!(!is_believed(STRANGER, &[("/run/quorate", DAEMON, 0o755), RUN, ROOT]));
+fn another_user_is_not_trusted_in_tmp_or_in_a_directory_of_a_third_user() {
+    assert!(!is_trusted(STRANGER, &[("/tmp/quorate-1000", STRANGER, 0o755), TMP, ROOT]));
+    assert!(!is_trusted(STRANGER, &[("/tmp/quorate-1000", US, 0o700), TMP, ROOT]));
+    assert!(!is_trusted(STRANGER, &[TMP, ROOT]));
+    assert!(!is_trusted(STRANGER, &[("/run/quorate", DAEMON, 0o755), RUN, ROOT]));
 }
 
 #[test]
-fn a_directory_that_a_stranger_made_in_tmp_is_doubted_whoever_answers_there() {
-    assert!(!is_believed(0, &[("/tmp/quorate-1000", STRANGER, 0o755), TMP, ROOT]));
-    assert!(!is_believed(US, &[("/tmp/quorate-1000", US, 0o777), TMP, ROOT]));
+fn an_insecure_directory_in_tmp_is_not_trusted_whichever_user_listens() {
+    assert!(!is_trusted(0, &[("/tmp/quorate-1000", STRANGER, 0o755), TMP, ROOT]));
+    assert!(!is_trusted(US, &[("/tmp/quorate-1000", US, 0o777), TMP, ROOT]));
+
+    // The socket's directory is a symlink.
     let mut linked = facts(US, &[("/tmp/quorate-1000", US, 0o777), TMP, ROOT]);
     linked.named[0].is_directory = false;
     assert!(trust::why_untrusted(&linked).unwrap().contains("not a directory"));
 }
 
 #[test]
-fn a_link_that_a_stranger_set_does_not_lead_past_the_check() {
-    let way = [("/home/stranger", STRANGER, 0o755), ("/home", 0, 0o755), ROOT];
+fn a_symlink_created_by_another_user_does_not_bypass_the_check() {
+    // The path in /tmp is a symlink that leads to the stranger's home directory.
+    let resolved = [("/home/stranger", STRANGER, 0o755), ("/home", 0, 0o755), ROOT];
     let named = [("/tmp/quorate-1000", STRANGER, 0o777), TMP, ROOT];
-    let real = facts(STRANGER, &way).real;
+    let real = facts(STRANGER, &resolved).real;
     assert!(trust::why_untrusted(&SocketFacts { real, ..facts(STRANGER, &named) }).is_some());
 }
 
 #[test]
-fn the_way_is_looked_at_as_named_and_as_it_really_is() {
+fn the_path_is_examined_both_as_given_and_with_symlinks_resolved() {
     let place = tempfile::tempdir().unwrap();
-    let [real, link] = ["real", "link"].map(|name| place.path().join(name));
+    let real = place.path().join("real");
+    let link = place.path().join("link");
     std::fs::create_dir(&real).unwrap();
     std::os::unix::fs::symlink(&real, &link).unwrap();
+
     let facts = trust::facts_of(&link.join("socket"), DAEMON, US).unwrap();
     assert_eq!((facts.us, facts.answers), (US, DAEMON));
     assert!(!facts.named[0].is_directory && facts.named[0].path == link);

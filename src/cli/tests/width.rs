@@ -1,4 +1,4 @@
-//! The width of text in columns, and how it is shortened.
+//! Tests of measuring, truncating and wrapping text by its width in terminal columns.
 
 use quorate_cli::terminal::style::{Style, Tone};
 use quorate_cli::terminal::width::{lines, sanitized, start, width, wrapped};
@@ -6,8 +6,11 @@ use quorate_cli::terminal::width::{lines, sanitized, start, width, wrapped};
 const UNICODE: Style = Style { is_coloured: true, is_unicode: true, size: None };
 
 #[test]
-fn letters_of_east_asia_and_pictures_take_two_columns_and_marks_none() {
+fn east_asian_characters_and_emoji_take_two_columns_and_combining_marks_none() {
     let table = [
+        // The samples cover Latin, Japanese, Chinese and Korean text, full-width and half-width
+        // forms, emoji, Thai and Hebrew marks, invisible joiners, quorate's own glyphs, and colour
+        // codes.
         ("", 0),
         ("alpha", 5),
         ("gr\u{f6}\u{df}er", 6),
@@ -24,29 +27,34 @@ fn letters_of_east_asia_and_pictures_take_two_columns_and_marks_none() {
         ("\u{2192} \u{2194} \u{2501} \u{25cf} \u{2026}", 9),
         ("\u{1b}[31;1mred\u{1b}[0m", 3),
     ];
+
     for (text, columns) in table {
         assert_eq!(width(text), columns, "{}", text.escape_debug());
     }
 }
 
 #[test]
-fn a_column_is_filled_or_cut_by_what_is_seen() {
-    let [two, three] = ["\u{6570}\u{636e}", "\u{6570}\u{636e}\u{5e93}"];
-    assert_eq!(UNICODE.fit(two, 6), format!("{two}  "));
-    assert_eq!(UNICODE.fit(three, 4), "\u{6570}\u{2026} ");
-    assert_eq!(UNICODE.fit(three, 6), three);
+fn text_is_padded_or_truncated_by_its_display_width() {
+    let two_wide = "\u{6570}\u{636e}";
+    let three_wide = "\u{6570}\u{636e}\u{5e93}";
+
+    assert_eq!(UNICODE.fit(two_wide, 6), format!("{two_wide}  "));
+    assert_eq!(UNICODE.fit(three_wide, 4), "\u{6570}\u{2026} ");
+    assert_eq!(UNICODE.fit(three_wide, 6), three_wide);
+
     assert_eq!(UNICODE.cut("e\u{301}e\u{301}e\u{301}", 2), "e\u{301}\u{2026}");
     assert_eq!(UNICODE.cut("alpha", 0), "");
     assert_eq!(Style::PLAIN.cut("alphabet", 5), "alp..");
     assert_eq!(Style::PLAIN.cut("alphabet", 1), ".");
+
     for columns in 0..20 {
-        let cut = UNICODE.fit(&format!("a wide {three} text with \u{2705} e\u{301}"), columns);
+        let cut = UNICODE.fit(&format!("a wide {three_wide} text with \u{2705} e\u{301}"), columns);
         assert_eq!(width(&cut), columns, "{cut}");
     }
 }
 
 #[test]
-fn a_colour_that_was_begun_is_ended_where_text_is_cut() {
+fn truncated_text_still_resets_its_colour() {
     let red = UNICODE.paint(Tone::Bad, "all is lost");
     assert_eq!(start(&red, 3), "\u{1b}[31;1mall\u{1b}[0m");
     assert_eq!(width(&UNICODE.cut(&red, 5)), 5);
@@ -60,7 +68,7 @@ fn each_line_has_its_own_colours() {
 }
 
 #[test]
-fn text_is_wrapped_between_words_by_what_is_seen() {
+fn text_is_wrapped_between_words_by_its_display_width() {
     assert_eq!(wrapped("one two three", 7), ["one two", "three"]);
     let wide = "\u{6570}\u{636e} \u{6570}\u{636e}";
     assert_eq!(wrapped(&format!("{wide} longer-than-that"), 9), [wide, "longer-than-that"]);
@@ -68,7 +76,7 @@ fn text_is_wrapped_between_words_by_what_is_seen() {
 }
 
 #[test]
-fn what_is_an_order_to_a_terminal_is_only_shown_to_be_there() {
+fn control_characters_are_replaced_by_question_marks() {
     assert_eq!(sanitized("root\u{1b}[2J\u{202e}@a\tb"), "root?[2J?@a?b");
     assert_eq!(sanitized("gr\u{f6}\u{df}e \u{6570}"), "gr\u{f6}\u{df}e \u{6570}");
 }

@@ -1,4 +1,4 @@
-//! Whether an outage would be noticed, and its alert would reach a contact.
+//! Checks whether an outage would be noticed, and whether its alert would reach a contact.
 
 use super::Assessment;
 use crate::settings::names;
@@ -8,14 +8,18 @@ use crate::wire::findings::{Effect, Finding, Weight};
 use crate::wire::monitoring::{MonitoringReport, ObstacleReport};
 
 impl Assessment<'_> {
-    /// A follower that reaches no contact is no risk while another one could report the loss of the
-    /// master.
+    /// If at least one follower can send alerts, downgrades the findings that other followers
+    /// cannot reach a contact to notices. Followers send an alert only when the master is lost, and
+    /// one follower is enough for that.
     pub(super) fn check_senders(&mut self) {
         let status = self.status;
         let Some(master) = &status.master else { return };
-        if !self.reachable_voters().into_iter().any(|id| id != master.id && self.could_send(id)) {
+        let can_a_follower_send =
+            self.reachable_voters().into_iter().any(|id| id != master.id && self.could_send(id));
+        if !can_a_follower_send {
             return;
         }
+
         for finding in &mut self.found {
             if finding.is(Code::ContactUnreachable) && !finding.is_on(&master.id) {
                 finding.effect = Effect::None;
@@ -24,13 +28,18 @@ impl Assessment<'_> {
         }
     }
 
+    /// Returns whether `node` can send alerts. The node must be able to reach the contacts. It must
+    /// also run the full build, because the small build has no monitoring.
     fn could_send(&self, node: &str) -> bool {
         self.reports.get(node).is_some_and(|it| !it.is_small)
             && self.find_on(node, &[Code::ContactUnreachable]).is_none()
     }
 
+    /// Adds findings for the `obstacles` to monitoring, and for monitored targets that are down or
+    /// impaired.
     pub(super) fn check_alerts(&mut self, obstacles: &[ObstacleReport]) {
         let Some(monitoring) = &self.status.monitoring else { return };
+
         for obstacle in obstacles {
             let mut finding = finding(obstacle);
             if finding.is(Code::NoAlerts) {
@@ -38,10 +47,13 @@ impl Assessment<'_> {
             }
             self.add(finding);
         }
+
         if let Some(obstacle) = outdated_release(self.status) {
             self.add(finding(&obstacle));
         }
-        // A target is no part of the cluster, and has an incident of its own.
+
+        // Report monitored targets only as notices. A target that is down does not harm the cluster
+        // itself, and a separate incident already reports its outage.
         if let Some(message) =
             clause(&monitoring.down_names, monitoring.down, "is down", "are down")
         {
@@ -52,12 +64,16 @@ impl Assessment<'_> {
         }
     }
 
+    /// Returns the finding that explains why this node receives no monitoring results (verdicts)
+    /// from a master.
     fn cause_of_missing_verdicts(&self) -> Option<&Finding> {
         let causes = [Code::NoMaster, Code::NoQuorum, Code::MasterStopping, Code::LinkDead];
         self.find_among(&causes, |it| self.withholds_verdicts(it))
     }
 
-    /// A link that is coming up keeps verdicts from this node only if it leads to the master.
+    /// Returns whether the finding `cause` could explain why this node gets no monitoring results
+    /// from the master. The result is false only for a finding that some node other than the master
+    /// is still establishing a link.
     fn withholds_verdicts(&self, cause: &Finding) -> bool {
         let is_new_link = cause.is(Code::LinkDead) && !cause.needs_action();
         if !is_new_link {
@@ -67,50 +83,66 @@ impl Assessment<'_> {
     }
 }
 
-/// Names the checks that are down for some nodes, and those that have a warning.
+/// Returns a sentence that names the checks that have a warning, or that only some of the probing
+/// nodes see as down. Returns `None` if there are no such checks.
 fn impaired_targets(monitoring: &MonitoringReport) -> Option<String> {
     let MonitoringReport { partly, partly_names, warnings, warning_names, .. } = monitoring;
     let partly = clause(partly_names, *partly, "is down for some nodes", "are down for some nodes");
     let warned = clause(warning_names, *warnings, "has a warning", "have warnings");
-    partly.into_iter().chain(warned).reduce(|first, second| format!("{first}, and {second}"))
+    match (partly, warned) {
+        (Some(partly), Some(warned)) => Some(format!("{partly}, and {warned}")),
+        (partly, warned) => partly.or(warned),
+    }
 }
 
-/// The `first` names of `total` subjects, followed by the predicate that fits their number.
-fn clause(first: &[String], total: usize, of_one: &str, of_several: &str) -> Option<String> {
+/// Builds a clause such as "a and b are down". `first` holds the first few of `total` names. The
+/// clause ends with `singular` if `total` is 1, and otherwise with `plural`. Returns `None` if
+/// there are no names.
+fn clause(first: &[String], total: usize, singular: &str, plural: &str) -> Option<String> {
     if first.is_empty() {
         return None;
     }
+
     let first: Vec<&str> = first.iter().map(String::as_str).collect();
-    let predicate = if total == 1 { of_one } else { of_several };
+    let predicate = if total == 1 { singular } else { plural };
     Some(format!("{} {predicate}", names::abridged(&first, total)))
 }
 
-/// The finding about something that keeps a node from probing or alerting.
+/// Converts an obstacle that keeps a node from probing or alerting into a finding.
 pub fn finding(obstacle: &ObstacleReport) -> Finding {
     let ObstacleReport { code, message, title, effect } = obstacle;
     let Some(code) = code.known() else {
+        // The obstacle comes from a newer daemon, and this release does not know its code.
         let advice = "use the daemon's release";
         let finding = Finding::new(Weight::Warning, Code::NewerWords, message, advice);
         return Finding { title: title.clone(), ..finding };
     };
+
     let weight = if matches!(code, Code::NoAlerts | Code::ContactBroken | Code::SecretMissing) {
         Weight::Problem
     } else if matches!(code, Code::NoticesLost | Code::AlertsSilenced | Code::DependencyMissing) {
-        // The count of lost notices never decreases, so nothing could clear a warning. A silence is
-        // intended, and `needs` is only a suggestion.
+        // These three codes are only notices, for these reasons:
+        // - `NoticesLost`: the count of lost notifications never decreases, so a warning could
+        //   never be cleared.
+        // - `AlertsSilenced`: an operator has silenced the alerts on purpose.
+        // - `DependencyMissing`: this merely suggests adding `needs` to a check.
         Weight::Notice
     } else {
         Weight::Warning
     };
+
     let finding = Finding::new(weight, code, message, code.row().advice);
     Finding { title: title.clone(), effect: *effect, ..finding }
 }
 
-/// Names the voters of a release before 0.5, if there are any, and what follows from it (R44).
+/// Returns a message that names the voters with a release before 0.5, and explains what they cannot
+/// do (R44). Returns `None` if there are no such voters.
 pub fn outdated_voters(status: &StatusReport) -> Option<String> {
     outdated_release(status).map(|obstacle| obstacle.message)
 }
 
+/// Checks whether any voter, or this node, runs a release that is too old for monitoring. If so,
+/// returns a report that names those nodes.
 fn outdated_release(status: &StatusReport) -> Option<ObstacleReport> {
     let outdated = status.peers.iter().filter(|peer| peer.votes() && is_outdated(peer));
     let mut nodes: Vec<&str> = outdated.map(|peer| peer.id.as_str()).collect();
@@ -120,6 +152,7 @@ fn outdated_release(status: &StatusReport) -> Option<ObstacleReport> {
     if nodes.is_empty() {
         return None;
     }
+
     let message = format!("a release before 0.5 runs on {}", names::listed(&nodes));
     let detail = ": such a node votes, but neither probes nor becomes master while cluster.yaml \
                   has checks or contacts";
@@ -129,7 +162,8 @@ fn outdated_release(status: &StatusReport) -> Option<ObstacleReport> {
 fn is_outdated(peer: &PeerReport) -> bool {
     match &peer.said.release {
         Some(release) => predates_monitoring(release),
-        // The earliest releases do not report theirs.
+        // A peer that reports a protocol version but no release number runs one of the earliest
+        // releases.
         None => peer.said.protocol.is_some(),
     }
 }

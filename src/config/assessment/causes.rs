@@ -1,17 +1,19 @@
-//! The first cause of each finding, and the consequences of each first cause. Causes are
-//! shown first, because the first remedy has to be the one that works.
+//! Links each finding to its root cause, and each root cause to its consequences.
+//!
+//! Output shows root causes first, because the first advice that an operator reads must be the one
+//! that solves the problem.
 
 use std::collections::BTreeMap;
 
 use crate::wire::codes::Code;
 use crate::wire::findings::{Effect, Finding};
 
-/// An index of one list of findings.
+/// An index of the cause-and-effect relations in a list of findings.
 #[derive(Debug)]
 pub struct Causes<'a> {
-    /// The first cause of each finding, by the id of the finding.
+    /// Maps the id of each finding to its root cause.
     roots: BTreeMap<&'a str, &'a Finding>,
-    /// Each first cause and all that follows from it, by the id of the cause.
+    /// Maps the id of each root cause to its family: the cause itself and all its consequences.
     families: BTreeMap<&'a str, Vec<&'a Finding>>,
 }
 
@@ -19,65 +21,86 @@ impl<'a> Causes<'a> {
     pub fn of(all: &'a [Finding]) -> Self {
         let by_id: BTreeMap<_, _> = all.iter().map(|it| (it.id.as_str(), it)).collect();
         let mut causes = Self { roots: BTreeMap::new(), families: BTreeMap::new() };
+
         for finding in all {
             let mut root = finding;
-            // The limit ends a cycle in a list that another process has sent.
+            // Follow the chain of causes to its end. The findings may have come from another
+            // process, so do not trust them to be free of cycles: limit the number of steps.
             for _ in 1..all.len() {
                 let Some(cause) = root.cause.as_deref().and_then(|id| by_id.get(id)) else { break };
                 root = cause;
             }
+
             causes.roots.insert(&finding.id, root);
             causes.families.entry(&root.id).or_default().push(finding);
         }
+
         causes
     }
 
-    /// The first cause of `finding`, which may be that finding itself.
+    /// Returns the root cause of `finding`, which may be the finding itself.
     pub fn root_of(&self, finding: &'a Finding) -> &'a Finding {
         finding.cause.as_deref().and_then(|id| self.roots.get(id).copied()).unwrap_or(finding)
     }
 
-    /// `root`, and all findings that follow from it. Empty unless it is a first cause.
+    /// Returns `root` together with all its consequences. The result is empty if `root` is not a
+    /// root cause.
     pub fn family(&self, root: &Finding) -> &[&'a Finding] {
         self.families.get(root.id.as_str()).map_or(&[], Vec::as_slice)
     }
 
-    /// The gravest effect of `root` and its consequences.
+    /// Returns the most severe effect among `root` and its consequences.
     pub fn worst_effect(&self, root: &Finding) -> Effect {
         self.family(root).iter().map(|it| it.effect).fold(root.effect, Effect::max)
     }
 
-    /// Whether a service is down because of `root`.
+    /// Returns whether a service is down because of `root`.
     pub(super) fn stops_a_service(&self, root: &Finding) -> bool {
         self.family(root).iter().any(|it| it.is(Code::ServiceDown) && it.effect == Effect::Outage)
     }
 
-    /// Whether the cluster has no master because of `root`, whose message does not say so.
-    pub(super) fn costs_the_master(&self, root: &Finding) -> bool {
-        let quorum = self.consequence(root, Code::NoQuorum);
-        // The others may well have a master while this node is cut off.
-        let is_isolated = quorum.is_some_and(|it| it.node.is_some());
-        self.consequence(root, Code::NoMaster).is_some() && !is_isolated && !root.is(Code::NoQuorum)
+    /// Returns whether to add "no master" to the explanation of the root cause `root`. That is
+    /// needed if `root` has left the cluster without a master, but its own message does not make
+    /// this obvious.
+    pub(super) fn should_mention_no_master(&self, root: &Finding) -> bool {
+        // Do not claim "no master" if this node is cut off from the network, because the other
+        // nodes may still have one. That case is recognized by a `NoQuorum` finding whose field
+        // `node` is set.
+        let no_quorum = self.consequence(root, Code::NoQuorum);
+        let is_isolated = no_quorum.is_some_and(|it| it.node.is_some());
+        let is_obvious = root.is(Code::NoQuorum);
+
+        self.consequence(root, Code::NoMaster).is_some() && !is_isolated && !is_obvious
     }
 
-    /// A cause and its gravest consequence.
+    /// Returns the message of `root`, followed by its most important consequence, if any.
     pub fn explanation(&self, root: &Finding) -> String {
         self.with_consequence(&root.message, root)
     }
 
-    /// The same, with `message` in place of the message of `root`.
+    /// Like `explanation`, but uses `message` instead of the message of `root`.
     pub(super) fn with_consequence(&self, message: &str, root: &Finding) -> String {
-        if let Some(holder) = self.consequence(root, Code::NotUndone)
-            && holder.node == root.node
+        // The finding `NotUndone` means that a former master has not cleaned up, and may still be
+        // running its services. If the root cause `root` is about that former master, this is the
+        // most important consequence to mention.
+        if let Some(not_cleaned_up) = self.consequence(root, Code::NotUndone)
+            && not_cleaned_up.node == root.node
         {
-            return format!("{message}; {}", holder.message);
+            return format!("{message}; {}", not_cleaned_up.message);
         }
-        if self.consequence(root, Code::OneFailure).is_some() && !self.costs_the_master(root) {
+
+        // Warn that one more failure would stop the cluster, unless the problem `root` has already
+        // left the cluster without a master.
+        if self.consequence(root, Code::OneFailure).is_some()
+            && !self.should_mention_no_master(root)
+        {
             return format!("{message}: one more failure stops the cluster");
         }
+
         message.to_owned()
     }
 
+    /// Returns a consequence of `root` that has `code` and needs an operator's action.
     fn consequence(&self, root: &Finding, code: Code) -> Option<&'a Finding> {
         let mut family = self.family(root).iter().copied();
         family.find(|it| it.id != root.id && it.is(code) && it.needs_action())

@@ -1,68 +1,77 @@
-//! Which node receives messages from which, according to this node and its peers.
+//! The connectivity matrix of the cluster, built from what this node and its peers report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::wire::control::StatusReport;
 
-/// Which node receives messages from which, as far as this node knows.
+/// Records which node receives messages from which other node, as far as this node knows.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Connectivity {
-    /// All members, by name.
+    /// The names of all members.
     pub members: BTreeSet<String>,
-    /// The voters, and this node: other nodes report only whether they hear these.
+    /// The names of all voters. Each peer reports which of the voters it receives messages from.
+    /// The set also contains this node's name, even if this node is only an observer.
     pub voters: BTreeSet<String>,
-    /// For a receiver and a sender: whether messages arrive.
-    known: BTreeMap<(String, String), bool>,
-    /// The nodes that at least one other node hears.
+    /// Maps a pair (receiver, sender) to whether messages arrive. Unknown pairs have no entry.
+    arrivals: BTreeMap<(String, String), bool>,
+    /// The nodes from which at least one other node receives messages.
     audible: BTreeSet<String>,
 }
 
 impl Connectivity {
-    /// The connectivity that `status` shows.
+    /// Builds the connectivity matrix from `status`.
     pub fn of(status: &StatusReport) -> Self {
-        let me = &status.node;
+        let own = &status.node;
         let mut voters: BTreeSet<_> =
             status.peers.iter().filter(|peer| peer.votes()).map(|peer| peer.id.clone()).collect();
         if status.votes() {
-            voters.insert(me.clone());
+            voters.insert(own.clone());
         }
-        let mut members = BTreeSet::from([me.clone()]);
-        let mut known = BTreeMap::new();
+
+        let mut members = BTreeSet::from([own.clone()]);
+        let mut arrivals = BTreeMap::new();
         for peer in &status.peers {
             members.insert(peer.id.clone());
-            // Peers report which voters they hear.
+
+            // Each reachable peer reports in `hears` the voters whose messages it receives.
             if peer.heard {
                 for other in voters.iter().filter(|other| **other != peer.id) {
-                    known.insert((peer.id.clone(), other.clone()), peer.hears.contains(other));
+                    arrivals.insert((peer.id.clone(), other.clone()), peer.hears.contains(other));
                 }
             }
-            // What is known about the link itself takes precedence.
+
+            // Record the link between this node and the peer, overriding any entry from above.
+            // `hears_us` is whether the peer receives this node's messages, and `heard` is whether
+            // this node receives the peer's.
             if let Some(receives) = peer.hears_us {
-                known.insert((peer.id.clone(), me.clone()), receives);
+                arrivals.insert((peer.id.clone(), own.clone()), receives);
             }
-            known.insert((me.clone(), peer.id.clone()), peer.heard);
+            arrivals.insert((own.clone(), peer.id.clone()), peer.heard);
         }
+
         let mut audible = BTreeSet::new();
-        for ((_, sender), receives) in &known {
+        for ((_, sender), receives) in &arrivals {
             if *receives {
                 audible.insert(sender.clone());
             }
         }
-        voters.insert(me.clone());
-        Self { members, voters, known, audible }
+
+        // The field `voters` always includes this node, even if this node is only an observer.
+        voters.insert(own.clone());
+        Self { members, voters, arrivals, audible }
     }
 
-    /// Whether `receiver` hears `sender`; none if unknown.
+    /// Returns whether `receiver` receives messages from `sender`, or `None` if that is unknown.
     pub fn receives(&self, receiver: &str, sender: &str) -> Option<bool> {
-        self.known.get(&(receiver.to_owned(), sender.to_owned())).copied()
+        self.arrivals.get(&(receiver.to_owned(), sender.to_owned())).copied()
     }
 
-    /// Whether both are known to hear each other.
+    /// Returns whether messages are known to arrive in both directions between the two nodes.
     pub(crate) fn is_both_ways(&self, one: &str, other: &str) -> bool {
         self.receives(one, other) == Some(true) && self.receives(other, one) == Some(true)
     }
 
-    /// Whether no node is known to hear it.
+    /// Returns whether no node is known to receive messages from `sender`.
     pub(super) fn is_silent(&self, sender: &str) -> bool {
         !self.audible.contains(sender)
     }

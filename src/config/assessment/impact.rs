@@ -1,5 +1,7 @@
-//! What the users of the services notice. Alerts about the cluster, `status` and the web page begin
-//! with it, because a person who is woken up first asks whether the service works.
+//! The impact of the cluster's state on the users of its services.
+//!
+//! Alerts about the cluster, `quorate status` and the web page all begin with the impact. The first
+//! thing that a paged operator wants to know is whether the services work.
 
 use super::links::is_known_to_be_down;
 use crate::settings::names::listed;
@@ -9,69 +11,87 @@ use crate::wire::findings::Finding;
 use crate::wire::services::{ServiceProblem, ServiceReport, ServiceState};
 use quorate_protocol::membership::MemberRole;
 
-/// Longer lists of names are counted instead, so that a title fits on a phone.
+/// The maximum length, in bytes, of a list of service names in a title. A longer list is replaced
+/// by a count, so that the title fits on a phone's screen.
 const NAMES_BYTES_MAX: usize = 24;
 
-/// The state of the services that are worst off.
+/// The state of the worst-affected services.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Impact {
-    /// Such as `web is running on bravo`.
+    /// A description such as `web is running on bravo`.
     pub text: String,
-    /// The services of which `text` says that they are down.
+    /// The services that `text` reports as down or possibly down.
     pub down: Vec<String>,
 }
 
-/// The gravest first.
+/// The availability of one service. The variants are ordered from most to least severe. `Starting`,
+/// `Stopping` and `Running` hold the name of the master.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Availability<'a> {
     Down,
-    /// This node has no quorum, and the nodes that it has lost may have one.
+    /// This node has no quorum. The nodes that it cannot reach may have a quorum of their own, and
+    /// may be running the service.
     CutOff,
+    /// The service's last reported state cannot be relied on.
     Unknown,
     Starting(&'a str),
     Stopping(&'a str),
+    /// The service is down while the cluster is in maintenance mode.
     Maintenance,
     Running(&'a str),
+    /// An operator has stopped the service.
     Stopped,
 }
 
 impl Impact {
-    /// None in a cluster without services. `status` has its findings.
+    /// Returns the impact on the services, or `None` if the cluster has no services.
+    /// `status.findings` must already be filled in.
     pub fn of(status: &StatusReport) -> Option<Self> {
         let services = status.services.iter().filter(|it| !it.removed && !it.pending);
         let all: Vec<_> = services.map(|it| (availability(status, it), it.name.as_str())).collect();
+
+        // Describe only the services that are in the worst state. That state is the minimum,
+        // because worse states sort first.
         let (worst, _) = all.iter().min()?;
         let names: Vec<_> =
             all.iter().filter(|(state, _)| state == worst).map(|(_, name)| *name).collect();
-        let mut who = listed(&names);
-        if names.len() > 1 && who.len() > NAMES_BYTES_MAX {
-            who = format!("{} services", names.len());
+
+        let mut subject = listed(&names);
+        if names.len() > 1 && subject.len() > NAMES_BYTES_MAX {
+            subject = format!("{} services", names.len());
         }
-        let is = if names.len() == 1 { "is" } else { "are" };
+
+        let verb = if names.len() == 1 { "is" } else { "are" };
         let (state, is_down) = match worst {
-            Availability::Down => (format!("{is} DOWN on all nodes"), true),
+            Availability::Down => (format!("{verb} DOWN on all nodes"), true),
             Availability::CutOff => ("may be down".to_owned(), true),
             Availability::Unknown => ("may be DOWN".to_owned(), true),
-            Availability::Starting(node) => (format!("{is} down, and starting on {node}"), true),
-            Availability::Stopping(node) => (format!("{is} stopping on {node}"), false),
-            Availability::Maintenance => (format!("{is} down for maintenance"), true),
-            Availability::Running(node) => (format!("{is} running on {node}"), false),
-            Availability::Stopped => (format!("{is} stopped on request"), false),
+            Availability::Starting(node) => (format!("{verb} down, and starting on {node}"), true),
+            Availability::Stopping(node) => (format!("{verb} stopping on {node}"), false),
+            Availability::Maintenance => (format!("{verb} down for maintenance"), true),
+            Availability::Running(node) => (format!("{verb} running on {node}"), false),
+            Availability::Stopped => (format!("{verb} stopped on request"), false),
         };
+
         let down =
             if is_down { names.into_iter().map(str::to_owned).collect() } else { Vec::new() };
-        Some(Self { text: format!("{who} {state}"), down })
+        Some(Self { text: format!("{subject} {state}"), down })
     }
 }
 
+/// Determines the availability of `service` from its reported state and from the findings.
 fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Availability<'a> {
     if service.state == ServiceState::Stopped || status.suspended.is_some() {
         return Availability::Stopped;
     }
-    let Some(node) = service.node.as_deref() else { return without_node(status) };
-    let is_doubted = status.findings.iter().any(|it| casts_doubt(it, &service.name, node));
+    let Some(node) = service.node.as_deref() else { return availability_without_master(status) };
+
+    let is_unreliable =
+        status.findings.iter().any(|it| makes_state_unreliable(it, &service.name, node));
     let problem = service.on(node).and_then(|it| it.problem);
+
     match service.state {
+        // After a failed `stop`, the service may or may not still be running.
         ServiceState::Failed if problem == Some(ServiceProblem::FailedStop) => {
             Availability::Unknown
         }
@@ -79,11 +99,11 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
             Availability::Maintenance
         }
         ServiceState::Failed | ServiceState::Idle => Availability::Down,
-        ServiceState::Running if !is_doubted => Availability::Running(node),
-        ServiceState::Starting | ServiceState::Backup if !is_doubted => {
+        ServiceState::Running if !is_unreliable => Availability::Running(node),
+        ServiceState::Starting | ServiceState::Backup if !is_unreliable => {
             Availability::Starting(node)
         }
-        ServiceState::Stopping if !is_doubted => Availability::Stopping(node),
+        ServiceState::Stopping if !is_unreliable => Availability::Stopping(node),
         ServiceState::Running
         | ServiceState::Starting
         | ServiceState::Backup
@@ -92,28 +112,40 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
     }
 }
 
-/// The record has only what the runner of a reachable master has last reported, and the followers
-/// may find that an address of the service does not lead there.
-fn casts_doubt(finding: &Finding, service: &str, master: &str) -> bool {
+/// Returns whether `finding` shows that `service` may not really be in the state that `master` has
+/// reported. There are two cases:
+///
+/// - The master is unreachable, or its service runner is down. The reported state may then be
+///   stale.
+/// - Followers have found that the service's IP address does not lead to the master.
+fn makes_state_unreliable(finding: &Finding, service: &str, master: &str) -> bool {
     if !finding.needs_action() {
         return false;
     }
     if finding.is(Code::RunnerDown) || finding.is(Code::NodeSilent) {
         return finding.is_on(master);
     }
+
     let is_about_address = finding.is(Code::AddressTaken) || finding.is(Code::AddressUnanswered);
     is_about_address && finding.service.as_deref() == Some(service)
 }
 
-/// This node knows of no master that has the service.
-fn without_node(status: &StatusReport) -> Availability<'_> {
-    let unseen: Vec<_> = status
+/// Returns the availability of a service that this node does not see running on any master.
+/// Normally that is `Down`. But if the unreachable voters could have elected a master of their own,
+/// the service may be running there.
+fn availability_without_master(status: &StatusReport) -> Availability<'_> {
+    let unreachable: Vec<_> = status
         .peers
         .iter()
         .filter(|it| it.votes() && !it.heard && !is_known_to_be_down(it))
         .collect();
-    let has_heir = unseen.iter().any(|it| it.role == MemberRole::Voter);
-    if status.master.is_none() && unseen.len() >= status.quorum.need && has_heir {
+
+    // The unreachable nodes could have elected a master if they form a majority and include a full
+    // voter. Witnesses count towards the majority, but cannot become master.
+    let has_candidate = unreachable.iter().any(|it| it.role == MemberRole::Voter);
+    let could_elect_master = unreachable.len() >= status.quorum.need && has_candidate;
+
+    if status.master.is_none() && could_elect_master {
         Availability::CutOff
     } else {
         Availability::Down

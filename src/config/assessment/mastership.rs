@@ -1,4 +1,5 @@
-//! Whether there is exactly one master, whose hooks and programs are in place.
+//! Checks that there is exactly one master, and that its hooks have succeeded and its programs are
+//! running.
 
 use super::Assessment;
 use crate::settings::names;
@@ -6,14 +7,20 @@ use crate::wire::codes::Code;
 use crate::wire::findings::{Finding, Weight};
 use quorate_protocol::status::CurrentRole;
 
-/// What keeps voters from forming a majority.
+/// The codes of findings that can keep the voters from forming a majority.
 pub(super) const AGAINST_MAJORITY: [Code; 4] =
     [Code::NodeSilent, Code::CannotVote, Code::LinkDead, Code::ClockOff];
+/// How many periods of `dead_after` without a master are still considered a normal election.
+const ELECTION_PERIODS: u64 = 4;
 
 impl Assessment<'_> {
+    /// Adds findings about former masters, a missing quorum, and a missing or stopping master.
     pub(super) fn check_master(&mut self) {
         let status = self.status;
         self.check_former_masters();
+
+        // Report the missing quorum, unless `check_links` has already done so because this node is
+        // cut off.
         if !status.quorum.ok && self.find(&[Code::NoQuorum]).is_none() {
             let message = format!(
                 "{} is connected to {}, but the quorum is {}",
@@ -25,6 +32,7 @@ impl Assessment<'_> {
             let cause = self.find(&AGAINST_MAJORITY).filter(|it| it.needs_action());
             self.add(Finding::outage(Code::NoQuorum, message, advice).because(cause));
         }
+
         if status.suspended.is_some() {
             let message = "Maintenance stops everything";
             let advice = "quorate maintenance off ends it";
@@ -38,6 +46,7 @@ impl Assessment<'_> {
         }
     }
 
+    /// Adds a finding for each former master that has not been fenced or has not cleaned up.
     fn check_former_masters(&mut self) {
         let status = self.status;
         for id in &status.unfenced {
@@ -48,19 +57,25 @@ impl Assessment<'_> {
         }
     }
 
+    /// Returns the finding that the former master `id` has not been fenced. The caller prefixes the
+    /// message with the node's name.
     fn not_fenced(&self, id: &str) -> Finding {
-        if let Some(finding) = self.awaited(Code::NotFenced, id) {
+        if let Some(finding) = self.winner_waits_for(Code::NotFenced, id) {
             return finding;
         }
+
         let confirm = self.confirmation(id);
         let advice = format!("if no fence hook succeeds, switch {id} off, then {confirm}");
         Finding::outage(Code::NotFenced, "may have been master, and has not been fenced", advice)
     }
 
+    /// Returns a finding that says that the former master `id` has not cleaned up and may still
+    /// hold resources. The caller puts the node's name in front of the finding's message.
     fn not_undone(&self, id: &str) -> Finding {
-        if let Some(finding) = self.awaited(Code::NotUndone, id) {
+        if let Some(finding) = self.winner_waits_for(Code::NotUndone, id) {
             return finding;
         }
+
         let message = "may still be running its services";
         let confirm = self.confirmation(id);
         let is_alive = id == self.status.node || self.peers().any(|it| it.id == id && it.heard);
@@ -68,18 +83,21 @@ impl Assessment<'_> {
             let advice = format!("bring it back; or switch it off, then {confirm}");
             return Finding::outage(Code::NotUndone, message, advice);
         }
+
         let advice =
             format!("its log shows why its cleanup fails; or clean up by hand, then {confirm}");
         let cause = self.find_on(id, &[Code::CleanupFailed]);
         Finding::outage(Code::NotUndone, message, advice).because(cause)
     }
 
-    /// The finding about the former master `id`, if the winner of the election waits for it.
-    fn awaited(&self, code: Code, id: &str) -> Option<Finding> {
+    /// If the newly elected node is waiting for the former master `id` to clean up, returns a
+    /// finding that says so. Otherwise returns `None`.
+    fn winner_waits_for(&self, code: Code, id: &str) -> Option<Finding> {
         let status = self.status;
         if !status.awaited.iter().any(|it| it == id) {
             return None;
         }
+
         let winner = status.master.as_ref().map_or(&status.node, |it| &it.id);
         let message = format!("has not cleaned up, so {winner} waits and starts nothing");
         let advice = format!(
@@ -90,7 +108,8 @@ impl Assessment<'_> {
         Some(Finding::outage(code, message, advice).with_title(format!("{id} has not cleaned up")))
     }
 
-    /// How to confirm that `id` runs nothing. Only the master accepts the confirmation.
+    /// Returns the advice to run `fence-confirm`, with which an operator confirms that nothing runs
+    /// on `id`. The advice names the master, because only the master accepts that command.
     fn confirmation(&self, id: &str) -> String {
         let place = match &self.status.master {
             Some(master) => master.id.as_str(),
@@ -100,32 +119,41 @@ impl Assessment<'_> {
         format!("run quorate fence-confirm {id} on {place}")
     }
 
+    /// Returns the finding that there is no master, with the most specific explanation available.
     fn no_master(&self) -> Finding {
         let status = self.status;
         let code = Code::NoMaster;
+
         let awaited = status.awaited.iter().find_map(|id| self.find_on(id, &[Code::NotUndone]));
         let cause = self.find(&[Code::NoQuorum, Code::NotFenced]).or(awaited);
         if cause.is_some() {
             return Finding::outage(code, "there is no master", "remove the cause").because(cause);
         }
+
         if let Some(why) = &status.ranking.lag_blocker {
             let advice =
                 "bring the last master back, or accept the loss: quorate transfer NODE --force";
             return Finding::outage(code, "No master", advice).with_detail(&format!(": {why}"));
         }
+
         if !status.ranking.automatic {
             let setting =
                 if status.has_maintenance() { "maintenance" } else { "auto_failover: false" };
             let message = format!("No master, and {setting} prevents a new one");
-            let heir = status.ranking.nodes.iter().find(|node| node.rank.is_some());
-            let advice = format!("run quorate transfer {}", heir.map_or("NODE", |it| &it.id));
+            let candidate = status.ranking.nodes.iter().find(|node| node.rank.is_some());
+            let advice = format!("run quorate transfer {}", candidate.map_or("NODE", |it| &it.id));
             return Finding::outage(code, message, advice);
         }
-        let has_waited = status.since_ms >= 4 * status.dead_after_ms;
-        if !has_waited || status.quiet_left_ms.is_some() {
+
+        // It is normal to have no master for a short time during an election, or just after the
+        // daemon has started.
+        let has_waited = status.since_ms >= ELECTION_PERIODS * status.dead_after_ms;
+        let is_in_quiet_period = status.quiet_left_ms.is_some();
+        if !has_waited || is_in_quiet_period {
             let finding = Finding::risk(code, "No master yet", "wait a moment");
             return finding.with_detail(": an election is under way");
         }
+
         let finding = match status.blockers.first() {
             Some(why) => Finding::outage(code, "No master", "quorate explain who shows each node")
                 .with_detail(&format!(": {why}")),
@@ -136,14 +164,19 @@ impl Assessment<'_> {
         finding.because(self.find(&AGAINST_MAJORITY).filter(|it| it.needs_action()))
     }
 
-    /// Whether the hooks and programs of the master are in place.
+    /// Adds findings if the `master` hook has not succeeded in the current term, or if required
+    /// programs are not running on the master.
     pub(super) fn check_setup(&mut self) {
         let status = self.status;
         let Some(master) = &status.master else { return };
         if status.stopping.is_some() {
             return;
         }
+
         let id = &master.id;
+        // The hook named `master` must succeed again after each election. `hooks_term` is the
+        // election term in which the hook last succeeded on node `id`, or `None` if that node has
+        // no such hook.
         let hooks_term = self.reports.get(id).and_then(|it| it.hooks_term);
         if hooks_term.is_some_and(|it| it != master.term) {
             let message = format!("the `master` hook has not succeeded on {id}");
@@ -156,6 +189,7 @@ impl Assessment<'_> {
             };
             self.add(finding.on(id));
         }
+
         if !status.missing_programs.is_empty() {
             let message = names::missing_programs(&status.missing_programs, id);
             let advice = format!(

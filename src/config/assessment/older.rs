@@ -1,6 +1,9 @@
-//! The reports of daemons before 0.10, which have sentences in place of states, and no findings.
-//! Their releases no longer change. The only other texts that are interpreted are those of
-//! [`first_clause`], which an earlier release may have written.
+//! Compatibility with daemons before release 0.10. Their status reports contain no findings, and
+//! describe states in sentences instead of enum values.
+//!
+//! Matching on those sentences is safe, because old releases do not change.
+//!
+//! [`first_clause`] is here too, because it also parses sentences from earlier releases.
 
 use super::SelfReports;
 use crate::wire::control::{LinkState, StatusReport};
@@ -9,6 +12,7 @@ use crate::wire::services::ServiceProblem;
 use crate::wire::words::SummaryLevel;
 use quorate_protocol::membership::MemberRole;
 
+/// Maps phrases in an old daemon's description of a link to the link's state. The first match wins.
 const LINK_STATES: [(&str, LinkState); 10] = [
     ("does not resolve", LinkState::Unresolved),
     ("protocol version", LinkState::OtherProtocol),
@@ -22,6 +26,8 @@ const LINK_STATES: [(&str, LinkState); 10] = [
     ("took too long", LinkState::Unanswered),
 ];
 
+/// Maps a text prefix to a `ServiceProblem`. An old daemon reports only as text why a node cannot
+/// run a service.
 const SERVICE_PROBLEMS: [(&str, ServiceProblem); 5] = [
     ("its role cannot be master", ServiceProblem::NeverLeads),
     ("its release cannot run services", ServiceProblem::OlderRelease),
@@ -30,11 +36,18 @@ const SERVICE_PROBLEMS: [(&str, ServiceProblem); 5] = [
     ("its file has a mistake", ServiceProblem::Mistake),
 ];
 
-/// Completes the status of an older daemon. Its own summary stays, since it knew more than it reports.
+/// Fills in the fields that are missing from the status of a daemon before 0.10, and assesses that
+/// status. The status of a newer daemon is left unchanged.
+///
+/// If the old daemon's own summary reports a problem, that summary is kept, because it may be based
+/// on information that is not in the other fields.
 pub fn interpret(status: &mut StatusReport) {
+    // Only daemons since 0.10 report `vote_ready`.
     if status.vote_ready.is_some() {
         return;
     }
+
+    // Derive states from their textual descriptions.
     for peer in &mut status.peers {
         peer.link_state = link_state(&peer.link);
         peer.said.is_calling =
@@ -43,28 +56,44 @@ pub fn interpret(status: &mut StatusReport) {
     for node in status.services.iter_mut().flat_map(|it| &mut it.nodes) {
         node.problem = node.obstacle.as_deref().map(service_problem);
     }
-    let heard = status.peers.iter().filter(|it| it.votes() && it.heard).count();
-    let role = if status.quorum.have > heard { MemberRole::Voter } else { MemberRole::Observer };
+
+    // An old daemon does not report its own role, so infer it. `quorum.have` counts the reachable
+    // voting peers, plus this node if it is a voter. So this node is a voter if that count is
+    // higher than the number of those peers.
+    let reachable_voters = status.peers.iter().filter(|it| it.votes() && it.heard).count();
+    let role = if status.quorum.have > reachable_voters {
+        MemberRole::Voter
+    } else {
+        MemberRole::Observer
+    };
     status.member = Some(role.into());
-    let refuses = status.room.as_ref().is_some_and(|it| it.refusal.is_some());
-    status.vote_ready = Some(!status.storage_failed && !refuses && status.quiet_left_ms.is_none());
+
+    let is_disk_full = status.room.as_ref().is_some_and(|it| it.refusal.is_some());
+    status.vote_ready =
+        Some(!status.storage_failed && !is_disk_full && status.quiet_left_ms.is_none());
     status.watchdog_armed = status.watchdog.as_ref().is_some_and(|it| it.starts_with("armed"));
-    // The earliest releases report no ranking.
-    status.ranking.automatic |= status.ranking.policy.is_empty();
+
+    // The earliest releases report no ranking. Assume that their failover is automatic.
+    if status.ranking.policy.is_empty() {
+        status.ranking.automatic = true;
+    }
+
+    // An old daemon provides no self-reports, so derive one for this node from the status.
     let own = SelfReport { findings: super::disk(status, None), ..SelfReport::default() };
     let reports = SelfReports::from([(status.node.clone(), own)]);
-    let summary = status.summary.take();
+    let old_summary = status.summary.take();
     super::assess(status, &reports, &[]);
-    if let Some(summary) = summary
+    if let Some(summary) = old_summary
         && summary.level != SummaryLevel::Good
     {
         status.summary = Some(summary);
     }
 }
 
-/// The title for a problem that is stored or reported only as a sentence: a finding of release
-/// 0.12 or older, a doubt about a node's identity, or an obstacle of the service runner. None if
-/// the sentence has only one clause.
+/// Returns the first clause of `sentence`, or `None` if it has only one clause.
+///
+/// The first clause serves as the title for messages that come without one: findings from release
+/// 0.12 or older, identity problems of a node, and errors from the service runner.
 pub fn first_clause(sentence: &str) -> Option<String> {
     let ends = [": ", "; ", ", so "].into_iter().filter_map(|it| sentence.find(it));
     ends.min().map(|end| sentence[..end].to_owned())
@@ -74,11 +103,11 @@ fn link_state(link: &str) -> LinkState {
     if link == "connected" {
         return LinkState::Connected;
     }
-    let known = LINK_STATES.iter().find(|(text, _)| link.contains(text));
-    known.map(|(_, state)| *state).unwrap_or_default()
+    let entry = LINK_STATES.iter().find(|(text, _)| link.contains(text));
+    entry.map(|(_, state)| *state).unwrap_or_default()
 }
 
 fn service_problem(obstacle: &str) -> ServiceProblem {
-    let known = SERVICE_PROBLEMS.iter().find(|(text, _)| obstacle.starts_with(text));
-    known.map_or(ServiceProblem::CannotRun, |(_, problem)| *problem)
+    let entry = SERVICE_PROBLEMS.iter().find(|(text, _)| obstacle.starts_with(text));
+    entry.map_or(ServiceProblem::CannotRun, |(_, problem)| *problem)
 }

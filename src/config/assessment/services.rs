@@ -1,4 +1,11 @@
-//! Whether every service runs on the master, and could start on each other node.
+//! Checks that every service is running on the master, and could start on each of the other nodes.
+//!
+//! Most findings here have the code `ServiceNotReady`. To tell them apart, their ids contain a
+//! topic, such as `RUN` or `DEFINITION`.
+//!
+//! A service's *definition* is the content of its service file. Each node has its own copy. The
+//! cluster records which version every node should have, and that version is called the *wanted*
+//! definition.
 
 use super::{Assessment, Causes};
 use crate::settings::names::listed;
@@ -9,20 +16,26 @@ use crate::wire::services::{
     AWAITS_BACKUP, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
 
-/// What keeps every service of a node from running.
-const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
-/// Why a node is not ready, if only the election knows of that so far.
+/// The codes of findings that prevent all services of a node from running.
+const BLOCKS_ALL_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
+/// The fallback reason for a node that cannot take over a service, used if no finding gives a
+/// better reason.
 const NOT_ELIGIBLE: &str = "it is not eligible to be master";
-/// Why a definition was never the wanted one.
+/// The reason that is shown for conflicting changes to a service file. They arise if someone edits
+/// the file on one node before pulling a change that was made on another node.
 const CONFLICT: &str = "its file conflicts with a change or removal on another node";
-/// The topic of an obstacle that the service runner reports.
+/// The topic of findings in which the service runner reports that it cannot run a service. The
+/// topic is included in a finding's id, to tell apart findings with the same code.
 const RUN: &str = "run";
-/// The topic of a probe whose result is only reported.
+/// The topic of findings about a failed probe that only raises an alert, without stopping or moving
+/// the service. A topic is a word in a finding's id that distinguishes findings with the same code.
 const PROBE: &str = "probe";
-/// The topic of a definition that `service pull` has yet to bring to a node.
+/// The topic of findings about an outdated service file, which `service pull` would update. A topic
+/// is a word in a finding's id that distinguishes findings with the same code.
 const DEFINITION: &str = "definition";
 
 impl Assessment<'_> {
+    /// Adds findings about everything that keeps a service from being ready on each node.
     pub(super) fn check_services_of_nodes(&mut self) {
         for service in &self.status.services {
             for node in &service.nodes {
@@ -32,9 +45,12 @@ impl Assessment<'_> {
         }
     }
 
-    /// A node reports its failed start as a sentence. The record of services has the parts.
+    /// Copies the details of a service's last failure from the report `node` into the matching
+    /// `StartFailed` finding. That finding arrives from its node with only a message, and without
+    /// these details.
     fn attach_last_failure(&mut self, node: &ServiceNodeReport) {
         let Some(failure) = &node.last_failure else { return };
+
         for finding in &mut self.found {
             if finding.is(Code::StartFailed)
                 && finding.is_on(&failure.node)
@@ -45,12 +61,16 @@ impl Assessment<'_> {
         }
     }
 
+    /// Adds a finding for each problem that `service` has on `node`.
     fn check_service_on(&mut self, service: &ServiceReport, node: &ServiceNodeReport) {
         let subject = ServiceOnNode { service, node };
+        // For a removed service, report only that its file is left over. The exception is a service
+        // that has failed to stop, which goes through the normal checks below.
         if service.removed && node.problem != Some(ServiceProblem::FailedStop) {
-            self.add(subject.left_over_file().because(self.silence_of(node)));
+            self.add(subject.left_over_file().because(self.unreachable_finding(node)));
             return;
         }
+
         if let Some(why) = &node.mistake {
             let advice = format!("correct that file, then reload quorate on {}", node.node);
             self.add(subject.not_ready("file", why, &advice));
@@ -59,13 +79,15 @@ impl Assessment<'_> {
             self.add(obstacle);
         }
         if node.differs {
-            self.add(subject.other_definition().because(self.silence_of(node)));
+            self.add(subject.other_definition().because(self.unreachable_finding(node)));
         }
         if let Some(why) = &node.probe_limit {
             let advice =
                 format!("remove the cause, or change that probe in services/{}.yaml", service.name);
             self.add(subject.not_ready(PROBE, why, &advice));
         }
+        // `node.failure` describes a failed `stop` or `backup` step. Report it, unless it equals
+        // `node.obstacle`, which was reported above.
         if let Some(why) = &node.failure
             && node.failure != node.obstacle
         {
@@ -73,12 +95,17 @@ impl Assessment<'_> {
         }
     }
 
-    /// None if there is no obstacle, or another finding describes it.
+    /// Returns a finding that says why the service cannot run on the node. Returns `None` if the
+    /// service can run there, or if another finding already reports the problem.
     fn obstacle(&self, subject: ServiceOnNode<'_>) -> Option<Finding> {
         let name = &subject.service.name;
         let id = &subject.node.node;
         let why = subject.node.obstacle.as_deref().unwrap_or_default();
+
         let finding = match subject.node.problem? {
+            // Return no finding for these four problems. `NeverLeads` means that the node is a
+            // witness or an observer, which is not meant to run services. `check_service_on`
+            // reports the other three.
             ServiceProblem::NeverLeads
             | ServiceProblem::Mistake
             | ServiceProblem::Outdated
@@ -91,7 +118,9 @@ impl Assessment<'_> {
                      on the master"
                 );
                 let finding = Finding::fault(Code::CleanupFailed, subject.message(why), advice);
-                // A unit or a program that is gone cannot be stopped either.
+                // Look for a `StartWouldFail` finding, which means that the service's unit or
+                // program is missing. That would probably also explain why the service could not be
+                // stopped.
                 let cause = self.find_of(name, id, &[Code::StartWouldFail]);
                 finding.with_title(subject.title_of_failed_stop()).of(name).on(id).because(cause)
             }
@@ -101,6 +130,8 @@ impl Assessment<'_> {
             }
             ServiceProblem::CannotRun => {
                 let mut finding = subject.cannot_run(why);
+                // If the obstacle is that the service has failed on this node before, use the
+                // description of that failure as the message.
                 if subject.node.has_failed_run
                     && let Some(failure) = &subject.node.last_failure
                 {
@@ -113,18 +144,27 @@ impl Assessment<'_> {
         Some(finding)
     }
 
+    /// Returns a finding, among those already added, that explains why the service `name` cannot
+    /// run on `node`.
     fn cause_of_obstacle(&self, name: &str, node: &str) -> Option<&Finding> {
-        self.find_on(node, &AGAINST_SERVICES)
+        self.find_on(node, &BLOCKS_ALL_SERVICES)
             .or(self.find_of(name, node, &[Code::StartWouldFail, Code::StartFailed]))
             .or(self.find_on(node, &[Code::CleanupFailed]))
     }
 
-    /// The finding about a failure of the last `stop`, or of the `backup` steps.
+    /// Returns the finding for a service whose steps have failed on the node. There are two cases:
+    ///
+    /// - The service's last `stop` has failed.
+    /// - Its `backup` steps, which run on nodes that are not master, have failed or are still
+    ///   starting.
     fn failed_steps(&self, subject: ServiceOnNode<'_>, why: &str) -> Finding {
         let name = &subject.service.name;
         let id = &subject.node.node;
         let is_starting = why == AWAITS_BACKUP;
-        // A service that runs reports no failure but that of its last `stop`.
+
+        // Find out whether the service's `stop` or one of its `backup` steps has failed. After a
+        // failed `backup` step the service is `Idle`, so any other state means that `stop` has
+        // failed.
         if !is_starting && subject.node.state.is_some_and(|it| it != ServiceState::Idle) {
             let advice = format!("correct its `stop`, then run quorate service restart {name}");
             return Finding::risk(Code::CleanupFailed, subject.message(why), advice)
@@ -132,30 +172,37 @@ impl Assessment<'_> {
                 .of(name)
                 .on(id);
         }
+
         let advice = if is_starting {
             format!("wait for them; if that lasts, read the log of the service runner on {id}")
         } else {
             format!("repair its `backup` steps; the log of the service runner on {id} has details")
         };
+
         let cause =
-            self.find_on(id, &AGAINST_SERVICES).or(self.find_on(id, &[Code::CleanupFailed]));
+            self.find_on(id, &BLOCKS_ALL_SERVICES).or(self.find_on(id, &[Code::CleanupFailed]));
         subject.not_ready("steps", why, &advice).because(cause)
     }
 
-    /// The finding about the service `name` on `node` that has the first of `codes`.
+    /// Returns a finding about the service `name` on `node` that has one of `codes`. Earlier codes
+    /// take precedence.
     fn find_of(&self, name: &str, node: &str, codes: &[Code]) -> Option<&Finding> {
         self.with_codes(codes)
             .into_iter()
             .find(|it| it.is_on(node) && it.service.as_deref() == Some(name))
     }
 
-    fn silence_of(&self, node: &ServiceNodeReport) -> Option<&Finding> {
+    /// Returns the finding that `node` is unreachable, if that is what keeps the service from
+    /// running there.
+    fn unreachable_finding(&self, node: &ServiceNodeReport) -> Option<&Finding> {
         if node.problem != Some(ServiceProblem::Unreachable) {
             return None;
         }
         self.find_on(&node.node, &[Code::NodeSilent])
     }
 
+    /// Adds a finding for each service that is not running on the master, and for each warning
+    /// about a service.
     pub(super) fn check_services_of_master(&mut self) {
         let status = self.status;
         for service in &status.services {
@@ -164,12 +211,14 @@ impl Assessment<'_> {
             let subject = format!("{title}:");
             let master = status.master.as_ref().map(|it| it.id.as_str());
             let place = service.node.as_deref().or(master).unwrap_or("the master");
+
             if let Some(mut finding) = self.unavailability(service, place) {
                 if finding.needs_action() {
                     finding = finding.because(self.cause_of_outage(name, place));
                 }
                 self.add_with_subject(&subject, finding.with_title(&title).of(name));
             }
+
             for warning in &service.warnings {
                 let advice = "see service-reference.md";
                 let finding =
@@ -179,44 +228,55 @@ impl Assessment<'_> {
         }
     }
 
-    /// The finding that `service` does not run on the node `place`. Its message lacks the subject.
+    /// Returns the finding that `service` is not running on the node `place`, or `None` if nothing
+    /// is wrong. The caller must prefix the message with the service's name.
     fn unavailability(&self, service: &ServiceReport, place: &str) -> Option<Finding> {
         let name = &service.name;
+        // There is no problem if the service is running or `pending`. A pending service was added
+        // on a follower. No master has received its file yet, so it is not expected to run.
         if service.state == ServiceState::Running || service.pending {
             return None;
         }
+
         if service.state == ServiceState::Stopped {
             if service.removed {
-                // The findings about its nodes say what is left to do.
+                // A removed service needs no finding here. The findings about its leftover files on
+                // each node already say what to do.
                 return None;
             }
             let message = "it is stopped in the whole cluster";
             let advice = format!("quorate service start {name} ends that");
             return Some(Finding::expected(Code::ServiceHeld, message, advice));
         }
+
         let Some(why) = service.outage() else {
+            // The service is in a transitional state, such as starting or stopping.
             let message = format!("it is {} on {place}", service.state.word());
             let advice = format!("if that lasts, read the log of the service runner on {place}");
             return Some(Finding::risk(Code::ServiceDown, message, advice));
         };
+
         if self.status.has_maintenance() && service.node.is_some() {
             let advice = "quorate maintenance off starts it again";
             return Some(Finding::expected(Code::ServiceDown, why, advice));
         }
+
         let advice = format!("run quorate service test {name} on {place}");
         Some(Finding::outage(Code::ServiceDown, why, advice).with_failure(service.failure()))
     }
 
+    /// Returns a finding, among those already added, that explains why the service `name` is down
+    /// on `master`.
     fn cause_of_outage(&self, name: &str, master: &str) -> Option<&Finding> {
-        let mut own =
+        let mut about_service =
             self.found.iter().filter(|it| it.is_on(master) && it.service.as_deref() == Some(name));
         self.find(&[Code::Suspended, Code::MasterStopping, Code::NoMaster])
-            .or(self.find_on(master, &AGAINST_SERVICES))
-            .or(own.find(|it| !is_about_probe(it)))
+            .or(self.find_on(master, &BLOCKS_ALL_SERVICES))
+            .or(about_service.find(|it| !is_about_probe(it)))
     }
 }
 
-/// One service on one node, as the subject of findings.
+/// A service together with its state on one node. The methods build findings about that pair.
 #[derive(Clone, Copy)]
 struct ServiceOnNode<'a> {
     service: &'a ServiceReport,
@@ -228,17 +288,24 @@ impl ServiceOnNode<'_> {
         self.not_ready(RUN, why, &self.command("test"))
     }
 
+    /// Returns the finding for a node that lacks the service file.
     fn missing_file(self, why: &str) -> Finding {
         let mut advice = self.command("pull");
+
+        // If `service.node` is `None`, the master lacks the file too. An operator may have deleted
+        // the file in an attempt to remove the service, so also suggest the proper command for
+        // that.
         if !self.service.pending && self.service.node.is_none() {
             advice += &format!(
                 "; if the file was deleted on purpose, run quorate service remove {} on the master",
                 self.service.name
             );
         }
+
         self.not_ready(DEFINITION, why, &advice)
     }
 
+    /// Returns the finding for a node that still has the file of a removed service.
     fn left_over_file(self) -> Finding {
         if self.node.conflicts {
             return self.conflict();
@@ -247,18 +314,22 @@ impl ServiceOnNode<'_> {
         self.not_ready(DEFINITION, why, &self.command("pull"))
     }
 
+    /// Returns the finding for a node whose definition of the service differs from the cluster's.
     fn other_definition(self) -> Finding {
         if self.node.conflicts {
             return self.conflict();
         }
+
         if self.service.wanted.is_none() {
             let advice = "the master has not recorded which one is newer: copy the right file to \
                           every node, and reload quorate there";
             return self.not_ready(DEFINITION, "its definition differs from the master's", advice);
         }
+
         if let Some(failure) = self.service.failure_of_wanted() {
             return self.failed_definition(&failure.node);
         }
+
         let why = if self.service.node.as_ref() == Some(&self.node.node) {
             "the master has an outdated definition"
         } else {
@@ -267,7 +338,9 @@ impl ServiceOnNode<'_> {
         self.not_ready(DEFINITION, why, &self.advice_for_outdated())
     }
 
-    /// A pull would replace a definition that may work by the one that has failed on `source`.
+    /// Returns the finding for a node that still has the old service file, after the new file has
+    /// failed on the node `source`. The advice warns against pulling the new file, because the old
+    /// one may be the only one that works.
     fn failed_definition(self, source: &str) -> Finding {
         let name = &self.service.name;
         let why = format!("it has the previous definition, and the new one has failed on {source}");
@@ -280,30 +353,37 @@ impl ServiceOnNode<'_> {
         self.not_ready(DEFINITION, &why, &advice)
     }
 
-    /// A pull in the wrong direction would overwrite the only copy of a change.
+    /// Returns the advice for a node with an outdated service file. It is normally `quorate service
+    /// pull`, which fetches the file from another node. But if no reachable node has the up-to-date
+    /// file, the advice differs, because a pull could overwrite the only copy of a change.
     fn advice_for_outdated(self) -> String {
         let Self { service, node } = self;
         let pull = self.command("pull");
         let sources: Vec<_> =
             service.nodes.iter().filter(|it| it.digest == service.wanted).collect();
-        if sources.iter().any(|it| it.problem != Some(ServiceProblem::Unreachable)) {
+        let has_reachable_source =
+            sources.iter().any(|it| it.problem != Some(ServiceProblem::Unreachable));
+        if has_reachable_source {
             return pull;
         }
+
         let keep = format!("run quorate service set {} --force on", service.name);
         if sources.is_empty() {
             return format!(
                 "no node has the wanted definition: {keep} the node whose file is right"
             );
         }
-        let lost: Vec<_> = sources.iter().map(|it| it.node.as_str()).collect();
+
+        let unreachable: Vec<_> = sources.iter().map(|it| it.node.as_str()).collect();
         format!(
             "the wanted definition is only on {}; when that is reachable again, {pull}. To give \
              that definition up, {keep} {}",
-            listed(&lost),
+            listed(&unreachable),
             node.node
         )
     }
 
+    /// Returns the finding for a node whose service file conflicts with a change on another node.
     fn conflict(self) -> Finding {
         let advice = format!(
             "to keep that file, run quorate service set {} --force on {}; to discard it, {}",
@@ -314,6 +394,8 @@ impl ServiceOnNode<'_> {
         self.not_ready(DEFINITION, CONFLICT, &advice)
     }
 
+    /// Returns a `ServiceNotReady` finding. `topic` becomes part of its id, so that one service can
+    /// have several such findings on a node.
     fn not_ready(self, topic: &str, why: &str, advice: &str) -> Finding {
         let finding = Finding::risk(Code::ServiceNotReady, self.message(why), advice);
         let title = format!("{} is not eligible to run {}", self.node.node, self.service.name);
@@ -328,20 +410,21 @@ impl ServiceOnNode<'_> {
         format!("service {} on {}: {why}", self.service.name, self.node.node)
     }
 
-    /// The advice to run `quorate service VERB` there.
+    /// Returns the advice to run `quorate service VERB` for this service on this node.
     fn command(self, verb: &str) -> String {
         format!("run quorate service {verb} {} on {}", self.service.name, self.node.node)
     }
 }
 
-/// Whether `finding` ends when its node has pulled a service.
+/// Returns whether running `service pull` on the finding's node would resolve `finding`.
 pub fn awaits_pull(finding: &Finding) -> bool {
     finding.is_about(Code::ServiceNotReady, DEFINITION)
 }
 
-/// Whether `finding` keeps its node from taking over `service`, or anything at all.
-pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
-    let of_node = [
+/// Returns whether `finding` keeps its node from taking over `service`. If `service` is `None`,
+/// returns whether the finding keeps the node from taking over at least one service.
+pub fn blocks_takeover(finding: &Finding, service: Option<&str>) -> bool {
+    let node_wide_codes = [
         Code::CannotVote,
         Code::NodeSilent,
         Code::RunnerDown,
@@ -350,53 +433,73 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
         Code::ProgramNotRunning,
         Code::NewerWords,
     ];
+
+    // Ignore findings that need no action. Also ignore `AddressTaken`: it names the node that
+    // noticed an IP address conflict, and nothing is wrong with that node itself.
     if !finding.needs_action() || finding.is(Code::AddressTaken) {
         return false;
     }
+
     match &finding.service {
-        Some(own) => service.is_none_or(|it| it == own),
-        // Unfitness that follows from one service says nothing about the others.
+        Some(affected) => service.is_none_or(|it| it == affected),
+        // `HeldBack` means that the node may not become master, so it blocks at least one service.
+        // If its cause is unknown, assume that it blocks every service.
+        //
+        // A known cause, such as one failing service, has a finding of its own. That finding
+        // decides whether a specific `service` is blocked.
         None if finding.is(Code::HeldBack) => finding.cause.is_none() || service.is_none(),
-        None => of_node.iter().any(|code| finding.is(*code)),
+        None => node_wide_codes.iter().any(|code| finding.is(*code)),
     }
 }
 
-/// Whether `finding` reports an obstacle that a service runner has found.
+/// Returns whether `finding` reports an obstacle that a service runner has found.
 pub fn is_about_obstacle(finding: &Finding) -> bool {
     finding.is_about(Code::ServiceNotReady, RUN)
 }
 
-/// Whether `finding` reports a probe that neither stops nor moves its service.
+/// Returns whether `finding` is about a probe whose failure is only reported, and does not stop or
+/// move the service.
 pub fn is_about_probe(finding: &Finding) -> bool {
     finding.is_about(Code::ServiceNotReady, PROBE)
 }
 
-/// Adds what the findings say to the verdicts of the election on which nodes could take a service over.
-pub(super) fn mark_ready(status: &mut StatusReport) {
+/// Updates the fields `ready` and `obstacle`, which say for each service and node whether the
+/// service could move there, and if not, why.
+///
+/// The election logic has already filled in these fields. This function additionally marks a node
+/// as not ready if a finding would keep the service from starting there. It also fills in
+/// `obstacle` wherever a node is not ready and no reason is given.
+pub(super) fn update_readiness(status: &mut StatusReport) {
     let causes = Causes::of(&status.findings);
     for service in &mut status.services {
         for node in &mut service.nodes {
             if node.obstacle.is_none() {
-                let bar = status.findings.iter().find(|it| prevents_start(it, &service.name, node));
-                node.obstacle = bar.map(|it| causes.root_of(it).message.clone());
+                let blocker =
+                    status.findings.iter().find(|it| prevents_start(it, &service.name, node));
+                node.obstacle = blocker.map(|it| causes.root_of(it).message.clone());
             }
+
             if node.obstacle.is_none() && !node.ready {
                 node.obstacle = match &service.reason {
                     Some(why) if node.state == Some(ServiceState::Failed) => Some(why.clone()),
                     Some(_) | None => Some(NOT_ELIGIBLE.to_owned()),
                 };
             }
+
             node.ready = node.obstacle.is_none();
         }
     }
 }
 
+/// Returns whether `finding` would keep `service` from starting on `node`.
 fn prevents_start(finding: &Finding, service: &str, node: &ServiceNodeReport) -> bool {
-    if !finding.is_on(&node.node) || !bars(finding, Some(service)) {
+    if !finding.is_on(&node.node) || !blocks_takeover(finding, Some(service)) {
         return false;
     }
-    // A node whose valid definition differs from its file or the master's would start that.
-    let runs_as_it_is = node.problem.is_none() && node.failure.is_none();
+
+    // A node that has loaded a valid service file can start the service, even if the file has since
+    // changed on disk or on the master. For such a node, ignore findings about the file.
+    let can_run_loaded_definition = node.problem.is_none() && node.failure.is_none();
     let is_about_file = finding.service.is_some() && !finding.is(Code::StartFailed);
-    !(runs_as_it_is && is_about_file)
+    !(can_run_loaded_definition && is_about_file)
 }

@@ -1,26 +1,28 @@
-//! Addresses as `host:port`: a name, an IPv4 address or an IPv6 address in brackets, and a port
-//! from 1 to 65535. Names are not resolved.
+//! Parses and validates addresses of the form `host:port`. The host is a name, an IPv4 address, or
+//! an IPv6 address in brackets. The port is between 1 and 65535. Names are not resolved.
 //!
-//! A link-local IPv6 address is valid on one link, so a machine also needs its interface to that
-//! link: `[fe80::1%eth0]:9901` (RFC 4007, section 11). Interfaces are called otherwise on each
-//! machine: addresses that several nodes use have none.
+//! A link-local IPv6 address is valid on only one link, so a machine must also know which of its
+//! interfaces to use: `[fe80::1%eth0]:9901` (RFC 4007, section 11). Interface names differ between
+//! machines, so an address that several nodes share must not include one.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The longest name of an interface, in bytes (IFNAMSIZ in linux/if.h).
+/// The maximum length of an interface name in bytes: `IFNAMSIZ` in linux/if.h, minus the
+/// terminating NUL.
 const INTERFACE_MAX: usize = 15;
 
 /// A valid address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Address<'a> {
-    /// The name or IP address, without brackets; after a `%`, the interface of a link-local one.
+    /// The host name or IP address, without brackets. A link-local address may be followed by `%`
+    /// and an interface.
     pub host: &'a str,
-    /// 1 to 65535.
+    /// The port, which is never 0.
     pub port: u16,
 }
 
-/// Why a text is not an address.
+/// The reason why a text is not a valid address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AddressError {
     /// There is no `:port` at the end.
@@ -31,7 +33,7 @@ pub enum AddressError {
     NoBrackets,
     /// The host is empty or neither a name nor an IP address.
     BadHost,
-    /// An interface with an address that is not a link-local one.
+    /// An interface is given for an address that is not link-local.
     NotLinkLocal,
 }
 
@@ -52,18 +54,19 @@ impl std::error::Error for AddressError {}
 impl<'a> Address<'a> {
     /// Parses `host:port` or `[v6]:port`.
     pub fn parse(text: &'a str) -> Result<Self, AddressError> {
-        let (host, port) = match text.strip_prefix('[') {
-            Some(rest) => {
-                let (host, after) = rest.split_once(']').ok_or(AddressError::BadHost)?;
-                check_ipv6(host)?;
-                (host, after.strip_prefix(':').ok_or(AddressError::NoPort)?)
-            }
-            None if check_ipv6(text).is_ok() => return Err(AddressError::NoBrackets),
-            None => text.rsplit_once(':').ok_or(AddressError::NoPort)?,
-        };
-        if !text.starts_with('[') {
+        let (host, port) = if let Some(rest) = text.strip_prefix('[') {
+            let (host, after) = rest.split_once(']').ok_or(AddressError::BadHost)?;
+            check_ipv6(host)?;
+            (host, after.strip_prefix(':').ok_or(AddressError::NoPort)?)
+        } else if check_ipv6(text).is_ok() {
+            return Err(AddressError::NoBrackets);
+        } else {
+            let (host, port) = text.rsplit_once(':').ok_or(AddressError::NoPort)?;
             check_host(host)?;
-        }
+            (host, port)
+        };
+
+        // `parse` alone would also accept a leading `+`.
         let is_number = port.bytes().all(|byte| byte.is_ascii_digit());
         match port.parse() {
             Ok(port) if port > 0 && is_number => Ok(Self { host, port }),
@@ -71,28 +74,28 @@ impl<'a> Address<'a> {
         }
     }
 
-    /// Whether it stands for one machine, not for all addresses of the local one.
+    /// Returns whether the host identifies one machine, as opposed to a wildcard such as `0.0.0.0`.
     pub fn is_specific(&self) -> bool {
         !self.ip().is_some_and(|ip| ip.is_unspecified())
     }
 
-    /// Whether other machines can use it as it is: it stands for one machine, and names none of its
-    /// interfaces.
+    /// Returns whether other machines can use this address unchanged: it is not a wildcard, and
+    /// does not include an interface.
     pub fn is_for_others(&self) -> bool {
         self.is_specific() && self.interface().is_none()
     }
 
-    /// The IP address, unless the host is a name.
+    /// Returns the IP address, or `None` if the host is a name.
     pub fn ip(&self) -> Option<IpAddr> {
         self.host.split('%').next()?.parse().ok()
     }
 
-    /// The interface, by name or number.
+    /// Returns the interface name or number after the `%`, if there is one.
     pub fn interface(&self) -> Option<&'a str> {
         self.host.split_once('%').map(|(_, interface)| interface)
     }
 
-    /// The same address for other machines.
+    /// Formats the address without its interface, so that other machines can use it.
     pub fn for_others(&self) -> String {
         let host = self.host.split('%').next().unwrap_or_default();
         let port = self.port;
@@ -100,19 +103,22 @@ impl<'a> Address<'a> {
     }
 }
 
-/// `text` with `port` if it is only a host; otherwise `text` as it is.
+/// Appends `port` to `text` if `text` is a host without a port. Otherwise returns `text` unchanged.
 pub fn with_default_port(text: &str, port: u16) -> String {
-    let complete = [format!("{text}:{port}"), format!("[{text}]:{port}")];
-    complete.into_iter().find(|it| Address::parse(it).is_ok()).unwrap_or_else(|| text.to_owned())
+    // The second candidate is for an IPv6 address, which needs brackets before its port.
+    let candidates = [format!("{text}:{port}"), format!("[{text}]:{port}")];
+    let valid = candidates.into_iter().find(|it| Address::parse(it).is_ok());
+    valid.unwrap_or_else(|| text.to_owned())
 }
 
-/// Checks an IPv6 address without brackets, perhaps with an interface.
+/// Validates an IPv6 address that has no brackets, and may be followed by `%` and an interface.
 fn check_ipv6(host: &str) -> Result<(), AddressError> {
     let (ip, interface) = match host.split_once('%') {
         Some((ip, interface)) => (ip, Some(interface)),
         None => (host, None),
     };
     let ip: Ipv6Addr = ip.parse().map_err(|_| AddressError::BadHost)?;
+
     match interface {
         None => Ok(()),
         Some(_) if !ip.is_unicast_link_local() => Err(AddressError::NotLinkLocal),
@@ -121,13 +127,15 @@ fn check_ipv6(host: &str) -> Result<(), AddressError> {
     }
 }
 
-/// Whether it can name an interface. The kernel allows more characters, but nobody uses them.
+/// Returns whether `name` is a valid interface name. The kernel allows more characters than this,
+/// but they are not used in practice.
 fn is_interface(name: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
     (1..=INTERFACE_MAX).contains(&name.len()) && name.bytes().all(allowed)
 }
 
-/// Checks a host without brackets: an IPv4 address if it looks like one, otherwise a name.
+/// Validates a host that is not in brackets. A host that consists only of digits and dots must be
+/// an IPv4 address. Any other host must be a DNS name.
 fn check_host(host: &str) -> Result<(), AddressError> {
     if host.parse::<Ipv6Addr>().is_ok() {
         return Err(AddressError::NoBrackets);
@@ -135,11 +143,14 @@ fn check_host(host: &str) -> Result<(), AddressError> {
     if host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
         return host.parse::<Ipv4Addr>().map(|_| ()).map_err(|_| AddressError::BadHost);
     }
+
+    // DNS limits a label to 63 bytes, and a whole name to 253.
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     let is_label = |label: &str| {
         let hyphens_inside = !label.starts_with('-') && !label.ends_with('-');
         (1..=63).contains(&label.len()) && hyphens_inside && label.bytes().all(allowed)
     };
+
     let is_name =
         host.len() <= 253 && host.strip_suffix('.').unwrap_or(host).split('.').all(is_label);
     if is_name { Ok(()) } else { Err(AddressError::BadHost) }

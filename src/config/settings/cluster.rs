@@ -1,4 +1,25 @@
-//! Parser for cluster.yaml, the document that all nodes share.
+//! Parser for cluster.yaml, the configuration that all nodes share.
+//!
+//! There are two ways to parse the file. Text that a user wrote is parsed strictly, so unknown keys
+//! are errors. Text that the cluster has committed is parsed leniently, because it may come from a
+//! later release.
+//!
+//! Before a user's text is stored, its values are rewritten in their canonical spelling, such as
+//! `lan` for `LAN`. The code calls this the "usual" spelling.
+//!
+//! | function | mode | result |
+//! |---|---|---|
+//! | `ClusterDocument::parse` | strict | all sections |
+//! | `ClusterDocument::committed` | lenient | all sections |
+//! | `parse` | strict | the protocol's `ClusterConfig` |
+//! | `parse_agreed`, `parse_config` | lenient | the protocol's `ClusterConfig` |
+//! | `usual_spelling` | strict | the text to store |
+//! | `document` | strict, then lenient | the `Document` to replicate |
+//!
+//! All of them go through `read`. This file has the declarations of the keys first, then these
+//! functions, and then the parsers of single values. The module `members` validates `nodes`.
+
+mod members;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,12 +27,12 @@ use std::time::Duration;
 
 use quorate_protocol::durable::{ATTACHMENT_MARK, Document};
 use quorate_protocol::membership::{
-    ClusterConfig, Election, Failback, Member, MemberRole, Membership, MembershipError,
-    OpaqueDocument, Override, Policy, VOTERS_MAX,
+    ClusterConfig, Election, Failback, MemberRole, OpaqueDocument, Override, Policy,
 };
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::{ClusterId, Hash, NodeId, Pin, Position, StorageId, Term};
 
+use self::members::membership;
 use super::decode::unix_line_ends;
 use super::error::ConfigError;
 use super::extension::{self, SectionContext, Sections};
@@ -22,20 +43,23 @@ use super::keys::{
 use super::masks::refuse_masks;
 use super::names::{of_policy, of_role};
 use super::operators::{self, Operator};
-use super::pending_members::{self, Invite, PendingMember, PendingMembers};
-use super::reader::{Field, Requirement, Source, Strictness, Table};
+use super::pending_members::{self, Invite, PendingMembers};
+use super::reader::{Field, Requirement, Source, Strictness};
 use super::suggest::is_same;
 use super::zones::NamedZones;
 use super::{names, overrides, service, spelling, timing, yaml, yaml_edit};
 
 pub use super::template::{node_line, template};
 
-/// JSON parsers represent integers up to twice this maximum exactly.
+/// The type of the `term` key, which holds the number of an election round. JSON parsers lose
+/// precision above 2^53, so terms must stay below that. The key's limit is only 2^52, which leaves
+/// room for later elections to increase the term.
 const TERM: Type<u64> = whole(0, 1 << 52);
 
-/// Priority of a node whose entry has none.
+/// The priority of a node that has no `priority` key.
 pub const PRIORITY_DEFAULT: u32 = 100;
-/// How long a better node must be up under `lowest-id` before it gets mastership back.
+/// The default of `failback` under the `lowest-id` policy: how long a preferred node must be up
+/// before it gets mastership back.
 const FAILBACK_DEFAULT: Duration = Duration::from_secs(120);
 
 const NAME_RULE: &str = "a name has 1 to 64 characters of A-Z a-z 0-9 . _ -";
@@ -45,14 +69,15 @@ const KEY_HINT: &str = "`quorate init` on that machine prints the whole line, wi
 
 const FILE_NAME: &str = "cluster.yaml";
 
-/// cluster.yaml with the keys of this build.
+/// Returns the declaration of cluster.yaml, with the keys that this build (full or small) supports.
 pub fn file() -> &'static File {
     extension::installed().map_or(&SMALL_FILE, |extension| extension.cluster_file)
 }
 
-/// The top-level keys that every build reads.
+/// The groups of top-level keys that both the full and the small build read.
 pub const CORE_KEYS: [&[Key]; 3] = [TopKeys::KEYS, &[NODES], AccessKeys::KEYS];
 
+/// The declaration of cluster.yaml in the small build, which has no monitoring or web interface.
 pub static SMALL_FILE: File = File {
     name: FILE_NAME,
     about: "The cluster configuration, which all nodes share. `quorate init --cluster NAME` \
@@ -77,6 +102,7 @@ pub(super) const FINGERPRINT: Type<Pin> = text("SHA256: and 64 digits of 0-9 a-f
 pub(super) const ROLE: Type<MemberRole> =
     choice![of_role; MemberRole::Voter, MemberRole::Witness, MemberRole::Observer];
 const DIGITS: &str = "32 digits of 0-9 a-f";
+/// The type of a key that accepts any single value and has no effect.
 const IGNORED: Type<()> = Type::new(ValueType::Scalar, |field| field.scalar());
 
 keys! {
@@ -88,7 +114,7 @@ keys! {
         /// Starts at 1, and increases with each forced recovery by `quorate recover`.
         generation: u64 = whole(1, u64::MAX).or("1"),
         /// A note from `quorate recover`; remove it once all operators have read it.
-        forced: Option<Option<String>> = TEXT.parsed_by(note),
+        forced: Option<Option<String>> = TEXT.parsed_by(forced_note),
         /// A term that was used elsewhere, for example by a recovery: later masters get a higher
         /// term.
         term: u64 = TERM.format("an integer").parsed_by(known_term).or_empty(),
@@ -191,65 +217,77 @@ keys! {
     }
 }
 
+/// The type of an address that other nodes connect to. Wildcard addresses are rejected.
 pub(super) const PEER_ADDRESS: Type<String> =
     text("an address other than 0.0.0.0 and [::]", |field| {
         field.specific_address().and_then(|_| TEXT.parse(field))
     });
 
-/// All sections of a cluster.yaml.
+/// A parsed cluster.yaml with all its sections.
 #[derive(Debug)]
 pub struct ClusterDocument {
-    /// What the protocol depends on.
+    /// The settings that the election and replication protocol depends on.
     pub config: ClusterConfig,
+    /// The open invitations, and the observers that wait for promotion.
     pub pending: PendingMembers,
     pub operators: Vec<Operator>,
-    /// Monitoring and the web interface.
+    /// The sections that configure monitoring and the web interface.
     pub sections: Box<dyn Sections>,
-    /// The note that a forced recovery left, until it is removed. It warns that edits may be missing.
+    /// The note that `quorate recover` leaves after a forced recovery, to warn that edits may have
+    /// been lost. The note stays until an operator removes it.
     pub forced: Option<String>,
     pub stopped_services: BTreeSet<String>,
-    /// Its newest key or value, unless all releases understand it.
+    /// The key or value in this file that needs the newest release of quorate. `None` if every
+    /// release understands the whole file.
     pub requirement: Option<Requirement>,
+    /// The time zones that the file refers to.
     pub zones: NamedZones,
 }
 
 impl ClusterDocument {
-    /// Parses a text that a person may have written. `file` is its name in error messages.
+    /// Parses a cluster.yaml that a user may have written, so unknown keys are errors. `file` is
+    /// the file name for error messages.
     pub fn parse(text: &str, file: &str) -> Result<Self, ConfigError> {
         read(text, file, Strictness::Strict).map(|(document, _)| document)
     }
 
-    /// Parses a document that the cluster committed. What only a later release knows is ignored,
-    /// and `config.is_understood` is then false: this node stores such a document and votes for it,
-    /// but does not become master with it (R44).
+    /// Parses a cluster.yaml that the cluster has committed.
+    ///
+    /// Keys and values from a later release are ignored, and `config.is_understood` is then false.
+    /// In that case this node still stores the file and votes, but does not become master (R44).
     pub fn committed(text: &str) -> Result<Self, ConfigError> {
         read(text, FILE_NAME, Strictness::Lenient).map(|(document, _)| document)
     }
 
-    /// What the body of `document` was parsed into when this process got it.
+    /// Returns the parsed form of `document` without parsing its body again. The result was cached
+    /// when this process created or received the document.
     pub fn of(document: &Document) -> &Self {
-        let whole = document.config.whole.0.as_ref().and_then(|whole| whole.downcast_ref());
-        whole.expect("only the base of a patch lacks its sections")
+        let OpaqueDocument(cached) = &document.config.whole;
+        let parsed = cached.as_ref().and_then(|it| it.downcast_ref());
+        parsed.expect("only the base of a patch lacks its sections")
     }
 
-    /// The protocol's part, which carries all the rest for [`Self::of`].
+    /// Converts `self` into the `ClusterConfig` that the protocol uses. The result holds on to
+    /// `self`, so that [`Self::of`] can retrieve the other sections later.
     fn into_config(self) -> ClusterConfig {
         let config = self.config.clone();
         ClusterConfig { whole: OpaqueDocument(Some(Arc::new(self))), ..config }
     }
 }
 
-/// The `config` of [`ClusterDocument::parse`].
+/// Parses a user's text with [`ClusterDocument::parse`], and returns the protocol's configuration.
 pub fn parse(text: &str, file: &str) -> Result<ClusterConfig, ConfigError> {
     ClusterDocument::parse(text, file).map(ClusterDocument::into_config)
 }
 
-/// The `config` of [`ClusterDocument::committed`].
+/// Parses a committed cluster.yaml like [`ClusterDocument::committed`], ignoring unknown keys, and
+/// returns the protocol's configuration.
 pub fn parse_agreed(text: &str, file: &str) -> Result<ClusterConfig, ConfigError> {
     read(text, file, Strictness::Lenient).map(|(document, _)| document.into_config())
 }
 
-/// The document, and its source with what earlier releases reject as it is written.
+/// Parses a cluster.yaml. The returned `Source` lists the values that must be rewritten because
+/// earlier releases would reject their spelling.
 fn read<'a>(
     text: &'a str,
     file: &'a str,
@@ -257,16 +295,22 @@ fn read<'a>(
 ) -> Result<(ClusterDocument, Source<'a>), ConfigError> {
     let source = Source::read(text, file, strictness)?.respelled(spelling::of_document);
     let table = source.table(self::file().top)?;
+
     let top = TopKeys::read(&table)?;
     let (members, newcomers) = membership(&table, top.election.require_freshest)?;
     let AccessKeys { invites, operators } = AccessKeys::read(&table)?;
+
     let context =
         SectionContext { cluster: top.cluster.as_str(), members: &members, bytes: text.len() };
     let sections = extension::read_sections(&table, &context)?;
+
+    // If the file enables monitoring or the web interface, only a node with the full build may
+    // become master.
     let is_supported = extension::is_full() || !sections.needs_full_build();
+
     let ElectionKeys { policy, failback, auto_failover, max_lag, max_lag_on_failover, .. } =
         top.election;
-    let failback = failback.unwrap_or(failback_of(policy));
+    let failback = failback.unwrap_or(default_failback(policy));
     let config = ClusterConfig {
         name: top.cluster.as_str().into(),
         cluster: top.id,
@@ -286,6 +330,7 @@ fn read<'a>(
         is_understood: is_supported && source.is_understood(),
         whole: OpaqueDocument(None),
     };
+
     let pending = PendingMembers { invites, newcomers };
     let forced = top.forced.flatten();
     let document = ClusterDocument {
@@ -301,48 +346,68 @@ fn read<'a>(
     Ok((document, source))
 }
 
-/// The valid `text` with the usual [`spelling`] of its checks, contacts and windows.
+/// Validates `text`, and returns it with its checks, contacts and maintenance windows rewritten in
+/// their canonical [`spelling`].
 pub(super) fn with_usual_entries(text: &str, file: &str) -> Result<String, ConfigError> {
-    read(text, file, Strictness::Strict)?.1.usual_text().unwrap_or_else(|| Ok(text.to_owned()))
+    let (_, source) = read(text, file, Strictness::Strict)?;
+    source.usual_text().unwrap_or_else(|| Ok(text.to_owned()))
 }
 
-/// `text` as all releases read it: with the line ends of Unix, and with each value in its usual
-/// spelling. So the hash of a document does not depend on the host that a person typed it on, and
-/// members of an earlier release understand it. Everything else stays as it is.
+/// Returns `text` with Unix line endings and with every value in its canonical spelling. The rest
+/// of the text is unchanged.
+///
+/// With Unix line endings, the hash of cluster.yaml does not depend on the system on which it was
+/// edited. The canonical spellings let nodes with an earlier release understand the file.
 pub fn usual_spelling(text: &str, file: &str) -> Result<String, ConfigError> {
-    spelled(text, file).map(|(text, _)| text)
+    parse_and_normalize(text, file).map(|(text, _)| text)
 }
 
-fn spelled(text: &str, file: &str) -> Result<(String, ClusterDocument), ConfigError> {
-    let text = yaml::restore_on(unix_line_ends(text.to_owned()));
-    // A text that an earlier release has shown contains the attachment of that time (R78).
+/// Parses `text` strictly. Returns the text in its canonical spelling, and the parsed file.
+fn parse_and_normalize(text: &str, file: &str) -> Result<(String, ClusterDocument), ConfigError> {
+    // Undo two changes that other tools may have made. Restore Unix line endings, and restore the
+    // key `on`, which a YAML 1.1 tool rewrites as `true`.
+    let text = yaml::restore_on_key(unix_line_ends(text.to_owned()));
+
+    // The cluster replicates some internal data in a YAML comment that starts with
+    // `ATTACHMENT_MARK` (R78). Earlier releases print that line with the rest of the file, so the
+    // user may have copied it into `text`. Remove it.
     let is_text = |line: &&str| !line.starts_with(ATTACHMENT_MARK);
     let text: String = text.split_inclusive('\n').filter(is_text).collect();
+
     let (parsed, source) = read(&text, file, Strictness::Strict)?;
     refuse_masks(&text, file)?;
-    let (text, unusual) = match source.usual_text().transpose()? {
+
+    // The text is normalized in two steps. This first step rewrites the monitoring sections in
+    // their canonical form. It also collects `respellings` for the second step: the remaining
+    // values whose spelling earlier releases reject, such as `LAN` for `lan`.
+    let (text, respellings) = match source.usual_text().transpose()? {
         Some(usual) => {
-            let unusual = read(&usual, file, Strictness::Strict)?.1.into_respellings();
-            (usual, unusual)
+            let (_, usual_source) = read(&usual, file, Strictness::Strict)?;
+            let respellings = usual_source.into_respellings();
+            (usual, respellings)
         }
         None => (text.clone(), source.into_respellings()),
     };
-    let Some(first) = unusual.first() else { return Ok((text, parsed)) };
-    let usual = yaml_edit::respell(&text, &unusual).filter(|usual| {
-        // Earlier releases read a text in which no value needs another spelling.
-        let again = read(usual, file, Strictness::Strict);
-        again.is_ok_and(|(same, rest)| {
-            same.config == parsed.config && rest.into_respellings().is_empty()
-        })
-    });
-    match usual {
-        Some(usual) => Ok((usual, parsed)),
-        None => Err(first.problem(&text, file)),
+    let Some(first) = respellings.first() else { return Ok((text, parsed)) };
+
+    // Rewrite the values in `respellings` in their canonical spelling. If the rewrite fails, return
+    // an error that asks the user to correct the first value.
+    match yaml_edit::respell(&text, &respellings) {
+        Some(usual) if is_correctly_respelled(&usual, file, &parsed) => Ok((usual, parsed)),
+        Some(_) | None => Err(first.problem(&text, file)),
     }
 }
 
-/// Parses a cluster.yaml, which a person may have written, as the document at `position`. Its body
-/// is the text in its [`usual_spelling`].
+/// Checks the result of rewriting the spelling of values. Returns true if the rewritten `text`
+/// still has the same configuration as `original`, and no value is left to rewrite.
+fn is_correctly_respelled(text: &str, file: &str, original: &ClusterDocument) -> bool {
+    let Ok((document, source)) = read(text, file, Strictness::Strict) else { return false };
+    document.config == original.config && source.into_respellings().is_empty()
+}
+
+/// Parses a user's cluster.yaml, and builds the `Document` that the cluster replicates. The
+/// document gets the given `position` and `revision`. Its body is `text`, normalized by
+/// [`usual_spelling`].
 pub fn document(
     text: &str,
     file: &str,
@@ -352,38 +417,50 @@ pub fn document(
     document_and_zones(text, file, position, revision).map(|(document, _)| document)
 }
 
-/// The same, and the time zones that it names.
+/// Builds a `Document` as the function `document` does, and also returns the time zones that the
+/// text refers to.
 pub fn document_and_zones(
     text: &str,
     file: &str,
     position: Position,
     revision: u64,
 ) -> Result<(Document, NamedZones), ConfigError> {
-    let (text, ClusterDocument { zones, .. }) = spelled(text, file)?;
-    // The stored text is read as every other node reads it, not as it was typed.
+    let (text, ClusterDocument { zones, .. }) = parse_and_normalize(text, file)?;
+
+    // Other nodes will parse the normalized text leniently. Parse it the same way here, so that all
+    // nodes get the same result.
     let config = parse_agreed(&text, file)?;
+
     let hash = hash(&text);
     let body = text.into();
     let config = Arc::new(config);
     Ok((Document { position, revision, hash, body, config, byline: None, attachment: None }, zones))
 }
 
-fn note(field: &Field<'_>) -> Result<Option<String>, ConfigError> {
-    field.scalar().map(|()| field.as_text().map(str::to_owned))
+/// Parses a cluster.yaml that was read from the state file or received from a peer.
+pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {
+    parse_agreed(body, "cluster.yaml").map_err(|problem| problem.to_string())
 }
 
-fn known_term(field: &Field<'_>) -> Result<u64, ConfigError> {
-    // Earlier releases accepted anything here.
-    TERM.parse(field).or_else(|error| if field.is_committed() { Ok(0) } else { Err(error) })
-}
-
-/// SHA-256 of a document's body.
+/// Returns the SHA-256 hash of `body`, which is usually the text of cluster.yaml.
 pub fn hash(body: &str) -> Hash {
     let digest = ring::digest::digest(&ring::digest::SHA256, body.as_bytes());
     Hash(digest.as_ref().try_into().expect("a SHA-256 has 32 bytes"))
 }
 
-/// The name of a cluster or node.
+/// Parses the key `forced`, which holds the note that `quorate recover` leaves in cluster.yaml.
+/// Returns `None` if the value is a number, a boolean or null. A list or a mapping is an error.
+fn forced_note(field: &Field<'_>) -> Result<Option<String>, ConfigError> {
+    field.scalar().map(|()| field.as_text().map(str::to_owned))
+}
+
+fn known_term(field: &Field<'_>) -> Result<u64, ConfigError> {
+    // Earlier releases did not validate `term`, so a committed file may contain an invalid value.
+    // Treat that value as 0. In a user's new text, it is an error.
+    TERM.parse(field).or_else(|error| if field.is_committed() { Ok(0) } else { Err(error) })
+}
+
+/// Parses the name of a cluster or a node.
 pub(super) fn named(field: &Field<'_>) -> Result<NodeId, ConfigError> {
     let text = field.text()?;
     NodeId::new(text).ok_or_else(|| {
@@ -396,6 +473,8 @@ fn cluster_id(field: &Field<'_>) -> Result<ClusterId, ConfigError> {
     id.ok_or_else(|| field.problem(format!("`id` must be {DIGITS}")).hint(ID_HINT))
 }
 
+/// Parses `policy`. In a committed file, an unknown policy from a later release counts as
+/// `lowest-id`.
 fn policy(field: &Field<'_>) -> Result<Policy, ConfigError> {
     let is_known = field.as_text().is_some_and(|word| names::policy(word).is_some());
     if !is_known && field.ignores_unknown() {
@@ -404,17 +483,18 @@ fn policy(field: &Field<'_>) -> Result<Policy, ConfigError> {
     POLICY.parse(field)
 }
 
-/// Failback of a document that does not set it.
-fn failback_of(policy: Policy) -> Failback {
+/// Returns the default of `failback` under `policy`.
+fn default_failback(policy: Policy) -> Failback {
     match policy {
         Policy::LowestId => Failback::After(FAILBACK_DEFAULT),
         Policy::Priority | Policy::Seniority | Policy::Freshest | Policy::Sticky => Failback::Never,
     }
 }
 
-/// Value of `failback` if the master stays.
+/// The value of `failback` that disables failback.
 const NEVER: &str = "never";
 
+/// Parses `failback`, which is a duration, `0` without a unit, or `never`.
 fn failback(field: &Field<'_>) -> Result<Failback, ConfigError> {
     match field.as_text() {
         Some(word) if is_same(word, NEVER) => field.word(&[NEVER]).map(|_| Failback::Never),
@@ -431,88 +511,6 @@ fn failback(field: &Field<'_>) -> Result<Failback, ConfigError> {
     }
 }
 
-fn membership(
-    table: &Table<'_>,
-    needs_freshest: bool,
-) -> Result<(Membership, Vec<PendingMember>), ConfigError> {
-    let nodes = table.required(&NODES)?;
-    let items = nodes.items().map_err(|problem| {
-        problem.hint("below `nodes:`, write one line `  - {id: ..., address: ...}` for each node")
-    })?;
-    let lines = items.iter().map(|item| item.table(&MEMBER)).collect::<Result<Vec<_>, _>>()?;
-    let mut members = Vec::new();
-    let mut newcomers = Vec::new();
-    for line in &lines {
-        let keys = MemberKeys::read(line)?;
-        newcomers.extend(keys.newcomer(line)?);
-        members.push(keys.member(needs_freshest));
-    }
-    refuse_shared_addresses(&lines, &members)?;
-    let membership = Membership::new(members.clone()).map_err(|error| match error {
-        MembershipError::SameName(index) => {
-            repeated(&lines, &members, index, "id", |a, b| a.id == b.id)
-                .hint("ids must be unique: rename or remove one")
-        }
-        MembershipError::SameKey(index) => repeated_key(&lines, &members, index)
-            .hint("keys must be unique: was a machine cloned, or a line copied?"),
-        MembershipError::SameStorage(index) => {
-            repeated(&lines, &members, index, "storage", |a, b| a.storage == b.storage)
-                .hint("storage ids must be unique: was a machine cloned, or a line copied?")
-        }
-        MembershipError::NobodyMayLead if needs_freshest => nodes
-            .problem("no voter here has complete data (`require_freshest: true`)")
-            .hint("add `in_sync: true` to the line of each node whose data is complete"),
-        MembershipError::NobodyMayLead => nodes
-            .problem("no node here can be master")
-            .hint("list at least one voter; three tolerate the failure of one"),
-        MembershipError::TooManyVoters => {
-            let votes = members.iter().filter(|member| member.votes()).count();
-            let tenth = members.iter().enumerate().filter(|(_, m)| m.votes()).nth(VOTERS_MAX);
-            let message = format!("{votes} nodes vote, but at most {VOTERS_MAX} may");
-            tenth
-                .map_or_else(
-                    || nodes.problem(&*message),
-                    |(index, _)| items[index].problem(&*message),
-                )
-                .hint("remove some: five voters already tolerate the failure of any two")
-        }
-    })?;
-    Ok((membership, newcomers))
-}
-
-impl MemberKeys {
-    fn member(self, needs_freshest: bool) -> Member {
-        Member {
-            id: self.id,
-            address: self.address.into(),
-            role: self.role,
-            priority: self.priority,
-            pin: self.key,
-            next_pin: self.next_key,
-            storage: self.storage,
-            is_in_sync: self.in_sync || !needs_freshest,
-            standby: self.standby,
-        }
-    }
-
-    /// The promotion that the entry asks for, if it does.
-    fn newcomer(&self, line: &Table<'_>) -> Result<Option<PendingMember>, ConfigError> {
-        match self.becomes {
-            None if self.approval => {
-                Err(line.problem_with("approval", "`approval` is valid only with `becomes`"))
-            }
-            Some(_) if self.role != MemberRole::Observer => Err(line
-                .problem_with("becomes", "only an observer can have `becomes`")
-                .hint("remove `becomes`, or write `role: observer`")),
-            becomes => Ok(becomes.map(|becomes| PendingMember {
-                id: self.id.clone(),
-                becomes,
-                is_approved: !self.approval,
-            })),
-        }
-    }
-}
-
 fn pin(field: &Field<'_>) -> Result<Pin, ConfigError> {
     let pin = field.text()?.strip_prefix("SHA256:").and_then(Pin::from_hex);
     let rule = || format!("{} must be `SHA256:` and 64 digits of 0-9 a-f", field.name());
@@ -522,44 +520,4 @@ fn pin(field: &Field<'_>) -> Result<Pin, ConfigError> {
 fn storage(field: &Field<'_>) -> Result<StorageId, ConfigError> {
     let storage = StorageId::from_hex(field.hex()?);
     storage.ok_or_else(|| field.problem(format!("`storage` must be {DIGITS}")).hint(KEY_HINT))
-}
-
-/// Two nodes at the same address could not both be reached (H67).
-fn refuse_shared_addresses(lines: &[Table<'_>], members: &[Member]) -> Result<(), ConfigError> {
-    let same = |a: &Member, b: &Member| a.address.eq_ignore_ascii_case(&b.address);
-    let is_later = |index: &usize| members[..*index].iter().any(|m| same(m, &members[*index]));
-    (0..members.len()).find(is_later).map_or(Ok(()), |index| {
-        Err(repeated(lines, members, index, "address", same).hint("addresses must be unique"))
-    })
-}
-
-/// The error for the member at `index` that has a key of an earlier one, or the same key twice.
-fn repeated_key(lines: &[Table<'_>], members: &[Member], index: usize) -> ConfigError {
-    let is_next = |pin: Pin| members[index].next_pin == Some(pin);
-    if is_next(members[index].pin) {
-        return lines[index].problem(format!("node {} has the same key twice", index + 1));
-    }
-    let is_of_next = members[..index].iter().any(|earlier| earlier.pins().any(is_next));
-    let key = if is_of_next { "next_key" } else { "key" };
-    repeated(lines, members, index, key, |a, b| a.pins().any(|pin| b.pins().any(|p| p == pin)))
-}
-
-/// The error for the member at `index` that has the same `key` as an earlier one.
-fn repeated(
-    lines: &[Table<'_>],
-    members: &[Member],
-    index: usize,
-    key: &str,
-    same: impl Fn(&Member, &Member) -> bool,
-) -> ConfigError {
-    let earlier = members[..index].iter().position(|member| same(member, &members[index]));
-    let whose = earlier.map_or_else(String::new, |first| {
-        format!(" as node {} (`{}`)", first + 1, members[first].id)
-    });
-    lines[index].problem_with(key, format!("node {} has the same `{key}`{whose}", index + 1))
-}
-
-/// Parses the documents of the state file and of peers.
-pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {
-    parse_agreed(body, "cluster.yaml").map_err(|problem| problem.to_string())
 }

@@ -1,21 +1,25 @@
-//! Commands in node.yaml: a list of words that is run without a shell. Whether the program exists
-//! is checked each time before it is started.
+//! Parser for the commands in node.yaml.
+//!
+//! A command is a list of arguments, and is run without a shell. The parser does not check that the
+//! program exists. That check is made each time the program is started.
 
 use super::error::ConfigError;
 use super::reader::Field;
 
-/// Most words in a command.
+/// The maximum number of words in a command, including the program.
 const WORDS_MAX: usize = 64;
-/// Most bytes in a command.
+/// The maximum total length of the words in a command, in bytes.
 const BYTES_MAX: usize = 8192;
 
-/// The words of a command. The first one is the absolute path of the program.
+/// Parses a command into its words. The first word must be the absolute path of the program.
 pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
+    // Reject a command that is written as one string. The hint shows how to write it as a list.
     if let Some(line) = field.as_text() {
         let words: Vec<_> = field.quotable(line).split_whitespace().map(quoted).collect();
         let list = format!("write it as a list of arguments: [{}]", words.join(", "));
         return Err(field.expected("a list").hint(list));
     }
+
     let items = field.items()?;
     let Some(program) = items.first() else {
         let message = format!("{} names no program", field.name());
@@ -24,18 +28,21 @@ pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
         return Err(field.problem(message).hint(hint));
     };
     program.absolute_path()?;
+
     if items.len() > WORDS_MAX {
         return Err(field.problem(format!("{} has more than {WORDS_MAX} arguments", field.name())));
     }
+
     let words: Vec<String> =
         items.iter().map(|item| item.text().map(str::to_owned)).collect::<Result<_, _>>()?;
-    if let Some(item) = items.iter().zip(&words).find(|(_, word)| word.contains('\0')) {
-        return Err(item.0.problem(format!("{} contains a zero byte", item.0.name())));
+    if let Some((item, _)) = items.iter().zip(&words).find(|(_, word)| word.contains('\0')) {
+        return Err(item.problem(format!("{} contains a zero byte", item.name())));
     }
     if words.iter().map(String::len).sum::<usize>() > BYTES_MAX {
         let message = format!("{} is longer than {BYTES_MAX} bytes", field.name());
         return Err(field.problem(message).hint("move it to a script, and name the script here"));
     }
+
     Ok(words)
 }
 
@@ -45,14 +52,16 @@ pub(super) fn render(words: &[String]) -> String {
     format!("[{}]", words.join(", "))
 }
 
-/// Quotes any text for YAML, of which JSON is a subset. Invisible characters are escaped.
+/// Quotes `text` as a JSON string, which is also valid YAML. Invisible characters are escaped.
 pub(super) fn quoted(text: &str) -> String {
     let json = serde_json::to_string(text).expect("a text is always JSON");
+
     let mut quoted = String::with_capacity(json.len());
     for c in json.chars() {
-        let is_seen = c.is_ascii_graphic() || c == ' ' || c.is_alphanumeric();
+        let is_visible = c.is_ascii_graphic() || c == ' ' || c.is_alphanumeric();
+        // The escape `\u` has room for only 16 bits, so higher characters are left as they are.
         match u16::try_from(u32::from(c)) {
-            Ok(code) if !is_seen => quoted.push_str(&format!("\\u{code:04x}")),
+            Ok(code) if !is_visible => quoted.push_str(&format!("\\u{code:04x}")),
             Ok(_) | Err(_) => quoted.push(c),
         }
     }

@@ -1,4 +1,5 @@
-//! `checks` of node.yaml: which programs cluster.yaml may run on this node, and as which user.
+//! The `checks` section of node.yaml, which limits the programs that cluster.yaml may run on this
+//! node, and sets the user they run as.
 
 use super::command::{quoted, render};
 use super::error::ConfigError;
@@ -29,8 +30,11 @@ fn read(field: &Field<'_>) -> Result<CommandPolicy, ConfigError> {
     CommandPolicy::read(&field.table(&MAPPING)?)
 }
 
+/// Parses one absolute path or a list of them.
 fn paths(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
-    field.one_or_more().iter().try_for_each(|item| item.absolute_path().map(drop))?;
+    for item in field.one_or_more().iter() {
+        item.absolute_path()?;
+    }
     field.texts()
 }
 
@@ -41,11 +45,14 @@ impl Default for CommandPolicy {
 }
 
 impl CommandPolicy {
-    /// Its line in node.yaml, unless it is the default.
+    /// Renders the `checks` line of node.yaml. Returns `None` if the policy is the default.
     pub(super) fn render(&self) -> Option<String> {
+        if *self == Self::default() {
+            return None;
+        }
+
         let commands = render(&self.commands);
         let user = quoted(&self.user);
-        (*self != Self::default())
-            .then(|| format!("checks: {{commands: {commands}, user: {user}}}"))
+        Some(format!("checks: {{commands: {commands}, user: {user}}}"))
     }
 }

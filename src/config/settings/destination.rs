@@ -1,9 +1,15 @@
-//! Keeps an edit from sending a stored secret to another host.
+//! Checks that prevent an edit from sending a stored secret to another host.
 //!
-//! A secret is meant for the hosts of its entry, and for a proxy that can read the requests. An edit
-//! may add a host only if it names the secret. Three kinds of edit keep a secret without naming it:
-//! `set` keeps the keys that it is not given, a text keeps what its masks stand for, and a merge
-//! keeps what either side has.
+//! A secret is meant for the hosts that its check or contact connects to, and for a proxy that can
+//! read those requests. An edit may send it to another host only if the user also enters the secret
+//! in that edit.
+//!
+//! Three kinds of edit can carry a secret over without the user entering it, and each has its own
+//! check:
+//!
+//! - A `set` command keeps all keys that it does not mention (`refuse_moved_secrets`).
+//! - An edited text keeps the secrets that its `REDACTED-…` masks stand for (`refuse_moved_masks`).
+//! - A merge of two texts keeps the secrets of both sides (`refuse_merged_secrets`).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,30 +23,41 @@ use super::spans::{Spans, Step};
 use super::spelling::{self, Entries};
 use super::yaml::{self, YamlNode};
 
-/// The keys that say where an entry connects to, besides the URLs that are secret themselves.
+/// The keys whose value is the address that a check or contact connects to. Keys that hold a secret
+/// URL, such as that of a webhook, are destinations too. They are recognized by `is_secret_url`
+/// instead of this list.
 const DESTINATIONS: [&str; 6] = ["http", "url", "server", "tcp", "tls", "udp"];
 
-/// Headers that only describe a request. Output masks them, but they may go to a new host.
+/// HTTP headers that describe a request and carry no credentials. An edit may therefore send them
+/// to a new host without the user entering them again. Their values are still masked in output.
 const DESCRIPTIVE_HEADERS: &str = "accept-charset accept-encoding connection content-encoding \
     content-language dnt forwarded from if-modified-since if-none-match origin pragma prefer \
     priority range upgrade upgrade-insecure-requests via x-forwarded-for x-forwarded-host \
     x-forwarded-port x-forwarded-prefix x-forwarded-proto x-forwarded-scheme x-forwarded-ssl \
     x-real-ip x-requested-with";
 
-/// Fails if a secret has a new host `after` a change of a `mapping`, and is not `given` anew. Each of
-/// those is a dotted key, and covers the keys below it.
+/// Fails if the edit from `before` to `after` would send a stored secret to a new host.
+///
+/// `given` lists the dotted keys that the user has set in this edit. Secrets in these keys, or in
+/// keys nested in them, are exempt, because the user has just entered them.
 pub(super) fn refuse_moved_secrets(
     mapping: &Mapping,
     [before, after]: [&Entries; 2],
     given: &[String],
 ) -> Result<(), String> {
-    let [old, new] = [before, after].map(|it| sent_secrets(mapping, it, &Place::default()));
+    let old = sent_secrets(mapping, before, &Place::default());
+    let new = sent_secrets(mapping, after, &Place::default());
+
+    // The trailing dots ensure that `auth` matches `auth.user` but not `author`.
     let is_given = |key: &String| {
         let key = format!("{}.", key.to_ascii_lowercase());
         given.iter().any(|it| key.starts_with(&format!("{}.", it.to_ascii_lowercase())))
     };
+
     for secret in &new {
         let key = &secret.place.key;
+        // If the edit keeps a stored secret that the user has not entered again, that secret may be
+        // sent only to the hosts that received it before the edit.
         let stored = old.iter().find(|it| it.place.key == *key && it.value == secret.value);
         if let Some(stored) = stored
             && !is_given(key)
@@ -53,55 +70,83 @@ pub(super) fn refuse_moved_secrets(
             })?;
         }
     }
+
     Ok(())
 }
 
-/// Fails if a mask in `text` would take a secret of the cluster.yaml `known` to a new host.
+/// Fails if the edited `text` would send a stored secret to a new host. In `text`, secrets appear
+/// as `REDACTED-…` placeholders (masks). `known` is the stored cluster.yaml, which holds the real
+/// secrets.
 pub fn refuse_moved_masks(text: &str, known: &str, file: &str) -> Result<(), ConfigError> {
     if masks::masks_in(text).next().is_none() {
         return Ok(());
     }
+
     let known = masks::masked(known);
-    let stored = of_document(&known);
-    // A secret that no request contains, such as the hash of a password, is meant for no host.
-    let mut hosts: BTreeMap<_, &[String]> =
+    let stored = secrets_of_document(&known);
+
+    // For each mask (the placeholder of a stored secret), record the hosts to which the secret is
+    // sent at present. The list is empty for a secret that is never sent, such as a password hash.
+    let mut hosts_by_mask: BTreeMap<_, &[String]> =
         masks::masks_in(&known).map(|it| (it, &[][..])).collect();
     for secret in &stored {
-        hosts.extend(secret.masks().map(|mask| (mask, &secret.hosts[..])));
+        hosts_by_mask.extend(secret.masks().map(|mask| (mask, &secret.hosts[..])));
     }
-    for secret in of_document(text) {
-        // An unknown mask stands for the secret in its own place, if there is one.
-        let same_place = || stored.iter().find(|it| it.place.key == secret.place.key);
-        let meant = |mask| hosts.get(mask).copied().or_else(|| Some(&same_place()?.hosts[..]));
-        let checked =
-            secret.masks().filter_map(meant).try_for_each(|it| secret.refuse_other_hosts(it));
-        if let Err(why) = checked {
-            let problem = ConfigError::new(file, why).hint(
-                "remove its mask, or write the secret itself; a `set` command that changes the \
-                 host also accepts the mask",
-            );
-            let place = yaml::read(text, file).ok().and_then(|typed| {
-                let path = spelling::typed_path(&typed, &secret.place.path);
-                Spans::scan(text, &typed)?.location(&path)
-            });
-            return Err(place.into_iter().fold(problem, ConfigError::at));
+
+    for secret in secrets_of_document(text) {
+        let same_place = stored.iter().find(|it| it.place.key == secret.place.key);
+
+        for mask in secret.masks() {
+            let allowed_hosts: &[String] = match (hosts_by_mask.get(mask).copied(), same_place) {
+                (Some(hosts), _) => hosts,
+                // This mask (a `REDACTED-…` placeholder) is not in the stored file. It will then be
+                // replaced by the secret that is stored under the same key, so allow only the hosts
+                // that already receive that secret.
+                (None, Some(stored)) => &stored.hosts[..],
+                // This mask (a `REDACTED-…` placeholder) stands for no stored secret, and no secret
+                // is stored under this key either. Nothing will be substituted for it, so nothing
+                // can leak.
+                (None, None) => continue,
+            };
+
+            if let Err(why) = secret.refuse_other_hosts(allowed_hosts) {
+                return Err(moved_mask_error(why, &secret.place, text, file));
+            }
         }
     }
+
     Ok(())
 }
 
-/// Fails if the cluster.yaml `merged` sends a secret to a host to which neither of its `sides` does.
+/// Builds the error with the message `why` for the mask at `place` in `text`.
+fn moved_mask_error(why: String, place: &Place, text: &str, file: &str) -> ConfigError {
+    // `place` uses the canonical names of keys, but the user may have typed aliases.
+    let location = yaml::read(text, file).ok().and_then(|typed| {
+        let path = spelling::typed_path(&typed, &place.path);
+        Spans::scan(text, &typed)?.location(&path)
+    });
+
+    ConfigError::new(file, why).at(location).hint(
+        "remove its mask, or write the secret itself; a `set` command that changes the \
+         host also accepts the mask",
+    )
+}
+
+/// Fails if `merged` would send a secret to a new host. `merged` is the result of merging the two
+/// cluster.yaml texts in `sides`. A host is new if neither of those texts sends the secret there.
 pub fn refuse_merged_secrets(
     merged: &str,
     sides: [&str; 2],
     file: &str,
 ) -> Result<(), ConfigError> {
-    let stored: Vec<_> = sides.into_iter().flat_map(of_document).collect();
-    of_document(merged).iter().try_for_each(|secret| {
+    let stored: Vec<_> = sides.into_iter().flat_map(secrets_of_document).collect();
+
+    for secret in secrets_of_document(merged) {
         let same = stored.iter().filter(|it| it.value == secret.value);
-        let meant: Vec<_> = same.flat_map(|it| it.hosts.iter().cloned()).collect();
-        secret.refuse_other_hosts(&meant).map_err(|why| ConfigError::new(file, why))
-    })
+        let allowed_hosts: Vec<_> = same.flat_map(|it| it.hosts.iter().cloned()).collect();
+        secret.refuse_other_hosts(&allowed_hosts).map_err(|why| ConfigError::new(file, why))?;
+    }
+    Ok(())
 }
 
 /// A value that is or contains a secret, and the hosts that can read it.
@@ -116,21 +161,27 @@ impl SentSecret {
         masks::masks_in(if let YamlNode::Text(text) = &self.value { text } else { "" })
     }
 
-    fn refuse_other_hosts(&self, meant: &[String]) -> Result<(), String> {
-        let Some(host) = self.hosts.iter().find(|it| !meant.contains(it)) else { return Ok(()) };
+    /// Fails if this secret is sent to a host that is not in `allowed_hosts`.
+    fn refuse_other_hosts(&self, allowed_hosts: &[String]) -> Result<(), String> {
+        let Some(host) = self.hosts.iter().find(|it| !allowed_hosts.contains(it)) else {
+            return Ok(());
+        };
         Err(format!("`{}` has a secret that was not meant for {host}", self.place.key))
     }
 }
 
-/// Where a value is.
+/// The position of a value in a YAML file, as a dotted key and as a path.
 #[derive(Clone, Default)]
 struct Place {
-    /// The dotted key, with the name of an entry in place of its index.
+    /// The dotted key, such as `checks.web.url`. An item of a list is identified by its `name`, or
+    /// by its index if it has no name.
     key: String,
     path: Vec<Step>,
 }
 
 impl Place {
+    /// Returns the place of a value that is nested directly in this one. `step` is appended to
+    /// `path`, and `word` to the dotted `key`.
     fn below(&self, step: Step, word: &str) -> Self {
         let key = if self.key.is_empty() { word.into() } else { format!("{}.{word}", self.key) };
         Self { key, path: [&self.path[..], &[step]].concat() }
@@ -140,36 +191,48 @@ impl Place {
         self.below(Step::Key(name.to_owned()), name)
     }
 
-    /// The items of the list that is here, or the single `value` in its place.
+    /// Returns each item of the list `value` with its place. A value that is not a list counts as a
+    /// single item.
     fn items(self, value: &YamlNode) -> Vec<(Self, &YamlNode)> {
         let YamlNode::List(items) = value else { return vec![(self, value)] };
-        let place = |index: usize| {
-            let name = items[index].at(&[Step::Key("name".into())]).map(spelling::scalar);
-            self.below(Step::Item(index), &name.unwrap_or_else(|| index.to_string()))
-        };
-        (0..items.len()).map(place).zip(items).collect()
+
+        let mut placed = Vec::new();
+        for (index, item) in items.iter().enumerate() {
+            let name = item.at(&[Step::Key("name".into())]).map(spelling::scalar);
+            let word = name.unwrap_or_else(|| index.to_string());
+            placed.push((self.below(Step::Item(index), &word), item));
+        }
+        placed
     }
 }
 
-/// None if `text` cannot be parsed, which the parser reports.
-fn of_document(text: &str) -> Vec<SentSecret> {
+/// Returns the secrets in the cluster.yaml `text`, each with the hosts that it is sent to. Returns
+/// an empty list if `text` is not valid YAML. The syntax error is reported later, by the parser.
+fn secrets_of_document(text: &str) -> Vec<SentSecret> {
     let mut tree = yaml::read(text, "").unwrap_or(YamlNode::Nothing);
     spelling::of_document(&mut tree);
     let YamlNode::Table(entries) = tree else { return Vec::new() };
     sent_secrets(cluster::file().top, &entries, &Place::default())
 }
 
-/// The secrets of an entry, or of all entries below a `mapping` such as that of cluster.yaml.
+/// Collects the secrets in `entries`, each with the hosts that it is sent to. `mapping` declares
+/// the keys of `entries`, and may describe a single check or contact, or a whole file.
 fn sent_secrets(mapping: &Mapping, entries: &Entries, place: &Place) -> Vec<SentSecret> {
+    // Detect whether `mapping` describes a single check or contact. Only those mappings declare
+    // `proxy` or an address key such as `url`.
     if mapping.has("proxy") || DESTINATIONS.iter().any(|name| mapping.has(name)) {
         let mut found =
             Outgoing { proxy: get(entries, "proxy").map(host_of), ..Outgoing::default() };
         found.add(mapping, entries, place);
-        let Outgoing { hosts, mut in_urls, in_requests, .. } = found;
-        let sent = |(place, value)| SentSecret { place, value, hosts: hosts.clone() };
-        in_urls.extend(in_requests.into_iter().map(sent));
-        return in_urls;
+
+        let mut secrets = found.in_urls;
+        for (place, value) in found.in_requests {
+            secrets.push(SentSecret { place, value, hosts: found.hosts.clone() });
+        }
+        return secrets;
     }
+
+    // Any other mapping may contain checks or contacts, so search its nested mappings.
     let mut all = Vec::new();
     for (name, value) in entries {
         let Some(inner) = mapping.get(name).and_then(|key| key.mapping) else { continue };
@@ -181,24 +244,29 @@ fn sent_secrets(mapping: &Mapping, entries: &Entries, place: &Place) -> Vec<Sent
     all
 }
 
-/// The hosts and the secrets of one entry.
+/// The hosts that one check or contact connects to, and the secrets that it sends.
 #[derive(Default)]
 struct Outgoing {
+    /// The host of the proxy that this check or contact uses, if any.
     proxy: Option<String>,
+    /// All hosts that can read the requests that this check or contact sends.
     hosts: Vec<String>,
-    /// These reach only the host of their own URL.
+    /// Secrets that are part of a URL. Each is sent only with the requests to that URL.
     in_urls: Vec<SentSecret>,
-    /// These reach all `hosts`.
+    /// Secrets that are part of every request, such as headers. They are sent to all `hosts`.
     in_requests: Vec<(Place, YamlNode)>,
 }
 
 impl Outgoing {
+    /// Adds the hosts and secrets in `entries` and in its nested mappings.
     fn add(&mut self, mapping: &Mapping, entries: &Entries, place: &Place) {
+        // If `server` is not set, requests go to the default server.
         if let Some(KeyDefault::Value(url)) = mapping.get("server").map(|key| key.default)
             && get(entries, "server").is_none()
         {
             self.hosts.extend(self.readers(&YamlNode::Text(url.to_owned()), entries));
         }
+
         for (name, value) in entries {
             let Some(key) = mapping.get(name) else { continue };
             let place = place.of_key(name);
@@ -206,9 +274,12 @@ impl Outgoing {
                 self.add(inner, &spelling::expanded(inner, value).unwrap_or_default(), &place);
                 continue;
             }
+
             match (key.secrecy, value) {
-                // Beside `tcp`, `tls` is a switch.
+                // Empty and boolean values name no host. For example, `tls` is a boolean in a `tcp`
+                // check.
                 (_, YamlNode::Nothing | YamlNode::Switch(_)) => {}
+                // A login in the proxy's URL is sent only to the proxy.
                 _ if key.name == "proxy" => self.add_url(key, place, value, vec![host_of(value)]),
                 _ if is_destination(key) => {
                     for (place, url) in place.items(value) {
@@ -218,15 +289,19 @@ impl Outgoing {
                     }
                 }
                 (Secrecy::Headers, YamlNode::Table(headers)) => {
-                    let secret =
-                        headers.iter().filter(|(name, value)| may_be_credential(name, value));
-                    self.in_requests.extend(secret.map(|it| (place.of_key(&it.0), it.1.clone())));
+                    for (name, value) in headers {
+                        if may_be_credential(name, value) {
+                            self.in_requests.push((place.of_key(name), value.clone()));
+                        }
+                    }
                 }
                 (Secrecy::IfSensitive, YamlNode::Text(text)) if !masks::is_sensitive(text) => {}
                 (Secrecy::Whole | Secrecy::IfSensitive, _) => {
                     self.in_requests.push((place, value.clone()));
                 }
-                // The usual spelling moves the masked login of a URL there.
+                // The key `user` is not declared as secret. But the login of a URL is secret, and
+                // is moved into `user` when the file is normalized. So treat `user` as a secret if
+                // it contains `REDACTED-…`, the placeholder for one.
                 (_, YamlNode::Text(text))
                     if key.name == "user" && masks::masks_in(text).next().is_some() =>
                 {
@@ -237,10 +312,13 @@ impl Outgoing {
         }
     }
 
+    /// Records `url` as sent to `hosts`, if the URL contains a secret or a mask.
     fn add_url(&mut self, key: &Key, place: Place, url: &YamlNode, hosts: Vec<String>) {
         let has_secret = if let YamlNode::Text(text) = url {
             masks::masks_in(text).next().is_some() || !masks::in_value(key.secrecy, text).is_empty()
         } else {
+            // The URL is stored in a separate file, so it cannot be inspected here. Go by the key's
+            // declaration instead, which says whether its URL is secret.
             is_secret_url(key)
         };
         if has_secret {
@@ -248,7 +326,8 @@ impl Outgoing {
         }
     }
 
-    /// The hosts that can read what is sent to `target`, which is one of these `entries`.
+    /// Returns the hosts that can read a request to `target`: the target's own host, and the proxy
+    /// if the connection is not encrypted. `entries` is the mapping that contains `target`.
     fn readers(&self, target: &YamlNode, entries: &Entries) -> Vec<String> {
         let mut readers = vec![host_of(target)];
         if let Some(proxy) = &self.proxy
@@ -260,7 +339,11 @@ impl Outgoing {
     }
 }
 
-/// A header that quorate does not know may be a credential, whatever its name is.
+/// Returns whether a header may carry a credential:
+///
+/// - A public header, such as `Accept`, never does.
+/// - A header in `DESCRIPTIVE_HEADERS` does if its value is read from a file.
+/// - Any other header is assumed to carry one.
 fn may_be_credential(name: &str, value: &YamlNode) -> bool {
     let is_file = matches!(value, YamlNode::Table(_));
     let is_descriptive = DESCRIPTIVE_HEADERS.split(' ').any(|it| it.eq_ignore_ascii_case(name));
@@ -268,36 +351,51 @@ fn may_be_credential(name: &str, value: &YamlNode) -> bool {
 }
 
 fn is_destination(key: &Key) -> bool {
-    // For mail, `tls` is a choice.
-    DESTINATIONS.contains(&key.name) && key.value != ValueType::Choice || is_secret_url(key)
+    // The key `tls` has two meanings. In a check it holds an address. In an email contact it is a
+    // `Choice` of the encryption mode, and thus not a destination.
+    let is_address = DESTINATIONS.contains(&key.name) && key.value != ValueType::Choice;
+    is_address || is_secret_url(key)
 }
 
 fn is_secret_url(key: &Key) -> bool {
     matches!(key.secrecy, Secrecy::UrlPath | Secrecy::UnguessableUrlPath)
 }
 
-/// Whether the connection to `target` is certain to use TLS. A URL in a file may have any scheme.
+/// Returns whether the connection to `target` is certain to use TLS. A URL that is read from a file
+/// does not count as encrypted, because its scheme is unknown here.
 fn is_encrypted(target: &YamlNode, entries: &Entries) -> bool {
     if let Some(tls) = get(entries, "tls") {
         return !["false", "off"].contains(&&*spelling::scalar(tls));
     }
-    // Mail requires TLS by default, except on loopback.
+
+    // A mapping with the key `to` is an email contact. Email uses TLS by default, unless the mail
+    // server is on a loopback address.
     if get(entries, "to").is_some() {
         let host = host_of(target);
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
         return host != "localhost" && !address.is_ok_and(|it| it.is_loopback());
     }
-    spelling::targets::parts(spelling::scalar(target).trim()).0.eq_ignore_ascii_case("https")
+
+    let url = spelling::scalar(target);
+    let (scheme, _, _) = spelling::targets::parts(url.trim());
+    scheme.eq_ignore_ascii_case("https")
 }
 
-/// The host of a URL or an address, without login and port.
+/// Returns the host of a URL or address, without the login and the port. For a value that is read
+/// from a file, returns the text "the host in FILE".
 fn host_of(value: &YamlNode) -> String {
     if let YamlNode::Table(keys) = value {
         let file = get(keys, "file").map(spelling::scalar).unwrap_or_default();
         return format!("the host in {file}");
     }
+
     let text = spelling::scalar(value).trim().to_ascii_lowercase();
-    let host = spelling::targets::parts(&text).1.rsplit('@').next().unwrap_or_default();
-    let has_port = |(_, port): &(&str, &str)| !port.contains(']');
-    host.rsplit_once(':').filter(has_port).map_or(host, |(host, _)| host).to_owned()
+    let (_, authority, _) = spelling::targets::parts(&text);
+    let host_and_port = authority.rsplit('@').next().unwrap_or_default();
+
+    match host_and_port.rsplit_once(':') {
+        // A colon before the closing bracket belongs to an IPv6 address.
+        Some((host, port)) if !port.contains(']') => host.to_owned(),
+        Some(_) | None => host_and_port.to_owned(),
+    }
 }

@@ -1,4 +1,4 @@
-//! Errors in settings files: what is wrong, where, and what to do about it.
+//! The error type for settings files, which carries a message, a location and a hint.
 
 use std::fmt;
 
@@ -13,14 +13,14 @@ pub struct ConfigError {
     pub column: Option<usize>,
     /// What is wrong.
     pub message: String,
-    /// What to do about it.
+    /// Advice on how to fix the error.
     pub hint: Option<String>,
-    /// Whether a single value stands where a mapping has to.
+    /// Whether the error is that a mapping was expected, but another kind of value was found.
     pub needs_mapping: bool,
 }
 
 impl ConfigError {
-    /// An error in the file as a whole.
+    /// Creates an error that refers to the whole file, without a location.
     pub fn new(file: &str, message: impl Into<String>) -> Self {
         let message = message.into();
         Self {
@@ -69,7 +69,7 @@ pub(super) struct Location {
 }
 
 impl Location {
-    /// The location of the byte at `offset` in `text`.
+    /// Returns the line and column of the byte at `offset` in `text`.
     pub(super) fn of(text: &str, offset: usize) -> Self {
         let before = &text[..offset];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
@@ -79,12 +79,12 @@ impl Location {
         }
     }
 
-    /// The location that the YAML parser reports.
+    /// Returns the location of a YAML syntax error, if the parser reports one.
     pub(super) fn reported_by(error: &serde_yaml::Error) -> Option<Self> {
         error.location().map(|at| Self { line: at.line(), column: at.column() })
     }
 
-    /// The character at this location in `text`.
+    /// Returns the character at this location in `text`.
     pub(super) fn character(self, text: &str) -> Option<char> {
         text.lines().nth(self.line.checked_sub(1)?)?.chars().nth(self.column.checked_sub(1)?)
     }

@@ -1,10 +1,13 @@
-//! What the full build adds to the settings files: the sections of cluster.yaml about monitoring
-//! and the web interface, and further probes for services.
+//! The interface through which the full build of quorate extends the settings files.
 //!
-//! Which build is running is a constant of the process, so `main` installs the [`Extension`] once,
-//! as it would a logger. The small build installs none. It then keeps those sections unread: it
-//! stores them, masks all their texts, refuses to change them, and is not master while they ask for
-//! anything (R44).
+//! quorate comes in two builds. The full build has monitoring, the web interface and additional
+//! probes for services. Its `main` installs the [`Extension`] once for the whole process, as it
+//! would a logger.
+//!
+//! The small build installs no extension, and cannot parse the sections of cluster.yaml for
+//! monitoring and the web interface. It only stores them, masks all their text values, and refuses
+//! to change them. While either feature is enabled, a node with the small build does not become
+//! master (R44).
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -21,27 +24,30 @@ use super::service_probe::ServiceTest;
 use super::spans::Step;
 use super::yaml::{self, YamlNode};
 
-/// The end of each message by which the small build refuses what it lacks.
+/// The common ending of the error messages with which the small build rejects a feature that it
+/// lacks.
 pub const NEEDS_FULL_BUILD: &str = "needs the full build of quorate, and this is the small build";
 
 /// The keys and parsers that only the full build has.
 #[derive(Debug)]
 pub struct Extension {
-    /// cluster.yaml with all its keys.
+    /// The declaration of cluster.yaml with all keys of the full build.
     pub cluster_file: &'static File,
-    /// The top-level keys about monitoring. They have other spellings, and an error in one of them
-    /// leaves a committed document usable.
+    /// The top-level keys of the monitoring sections. Unlike the rest of cluster.yaml, these
+    /// sections accept alternative spellings. And if one of them has an error, the nodes can still
+    /// use the rest of a committed file.
     pub monitoring_keys: &'static [Key],
+    /// Parses the sections for monitoring and the web interface.
     pub read_sections: ReadSections,
-    /// Whether a text has only sections about monitoring.
+    /// Returns whether a text consists only of monitoring sections.
     pub is_fragment: fn(&str) -> bool,
-    /// See [`unrecognized_renames`].
+    /// Implements [`unrecognized_renames`].
     pub unrecognized_renames: fn(&str, &str) -> Vec<String>,
-    /// See [`new_warning`].
+    /// Implements [`new_warning`].
     pub new_warning: fn(&str, &str, u64) -> Option<String>,
-    /// A service file with all kinds of probes.
+    /// The declaration of a service file with all kinds of probes.
     pub service_file: &'static File,
-    /// Reads the kind and the target of one of its probes.
+    /// Parses the kind and the target of a probe in a service file.
     pub read_service_test: fn(&Table<'_>) -> Result<ServiceTest, ConfigError>,
     /// Converts an international domain name to ASCII.
     pub international_name: fn(&str) -> Option<String>,
@@ -49,36 +55,41 @@ pub struct Extension {
 
 type ReadSections = fn(&Table<'_>, &SectionContext<'_>) -> Result<Box<dyn Sections>, ConfigError>;
 
-/// What the sections depend on in the rest of the document.
+/// The information from the rest of cluster.yaml that is needed to parse the sections for
+/// monitoring and the web interface.
 pub struct SectionContext<'a> {
+    /// The name of the cluster.
     pub cluster: &'a str,
     pub members: &'a Membership,
-    /// The length of the whole text.
+    /// The size of the whole file, in bytes.
     pub bytes: usize,
 }
 
-/// The sections of one document that the [`Extension`] has read.
+/// The monitoring and web interface sections of one cluster.yaml, as parsed by the [`Extension`].
 pub trait Sections: Any + Debug + Send + Sync {
-    /// Whether there are checks, contacts or a heartbeat.
+    /// Returns whether checks, contacts or a heartbeat are configured.
     fn is_monitoring(&self) -> bool;
 
-    /// Whether there is monitoring or a web interface, so that a master has to be the full build.
+    /// Returns whether monitoring or the web interface is configured. If so, only a node that runs
+    /// the full build can be master.
     fn needs_full_build(&self) -> bool;
 
-    /// The names that the sections define, in the order of the document.
+    /// Returns the names of all checks, groups, contacts or pages, as selected by `kind`, in file
+    /// order.
     fn names(&self, kind: NameKind) -> Vec<&str>;
 
-    /// What the sections ask for, as a line of `quorate config check`.
+    /// Returns a one-line summary of the sections for `quorate config check`.
     fn note(&self) -> Option<String>;
 
-    /// What is valid but probably not meant.
+    /// Returns a warning about a setting that is valid but probably unintended.
     fn warning(&self) -> Option<String>;
 
-    /// Warnings that depend on the time of day, which is given in milliseconds since 1970.
+    /// Returns the warnings that depend on the current time. `now_ms` is in milliseconds since the
+    /// Unix epoch.
     fn warnings_at(&self, now_ms: u64) -> Vec<String>;
 }
 
-/// What a name in those sections stands for.
+/// The kinds of named entries in the monitoring sections.
 #[derive(Clone, Copy, Debug)]
 pub enum NameKind {
     Check,
@@ -89,13 +100,14 @@ pub enum NameKind {
 
 static INSTALLED: OnceLock<&'static Extension> = OnceLock::new();
 
-/// Makes this process the full build. It has to be called before any file is parsed.
+/// Installs the extension, which enables the full build's settings in this process. Must be called
+/// before any file is parsed.
 pub fn install(extension: &'static Extension) {
     let installed = INSTALLED.get_or_init(|| extension);
     assert!(std::ptr::eq(*installed, extension), "a process has one extension");
 }
 
-/// Whether this is the full build.
+/// Returns whether this process is the full build.
 pub fn is_full() -> bool {
     installed().is_some()
 }
@@ -104,7 +116,8 @@ pub(super) fn installed() -> Option<&'static Extension> {
     INSTALLED.get().copied()
 }
 
-/// Fails if `text`, which should be a whole settings file, has only sections about monitoring.
+/// Fails if `text` is only a fragment of cluster.yaml, that is, it has monitoring sections and
+/// nothing else. Call this where a complete settings file is expected.
 pub fn refuse_fragment(text: &str, file: &str) -> Result<(), ConfigError> {
     if !installed().is_some_and(|extension| (extension.is_fragment)(text)) {
         return Ok(());
@@ -113,23 +126,28 @@ pub fn refuse_fragment(text: &str, file: &str) -> Result<(), ConfigError> {
     Err(problem.hint("`quorate import FILE --apply` adds it to the cluster; --dry-run checks it"))
 }
 
-/// Warnings about an edit that removes some checks or contacts and adds others.
+/// Returns warnings if the edit from `before` to `after` both removes and adds checks or contacts.
+/// The user may have meant to rename an entry, but quorate has treated the change as a removal and
+/// an addition.
 pub fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
     installed().map_or_else(Vec::new, |extension| (extension.unrecognized_renames)(before, after))
 }
 
-/// A warning of [`Sections::warnings_at`] that an edit would add.
+/// Returns a warning that applies to the new cluster.yaml, `after`, but not to the old one,
+/// `before`. This includes the time-dependent warnings from [`Sections::warnings_at`].
 pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
     (installed()?.new_warning)(before, after, now_ms)
 }
 
-/// The declaration of a top-level key about monitoring; none in the small build.
+/// Returns the declaration of the top-level monitoring key `name`. Always returns `None` in a build
+/// without monitoring (the small build).
 pub(super) fn monitoring_key(name: &str) -> Option<&'static Key> {
     installed()?.monitoring_keys.iter().find(|key| key.name == name)
 }
 
-/// The sections of the full build, as the small build declares them. It cannot tell which of their
-/// texts are secret.
+/// Declares the top-level keys for monitoring and the web interface in the small build, which lacks
+/// those features. That build cannot tell which values under these keys are secret, so it treats
+/// all of them as secret.
 pub(super) const UNREAD_KEYS: &[Key] = &[
     unread("web"),
     unread("checks"),
@@ -151,12 +169,14 @@ const fn unread(name: &'static str) -> Key {
     value.key(name, "Only the full build of quorate reads it.")
 }
 
-/// Those sections of a document, in the small build.
+/// The small build's record of which unparsed sections are present.
 #[derive(Debug)]
 struct UnreadSections {
+    /// Whether checks, contacts, a heartbeat or pages are configured.
     is_monitoring: bool,
+    /// Whether the key `web` is present.
     has_web: bool,
-    /// Whether the document has any of the keys, even an empty one.
+    /// Whether cluster.yaml has any key of `UNREAD_KEYS`, even with an empty value.
     has_any: bool,
 }
 
@@ -190,7 +210,8 @@ impl Sections for UnreadSections {
     }
 }
 
-/// Reads the sections of the full build.
+/// Parses the sections for monitoring and the web interface. The small build only records which of
+/// these sections are present.
 pub(super) fn read_sections(
     table: &Table<'_>,
     context: &SectionContext<'_>,
@@ -198,37 +219,56 @@ pub(super) fn read_sections(
     if let Some(extension) = installed() {
         return (extension.read_sections)(table, context);
     }
-    let is_set = |name: &str| {
-        let is_empty = |it: &YamlNode| [YamlNode::Nothing, YamlNode::List(Vec::new())].contains(it);
-        table.entries().iter().any(|(key, value)| key == name && !is_empty(value))
-    };
-    // The other sections only say how these are carried out.
-    let is_monitoring = ["checks", "contacts", "heartbeat", "pages"].into_iter().any(is_set);
-    let has = |name: &str| table.entries().iter().any(|(key, _)| key == name);
-    let has_any = UNREAD_KEYS.iter().any(|key| has(key.name));
-    // Only the full build can tell what the value of `web` means.
-    Ok(Box::new(UnreadSections { is_monitoring, has_web: has("web"), has_any }))
+
+    // Monitoring is enabled if one of these four sections is set. Other sections, such as `notify`,
+    // only adjust how it works.
+    let is_monitoring =
+        ["checks", "contacts", "heartbeat", "pages"].into_iter().any(|name| is_set(table, name));
+
+    // The small build cannot interpret the value of `web`, so any value counts as enabled.
+    let has_web = has_key(table, "web");
+    let has_any = UNREAD_KEYS.iter().any(|key| has_key(table, key.name));
+
+    Ok(Box::new(UnreadSections { is_monitoring, has_web, has_any }))
 }
 
-/// Whether this is the small build, and `document` has a section that it does not read.
+/// Returns whether `table` has the key `name`, with a value other than null or an empty list.
+fn is_set(table: &Table<'_>, name: &str) -> bool {
+    let empty = [YamlNode::Nothing, YamlNode::List(Vec::new())];
+    table.entries().iter().any(|(key, value)| key == name && !empty.contains(value))
+}
+
+fn has_key(table: &Table<'_>, name: &str) -> bool {
+    table.entries().iter().any(|(key, _)| key == name)
+}
+
+/// Returns whether `document` has a section that this build cannot parse. That happens only in the
+/// small build, which lacks monitoring and the web interface.
 pub fn has_unread_sections(document: &ClusterDocument) -> bool {
     let unread = (&*document.sections as &dyn Any).downcast_ref::<UnreadSections>();
     unread.is_some_and(|sections| sections.has_any)
 }
 
-/// In the small build, refuses a `text` whose unread sections are not those of the document
-/// `before`: nothing else would check them, since other nodes tolerate errors in what they receive.
+/// Fails if `text` changes a section for monitoring or the web interface, and this binary is the
+/// small build, which cannot parse those sections. `before` is the current cluster.yaml.
+///
+/// No node would catch a mistake in such a change. Even nodes with the full build do not reject
+/// errors in a file that they receive from a peer.
 pub(super) fn refuse_unread_changes(
     before: &str,
     text: &str,
     file: &str,
 ) -> Result<(), ConfigError> {
-    // Without a document before, nothing is committed: the file is only checked, or all nodes of a
-    // new cluster get it.
+    // There is nothing to refuse in two cases:
+    // - This binary is the full build of quorate, which can validate every section.
+    // - There is no previous file (`before` is empty). `text` is then only being checked, or is the
+    //   first file of a new cluster.
     if is_full() || before.is_empty() {
         return Ok(());
     }
+
     let old = yaml::read(before, file)?;
+    // Restore the masked secrets first, so that masks do not count as changes.
     let new = yaml::read(&masks::restored(text, before), file)?;
     for key in UNREAD_KEYS {
         let path = [Step::Key(key.name.into())];
@@ -240,5 +280,6 @@ pub(super) fn refuse_unread_changes(
             ));
         }
     }
+
     Ok(())
 }

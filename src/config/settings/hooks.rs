@@ -1,5 +1,5 @@
-//! The `hooks` section of node.yaml: programs that are run when this node's role changes, how often
-//! they are retried, and what follows from a failure.
+//! The `hooks` section of node.yaml, which names the programs that run when this node's role
+//! changes. It also sets how often a hook is retried, and what happens if the hook keeps failing.
 
 use std::time::Duration;
 
@@ -54,19 +54,19 @@ impl Default for Hooks {
     }
 }
 
-/// What a node does when its `master` hook has failed for good.
+/// The action that a node takes when its `master` hook has used up its retries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OnFail {
-    /// It retries without limit.
+    /// The node retries the hook without limit.
     Retry,
-    /// It hands mastership over to another node.
+    /// The node hands mastership over to another node.
     StepDown,
-    /// It stays master as if the hook had succeeded.
+    /// The node stays master as if the hook had succeeded.
     Ignore,
 }
 
 impl OnFail {
-    /// The value in node.yaml.
+    /// Returns the keyword for this value in node.yaml.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Retry => "retry",
@@ -76,17 +76,18 @@ impl OnFail {
     }
 }
 
-/// The arguments that are appended to a command.
+/// The style of the arguments that are appended to a hook's command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ArgvStyle {
-    /// `EVENT ROLE CLUSTER`.
+    /// Appends `EVENT ROLE CLUSTER`.
     Quorate,
-    /// `INSTANCE CLUSTER MASTER|BACKUP|FAULT PRIORITY`, as keepalived's notify scripts expect.
+    /// Appends `INSTANCE CLUSTER MASTER|BACKUP|FAULT PRIORITY`, as keepalived's notify scripts
+    /// expect.
     Keepalived,
 }
 
 impl ArgvStyle {
-    /// The value in node.yaml.
+    /// Returns the keyword for this value in node.yaml.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Quorate => "quorate",
@@ -95,7 +96,7 @@ impl ArgvStyle {
     }
 }
 
-/// A hook, by its key in node.yaml.
+/// Identifies one of the hooks in node.yaml.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum HookName {
     /// `hooks.master`.
@@ -117,7 +118,7 @@ impl HookName {
     pub const ALL: [Self; 6] =
         [Self::Master, Self::Backup, Self::NoQuorum, Self::Event, Self::Fence, Self::Check];
 
-    /// The key in node.yaml.
+    /// Returns the hook's key in node.yaml.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Master => "master",
@@ -129,14 +130,14 @@ impl HookName {
         }
     }
 
-    /// The hook with this key, in any case, and with `-` or `_`.
+    /// Parses the name of a hook, ignoring case and the difference between `-` and `_`.
     pub fn parse(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|name| is_same(name.word(), word))
     }
 }
 
 impl Hooks {
-    /// The command of a hook, if it is set.
+    /// Returns the command of the hook `name`, if one is configured.
     pub fn command(&self, name: HookName) -> Option<&[String]> {
         match name {
             HookName::Master => self.master.as_deref(),
@@ -157,6 +158,7 @@ pub(super) fn render(hooks: &Hooks) -> String {
             text += &format!("  {}: {}\n", name.word(), command::render(words));
         }
     }
+
     let Hooks { timeout, retries, on_fail, argv, .. } = hooks;
     text += &format!(
         "  timeout: {}\n  retries: {retries}\n  on_fail: {}\n  argv: {}",
@@ -167,12 +169,13 @@ pub(super) fn render(hooks: &Hooks) -> String {
     text
 }
 
-/// Settings that are allowed but unwise.
+/// Returns a warning for each hook setting that is allowed but unwise.
 pub(super) fn warnings(hooks: &Hooks) -> Vec<String> {
     let mut warnings = Vec::new();
     if HookName::ALL.iter().all(|name| hooks.command(*name).is_none()) {
         warnings.push("`hooks` has no program: nothing is run".to_owned());
     }
+
     if hooks.master.is_some() && hooks.backup.is_none() {
         warnings.push(
             "`hooks` has `master` but no `backup`: nothing cleans up after `master` when \
@@ -180,9 +183,11 @@ pub(super) fn warnings(hooks: &Hooks) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     if hooks.check.is_some() && hooks.master.is_none() {
         let message = "`hooks` has `check` but no `master`, so `check` is never run";
         warnings.push(message.to_owned());
     }
+
     warnings
 }

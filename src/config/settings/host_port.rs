@@ -1,4 +1,5 @@
-//! The host and port of a target. Unlike the address of a node, it may have an international name.
+//! The host and port of a target that quorate connects to, such as a monitored server. Unlike the
+//! address of a node, a target may have an international domain name.
 
 use std::fmt;
 use std::net::Ipv6Addr;
@@ -9,10 +10,13 @@ use super::extension::{self, NEEDS_FULL_BUILD};
 use super::keys::Release;
 use super::reader::Field;
 
-/// A name or an IP address, and a port.
+/// An arbitrary default port, for cases in which only the host matters.
+const ANY_PORT: Option<u16> = Some(1);
+
+/// A host name or IP address, together with a port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HostPort {
-    /// Without brackets.
+    /// The host name or IP address. An IPv6 address is stored without brackets.
     pub host: String,
     pub port: u16,
 }
@@ -27,24 +31,35 @@ impl HostPort {
         if !text.is_ascii() && !extension::is_full() {
             return Err(format!("an international name {NEEDS_FULL_BUILD}"));
         }
-        let (name, port) = text.split_at(text.rfind(':').unwrap_or(text.len()));
-        match ascii_name(name) {
-            Some(host) => Ok(Self { host, ..Self::as_node(&format!("a{port}"), default)? }),
-            None => Self::as_node(text, default),
-        }
+
+        let (name, colon_and_port) = text.split_at(text.rfind(':').unwrap_or(text.len()));
+        let Some(host) = ascii_name(name) else {
+            // The host is not a domain name, so it is either an IP address or invalid. The parser
+            // for node addresses handles both.
+            return Self::parse_as_node_address(text, default);
+        };
+
+        // The name is already validated, so only the port is left to parse. The parser needs a
+        // host, so pass the dummy name `a`.
+        let Self { port, .. } =
+            Self::parse_as_node_address(&format!("a{colon_and_port}"), default)?;
+        Ok(Self { host, port })
     }
 
-    /// Whether releases before 0.9, which have only the rules for nodes, accept it.
+    /// Returns whether releases before 0.9 accept `text` as a target. Those releases check a target
+    /// by the same strict rules as a node's address.
     pub fn is_traditional(text: &str) -> bool {
-        Self::as_node(text, Some(1)).is_ok()
+        Self::parse_as_node_address(text, ANY_PORT).is_ok()
     }
 
-    fn as_node(text: &str, default: Option<u16>) -> Result<Self, String> {
+    /// Parses `text` by the rules for node addresses. `default` is used if `text` has no port.
+    fn parse_as_node_address(text: &str, default: Option<u16>) -> Result<Self, String> {
         let complete = match (Address::parse(text), default) {
             (_, Some(port)) if text.parse::<Ipv6Addr>().is_ok() => format!("[{text}]:{port}"),
             (Err(AddressError::NoPort), Some(port)) => format!("{text}:{port}"),
             _ => text.to_owned(),
         };
+
         match Address::parse(&complete) {
             Ok(address) if address.interface().is_some() => {
                 Err("it names an interface of one machine".into())
@@ -54,6 +69,7 @@ impl HostPort {
         }
     }
 
+    /// Parses a field that holds `host:port`, or `host` if there is a `default` port.
     pub fn read(field: &Field<'_>, default: Option<u16>) -> Result<Self, ConfigError> {
         Self::parse(Self::text_of(field)?, default).map_err(|why| {
             field
@@ -62,16 +78,19 @@ impl HostPort {
         })
     }
 
-    /// A host without a port.
+    /// Parses a field that holds a host name or IP address without a port.
     pub fn host(field: &Field<'_>) -> Result<String, ConfigError> {
         let text = Self::text_of(field)?;
+        // An IPv6 address has several colons, so it can have a port only after a closing bracket.
         let has_port = text.matches(':').count() == 1 || text.contains("]:");
-        if !has_port && let Ok(found) = Self::parse(text, Some(1)) {
+        if !has_port && let Ok(found) = Self::parse(text, ANY_PORT) {
             return Ok(found.host);
         }
         Err(field.invalid("a host", "write a name or an IP address, without a scheme or port"))
     }
 
+    /// Returns the text of `field`. If releases before 0.9 would reject it as an address, also
+    /// records that the file requires release 0.9.
     pub fn text_of<'a>(field: &'a Field<'_>) -> Result<&'a str, ConfigError> {
         let text = field.text()?;
         if !Self::is_traditional(text) {
@@ -81,13 +100,19 @@ impl HostPort {
     }
 }
 
-/// A domain name in lower case and ASCII, converted as browsers do (UTS 46); `None` if it is not
-/// a name. A label may begin or end with a hyphen, as some hosting services issue them.
+/// Converts a domain name to lowercase ASCII as browsers do (UTS 46). Returns `None` if `text` is
+/// not a valid name.
+///
+/// A label may begin or end with a hyphen, because some hosting services issue such names.
 pub fn ascii_name(text: &str) -> Option<String> {
-    let name = match text.is_ascii() {
-        true => text.to_ascii_lowercase(),
-        false => (extension::installed()?.international_name)(text)?,
+    let name = if text.is_ascii() {
+        text.to_ascii_lowercase()
+    } else {
+        (extension::installed()?.international_name)(text)?
     };
+
+    // DNS limits a label to 63 bytes, and a whole name to 253. A text of only digits and dots is
+    // rejected, because it would be taken for an IPv4 address.
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     let is_label = |label: &str| (1..=63).contains(&label.len()) && label.bytes().all(is_allowed);
     let is_name = name.len() <= 253

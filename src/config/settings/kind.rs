@@ -1,19 +1,18 @@
-//! Which of the two settings files a text is: decided by its keys, not by its name.
+//! Detection of whether a text is a node.yaml or a cluster.yaml. The top-level keys decide this,
+//! not the file name.
 
 use super::error::ConfigError;
 use super::yaml::{self, YamlNode};
 
-/// One of the two settings files.
+/// The kind of a settings file: node.yaml or cluster.yaml.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileKind {
-    /// node.yaml.
     Node,
-    /// cluster.yaml.
     Cluster,
 }
 
 impl FileKind {
-    /// The usual name of the file.
+    /// Returns the standard file name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Node => "node.yaml",
@@ -28,14 +27,15 @@ impl FileKind {
         }
     }
 
-    /// The file with these top-level entries.
+    /// Determines the kind of file from its top-level `entries`.
     pub(super) fn of(entries: &[(String, YamlNode)]) -> Self {
-        let is_shared = |(key, _): &(String, YamlNode)| key == "cluster" || key == "nodes";
-        if entries.iter().any(is_shared) { Self::Cluster } else { Self::Node }
+        let is_cluster_key = |(key, _): &(String, YamlNode)| key == "cluster" || key == "nodes";
+        if entries.iter().any(is_cluster_key) { Self::Cluster } else { Self::Node }
     }
 }
 
-/// Which file `text` is. `file` is its name in error messages.
+/// Determines whether `text` is a node.yaml or a cluster.yaml. `file` is the file name for error
+/// messages.
 pub fn kind_of(text: &str, file: &str) -> Result<FileKind, ConfigError> {
     let tree = yaml::read(text, file)?;
     if let YamlNode::Table(entries) = &tree
@@ -43,6 +43,7 @@ pub fn kind_of(text: &str, file: &str) -> Result<FileKind, ConfigError> {
     {
         return Ok(FileKind::of(entries));
     }
+
     let what = if tree == YamlNode::Nothing { "is empty" } else { "has no keys" };
     let message = format!("the file {what}: it is neither a node.yaml nor a cluster.yaml");
     Err(ConfigError::new(file, message).hint(

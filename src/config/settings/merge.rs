@@ -1,76 +1,114 @@
-//! Merges the `KEY=VALUE` arguments of a `set` command into a stored mapping. Short forms are
-//! expanded on both sides first, so only the keys that were given change:
+//! Merging of the `KEY=VALUE` arguments of a `set` command into a stored mapping.
+//!
+//! A short form is a single value that stands for a mapping, such as `expect: ok`. Before merging,
+//! short forms are expanded in both the stored value and the argument. The argument then changes
+//! only the nested keys that it stands for:
 //!
 //! ```text
 //! stored  expect: ok  ─►  expect: {body: ok}     ─┐
 //! typed   expect=200  ─►  expect: {status: 200}  ─┴─►  expect: {body: ok, status: 200}
 //! ```
 //!
-//! A mapping in braces is the whole new value of its key. So is a keyword, as in `timing=lan`. An
-//! empty value removes the key.
+//! Two kinds of value are not merged, but replace the stored value: a mapping in braces, and a
+//! keyword as in `timing=lan`. An empty value removes the key.
+//!
+//! `assign` applies one argument. The first row that matches decides how:
+//!
+//! | argument | effect |
+//! |---|---|
+//! | `token.file=PATH` | replaces the value of `token` by `{file: PATH}` |
+//! | `expect.status=200` | sets one nested key, and keeps the others |
+//! | a short form, if the key is stored | sets the nested keys that it stands for |
+//! | anything else | replaces or removes the whole value |
 
 use super::assignment;
 use super::destination::refuse_moved_secrets;
-use super::keys::{Mapping, Shape, ValueType};
+use super::keys::{Key, Mapping, Shape, ValueType};
 use super::spelling::{self, Entries, index};
 use super::yaml::YamlNode;
 
-/// Applies `pairs` to the `entries` of a `mapping`. The key of another kind replaces the key of the
-/// present kind. The parser of the file decides whether the result is valid.
+/// Applies the (key, value) `pairs` to `entries`. `mapping` declares the valid keys.
+///
+/// A pair may change the kind of a check or contact. For example, setting `tcp` on an `http` check
+/// removes the key `http`. The result is validated later, by the parser of the settings file.
 pub(super) fn merge(
     mapping: &Mapping,
     entries: &mut Entries,
     pairs: &[(String, String)],
 ) -> Result<(), String> {
     let before = entries.clone();
-    let mut given = Vec::new();
-    let present = spelling::kind(mapping, entries);
-    let kind = pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
-    if kind != present
-        && let Some(kind) = kind
+    let mut explicit_keys = Vec::new();
+
+    let stored_kind = spelling::kind(mapping, entries);
+    let selected_kind =
+        pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
+    if selected_kind != stored_kind
+        && let Some(kind) = selected_kind
     {
         entries.retain(|(name, _)| mapping.kinds.iter().all(|it| it.key.name != name));
-        // The meaning of `expect` depends on the kind, whichever argument comes first.
+        // The arguments change the kind of check. Insert the new kind's key now, with a placeholder
+        // value, because the kind determines how the other arguments are read. For example, in
+        // `expect=200 http=URL`, `expect` comes first but must be read as an HTTP status.
         entries.push((kind.to_owned(), YamlNode::Nothing));
     }
+
     for (key, text) in pairs {
-        let key = assignment::usual(mapping, kind.or(present), key);
+        let key = assignment::usual(mapping, selected_kind.or(stored_kind), key);
         let (path, value) =
             assignment::parse(mapping, &key, text).map_err(|why| format!("{key} {why}"))?;
-        let value = (!text.is_empty()).then(|| value.tree());
+        let value = if text.is_empty() { None } else { Some(value.tree()) };
+
         if path == ["notify"] {
             refuse_signs(get(entries, "notify"), text)?;
         }
-        let path = match path == ["expect"] && means_records(mapping, entries, value.as_ref())? {
-            true => vec!["dns", "expect"],
-            false => path,
-        };
-        // A short form such as `ntfy=URL` leaves the other keys of its mapping as they are.
-        let named = path.strip_suffix(&["file"]).unwrap_or(&path);
-        let declared = named.iter().try_fold(mapping, |it, name| it.get(name)?.mapping);
-        if declared.is_none() || value.as_ref().is_some_and(is_long) {
-            given.push(named.join("."));
-        }
+
+        let is_about_records =
+            path == ["expect"] && means_records(mapping, entries, value.as_ref())?;
+        let path = if is_about_records { vec!["dns", "expect"] } else { path };
+
+        explicit_keys.extend(explicit_key(mapping, &path, value.as_ref()));
         assign(Some(mapping), entries, &path, value)?;
     }
-    refuse_moved_secrets(mapping, [&before, entries], &given)
+
+    refuse_moved_secrets(mapping, [&before, entries], &explicit_keys)
 }
 
-/// The value of `name`, unless it is missing or null.
+/// Returns the dotted key whose whole value is replaced by the argument `path=value`. Any secret
+/// under that key then comes from the user and not from the stored file, so it may be sent to a new
+/// host.
+///
+/// Returns `None` for a short form such as `ntfy=URL`, which replaces only the URL and keeps the
+/// stored secrets under `ntfy`.
+fn explicit_key(mapping: &Mapping, path: &[&str], value: Option<&YamlNode>) -> Option<String> {
+    let named = path.strip_suffix(&["file"]).unwrap_or(path);
+    let is_short_form = has_nested_keys(mapping, named) && !value.is_some_and(is_long);
+    if is_short_form { None } else { Some(named.join(".")) }
+}
+
+/// Returns whether `mapping` declares the nested key `path` as a mapping with keys of its own.
+fn has_nested_keys(mapping: &Mapping, path: &[&str]) -> bool {
+    path.iter().try_fold(mapping, |it, name| it.get(name)?.mapping).is_some()
+}
+
+/// Returns the value of the key `name`, or `None` if the key is missing or null.
 pub(super) fn get<'a>(entries: &'a Entries, name: &str) -> Option<&'a YamlNode> {
-    index(entries, name).map(|at| &entries[at].1).filter(|it| **it != YamlNode::Nothing)
+    let (_, value) = &entries[index(entries, name)?];
+    if *value == YamlNode::Nothing { None } else { Some(value) }
 }
 
-/// Replaces, adds or removes the value of `name`.
+/// Sets the key `name` to `value`, or removes the key if `value` is `None`.
 pub(super) fn put(entries: &mut Entries, name: &str, value: Option<YamlNode>) {
     match (index(entries, name), value) {
-        (Some(at), Some(value)) => entries[at].1 = value,
+        (Some(at), Some(value)) => entries[at] = (name.to_owned(), value),
         (None, Some(value)) => entries.push((name.to_owned(), value)),
-        (_, None) => entries.retain(|it| it.0 != name),
+        (_, None) => entries.retain(|(key, _)| key != name),
     }
 }
 
-/// `mapping` is none where the keys are arbitrary, as those of headers are.
+/// Sets the nested key `path` in `entries` to `value`, or removes the key if `value` is `None`.
+///
+/// `mapping` declares the keys of `entries`. It is `None` if any key is allowed, as for HTTP
+/// headers.
 fn assign(
     mapping: Option<&Mapping>,
     entries: &mut Entries,
@@ -79,6 +117,8 @@ fn assign(
 ) -> Result<(), String> {
     let (&name, rest) = path.split_first().expect("a key has at least one part");
     let key = mapping.and_then(|it| it.get(name));
+
+    // Removing a key that is neither declared nor stored is probably a typo.
     let is_unknown = key.is_none() && index(entries, name).is_none();
     if is_unknown
         && value.is_none()
@@ -86,61 +126,146 @@ fn assign(
     {
         return Err(format!("`{name}` is not a key; valid keys: {}", mapping.names().join(", ")));
     }
-    // `{file: PATH}` is a single value, which stands for a text.
+
+    // An argument such as `token.file=PATH` means `token: {file: PATH}`, which reads the value from
+    // that file. It replaces the whole stored value instead of being merged into it.
     if let (["file"], Some(file)) = (rest, &value)
         && key.is_none_or(|it| it.shape != Shape::Pairs)
     {
         let secret = YamlNode::Table(vec![("file".to_owned(), file.clone())]);
         return assign(mapping, entries, &[name], Some(secret));
     }
-    let inner = key.and_then(|it| it.mapping);
-    let stored = get(entries, name);
-    let has_keywords =
-        key.is_some_and(|it| matches!(it.value, ValueType::Switch | ValueType::Choice));
-    let mut keys = match (stored, inner) {
-        (None, _) => Some(Entries::new()),
-        (Some(stored), Some(inner)) if has_keywords => keys_of_keyword(inner, stored),
-        (Some(stored), Some(inner)) => spelling::expanded(inner, stored),
-        (Some(YamlNode::Table(keys)), None) => Some(keys.clone()),
-        (Some(_), None) => None,
-    };
-    match (rest, value, mapping.zip(inner), &mut keys) {
-        ([], Some(short), Some((mapping, inner)), Some(keys))
-            if stored.is_some_and(|it| !is_retyped(it, &short))
-                && !is_long(&short)
-                && !has_keywords =>
-        {
-            let typed = spelling::long_form(mapping, entries, name, short).ok_or_else(|| {
-                let known = inner.names().join(", ");
-                format!("`{name}` has several keys: write {name}.KEY=VALUE with one of {known}")
-            })?;
-            for (key, value) in typed {
-                refuse_one_of_several(inner, keys, [name, &key], &value)?;
-                put(keys, &key, Some(value));
-            }
-        }
-        ([], value, ..) => {
-            put(entries, name, value);
-            return Ok(());
-        }
-        ([first, below @ ..], value, _, Some(keys)) => {
-            let same = keys.iter().find(|it| name == "headers" && it.0.eq_ignore_ascii_case(first));
-            let first = same.map_or_else(|| (*first).to_owned(), |it| it.0.clone());
-            assign(inner, keys, &[&[first.as_str()], below].concat(), value)?;
-        }
-        (.., None) => return Err(format!("`{name}` has no keys: write {name}=VALUE")),
+
+    // If the path continues below this key, assign the value within the nested keys.
+    if let [first, below @ ..] = rest {
+        let Some(mut keys) = nested_keys(key, get(entries, name)) else {
+            return Err(format!("`{name}` has no keys: write {name}=VALUE"));
+        };
+
+        let inner = key.and_then(|it| it.mapping);
+        let first = if name == "headers" { header_name(&keys, first) } else { (*first).to_owned() };
+        assign(inner, &mut keys, &[&[first.as_str()], below].concat(), value)?;
+        put(entries, name, collapsed(keys, None));
+        return Ok(());
     }
-    let may_be_short = rest.is_empty() && !stored.is_some_and(is_long);
-    let shorthand = if may_be_short { inner.and_then(|it| it.shorthand) } else { None };
-    let value = keys.filter(|it| !it.is_empty()).map(|keys| match keys.as_slice() {
-        [(only, value)] if Some(only.as_str()) == shorthand => value.clone(),
-        _ => YamlNode::Table(keys),
-    });
+
+    let short_form = match (mapping, &value) {
+        (Some(mapping), Some(typed)) => ShortForm::of(mapping, entries, name, typed),
+        (None, _) | (_, None) => None,
+    };
+    let value = match short_form {
+        Some(short_form) => short_form.merged()?,
+        None => value,
+    };
     put(entries, name, value);
     Ok(())
 }
 
-/// The keys that a `stored` value stands for, where a keyword may replace the `mapping`.
+/// An argument that gives a single value for a key that holds a mapping. For example, `expect=200`
+/// is short for `expect.status=200`. The other keys of the stored mapping are kept.
+struct ShortForm<'a> {
+    /// The key that the argument sets, such as `expect` in `expect=200`.
+    name: &'a str,
+    /// The declarations of the keys nested under `name`.
+    inner: &'static Mapping,
+    /// The nested keys of the stored value.
+    stored_keys: Entries,
+    /// Whether the stored value is written as a mapping with explicit keys, rather than as a single
+    /// value.
+    is_stored_long: bool,
+    /// The nested keys and values that the argument expands to, such as `status: 200` for
+    /// `expect=200`. `None` if it is unclear which nested key is meant.
+    typed_keys: Option<Entries>,
+}
+
+impl<'a> ShortForm<'a> {
+    /// Parses the argument `name=typed` as a short form, such as `expect=200`. `entries` holds the
+    /// stored keys, and `mapping` declares them.
+    ///
+    /// Returns `None` if the argument should replace the stored value of `name` instead of being
+    /// merged into it.
+    fn of(mapping: &Mapping, entries: &Entries, name: &'a str, typed: &YamlNode) -> Option<Self> {
+        let key = mapping.get(name)?;
+        let inner = key.mapping?;
+        let stored = get(entries, name)?;
+        if is_long(typed) || takes_keywords(key) || is_retyped(stored, typed) {
+            return None;
+        }
+
+        Some(Self {
+            name,
+            inner,
+            stored_keys: spelling::expanded(inner, stored)?,
+            is_stored_long: is_long(stored),
+            typed_keys: spelling::long_form(mapping, entries, name, typed.clone()),
+        })
+    }
+
+    /// Returns the stored value with the keys of the argument merged into it.
+    fn merged(self) -> Result<Option<YamlNode>, String> {
+        let Self { name, inner, stored_keys: mut keys, is_stored_long, typed_keys } = self;
+        let Some(typed_keys) = typed_keys else {
+            let valid_keys = inner.names().join(", ");
+            return Err(format!(
+                "`{name}` has several keys: write {name}.KEY=VALUE with one of {valid_keys}"
+            ));
+        };
+
+        for (key, value) in typed_keys {
+            refuse_one_of_several(inner, &keys, [name, &key], &value)?;
+            put(&mut keys, &key, Some(value));
+        }
+
+        // If the value was stored as a mapping with explicit keys, do not abbreviate it to a single
+        // value.
+        let shorthand = if is_stored_long { None } else { inner.shorthand };
+        Ok(collapsed(keys, shorthand))
+    }
+}
+
+/// Expands the `stored` value of `key` into its nested keys. Returns `None` if the value cannot
+/// have nested keys.
+fn nested_keys(key: Option<&Key>, stored: Option<&YamlNode>) -> Option<Entries> {
+    let inner = key.and_then(|it| it.mapping);
+    match (stored, inner) {
+        (None, _) => Some(Entries::new()),
+        (Some(stored), Some(inner)) if key.is_some_and(takes_keywords) => {
+            keys_of_keyword(inner, stored)
+        }
+        (Some(stored), Some(inner)) => spelling::expanded(inner, stored),
+        (Some(YamlNode::Table(keys)), None) => Some(keys.clone()),
+        (Some(_), None) => None,
+    }
+}
+
+/// Converts the nested `keys` back into a single YAML value. If the only key is the one named by
+/// `shorthand`, returns just its value: `{name: haproxy}` becomes `haproxy`. Returns `None` if
+/// `keys` is empty.
+fn collapsed(keys: Entries, shorthand: Option<&str>) -> Option<YamlNode> {
+    match keys.as_slice() {
+        [] => None,
+        [(only, value)] if Some(only.as_str()) == shorthand => Some(value.clone()),
+        _ => Some(YamlNode::Table(keys)),
+    }
+}
+
+/// Returns whether `key` takes a keyword, such as `true` or `lan`.
+fn takes_keywords(key: &Key) -> bool {
+    matches!(key.value, ValueType::Switch | ValueType::Choice)
+}
+
+/// Returns the header name `typed` as it is spelled in the stored `headers`, because header names
+/// are case-insensitive. The name of a new header is returned unchanged.
+fn header_name(headers: &Entries, typed: &str) -> String {
+    match headers.iter().find(|(name, _)| name.eq_ignore_ascii_case(typed)) {
+        Some((name, _)) => name.clone(),
+        None => typed.to_owned(),
+    }
+}
+
+/// Some keys accept a short form: `timing: lan` stands for `timing: {preset: lan}`, and `true`
+/// stands for an empty mapping. Returns the long form of the value `stored`. The argument `mapping`
+/// declares the keys of the long form.
 fn keys_of_keyword(mapping: &Mapping, stored: &YamlNode) -> Option<Entries> {
     if mapping.has("preset") && !is_long(stored) {
         return Some(vec![("preset".to_owned(), stored.clone())]);
@@ -149,18 +274,27 @@ fn keys_of_keyword(mapping: &Mapping, stored: &YamlNode) -> Option<Entries> {
     spelling::expanded(mapping, stored).or_else(|| is_on.then(Entries::new))
 }
 
-/// Whether `typed` repeats a stored short form. So `expect=200` corrects `expect: "200"`, which is
-/// a condition on the body.
+/// Returns whether the argument `typed` has the same text as the `stored` string. The user can then
+/// only mean to change the value's type, so the caller replaces the stored value instead of merging
+/// the two.
+///
+/// For example, the stored string `expect: "200"` searches the response body for "200". The
+/// argument `expect=200` replaces it with a number, which means an HTTP status.
 fn is_retyped(stored: &YamlNode, typed: &YamlNode) -> bool {
     *stored == YamlNode::Text(spelling::scalar(typed))
 }
 
-/// Whether `node` spells out the keys of a mapping.
+/// Returns whether `node` is in the long form, a mapping with explicit keys. A short form is a
+/// single value, and `{file: PATH}` counts as a single value too.
 fn is_long(node: &YamlNode) -> bool {
     matches!(node, YamlNode::Table(keys) if index(keys, "file").is_none())
 }
 
-/// A short form with one value does not say which of several stored values it replaces.
+/// Fails if the single `value` would overwrite a list of several values, because the user may have
+/// meant to replace only one of them.
+///
+/// That list is stored under the key `name` in `stored`. `owner` is the name of the parent key, for
+/// the error message.
 fn refuse_one_of_several(
     mapping: &Mapping,
     stored: &Entries,
@@ -181,19 +315,28 @@ fn refuse_one_of_several(
     Ok(())
 }
 
-/// `+NAME` and `-NAME` change the default contacts, but read like a change of the stored list.
+/// Fails if the argument `notify=+NAME` or `notify=-NAME` would discard contacts from a check's
+/// stored list.
+///
+/// A user may expect `+NAME` to add to the stored list. In fact it replaces that list with the
+/// default contacts plus NAME. Likewise, `-NAME` means the default contacts without NAME.
+///
+/// So the argument is accepted only if every stored item has a sign and is named again in the
+/// argument. For example, `notify=-ann` may replace a stored `+ann`, but not `+bob` or `ann`.
 fn refuse_signs(stored: Option<&YamlNode>, typed: &str) -> Result<(), String> {
     const SIGNS: [char; 2] = ['+', '-'];
     if !typed.starts_with(SIGNS) {
         return Ok(());
     }
     let Some(stored) = stored else { return Ok(()) };
+
     let stored: Vec<_> = items(stored).iter().map(spelling::scalar).collect();
     let named: Vec<_> = typed.split(',').filter_map(|it| it.trim().strip_prefix(SIGNS)).collect();
     let is_named = |it: &String| it.strip_prefix(SIGNS).is_some_and(|name| named.contains(&name));
     if !stored.is_empty() && stored.iter().all(is_named) {
         return Ok(());
     }
+
     Err(format!(
         "a sign refers to the default contacts, but this check has its own list\n  \
          to change that list, edit this: notify='[{}]'\n  \
@@ -202,34 +345,50 @@ fn refuse_signs(stored: Option<&YamlNode>, typed: &str) -> Result<(), String> {
     ))
 }
 
-/// The items of a list, or the single value in its place.
+/// Returns the items of a list. A value that is not a list counts as a single item.
 pub(super) fn items(value: &YamlNode) -> &[YamlNode] {
     if let YamlNode::List(items) = value { items } else { std::slice::from_ref(value) }
 }
 
-/// Whether `expect=VALUE` stands for `dns.expect`, and not for a condition on the answer's text.
+/// Returns whether the argument `expect=VALUE` sets `dns.expect`, the expected DNS records. If not,
+/// it sets `expect.body`, a text to search for in the response. `value` is `None` if the argument
+/// removes the key.
 fn means_records(
     mapping: &Mapping,
     entries: &Entries,
     value: Option<&YamlNode>,
 ) -> Result<bool, String> {
     let Some(dns) = get(entries, "dns") else { return Ok(false) };
+    // `has` tests whether the check sets the nested key `owner.key`, either explicitly or through a
+    // short form such as `expect: ok`.
     let has = |owner: &str, key: &str| {
         let keys = || spelling::expanded(mapping.get(owner)?.mapping?, get(entries, owner)?);
         keys().is_some_and(|it| get(&it, key).is_some())
     };
+
+    let has_records = has("dns", "expect");
+    let has_text = has("expect", "body");
+
+    // `expect=` without a value removes a key. It removes `dns.expect` only if that key is set and
+    // the check has no top-level `expect`.
     let Some(value) = value else {
-        return Ok(has("dns", "expect") && get(entries, "expect").is_none());
+        return Ok(has_records && get(entries, "expect").is_none());
     };
-    match (has("dns", "expect"), has("expect", "body")) {
-        _ if is_long(value) => Ok(false),
+    if is_long(value) {
+        return Ok(false);
+    }
+
+    match (has_records, has_text) {
         (true, true) => Err("this check expects both records and text: write dns.expect=RECORD \
                              or expect.body=TEXT"
             .into()),
+        // The DNS check has no expectation yet, so `expect=VALUE` could mean a DNS record or a text
+        // to search for. Take it as a record only if it is an IP address.
         (false, false) => {
             let mut typed = vec![("dns".into(), dns.clone()), ("expect".into(), value.clone())];
             Ok(spelling::address_record(mapping, &mut typed).is_some())
         }
-        (has_records, _) => Ok(has_records),
+        (true, false) => Ok(true),
+        (false, true) => Ok(false),
     }
 }

@@ -1,5 +1,6 @@
 //! Parsers for node.yaml and cluster.yaml, and for the durations, addresses and paths in them.
-//! Errors say where the problem is and what to do. Callers read the files and the environment.
+//! Each error has the location of the problem and a hint on how to fix it. Callers read the files
+//! and the environment, and pass their contents in.
 //!
 //! ```text
 //! bytes -decode-> text --yaml--> YamlNode --reader--> Table, Field --keys--> ClusterDocument, NodeSettings

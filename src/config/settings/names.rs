@@ -1,4 +1,4 @@
-//! Names of roles and policies in documents.
+//! The names of roles and policies in cluster.yaml, and helpers that list names in messages.
 
 use quorate_protocol::membership::{MemberRole, Policy};
 
@@ -9,7 +9,7 @@ pub const ROLES: [MemberRole; 3] = [MemberRole::Voter, MemberRole::Witness, Memb
 pub(crate) const POLICIES: [Policy; 5] =
     [Policy::LowestId, Policy::Priority, Policy::Seniority, Policy::Freshest, Policy::Sticky];
 
-/// The name of a role.
+/// Returns the name of `role` in cluster.yaml.
 pub const fn of_role(role: MemberRole) -> &'static str {
     match role {
         MemberRole::Voter => "voter",
@@ -18,12 +18,12 @@ pub const fn of_role(role: MemberRole) -> &'static str {
     }
 }
 
-/// The role with this name, in any case.
+/// Parses the name of a role, ignoring case.
 pub fn role(word: &str) -> Option<MemberRole> {
     ROLES.into_iter().find(|role| is_same(of_role(*role), word))
 }
 
-/// The name of a policy.
+/// Returns the name of `policy` in cluster.yaml.
 pub const fn of_policy(policy: Policy) -> &'static str {
     match policy {
         Policy::LowestId => "lowest-id",
@@ -34,17 +34,17 @@ pub const fn of_policy(policy: Policy) -> &'static str {
     }
 }
 
-/// The policy with this name, in any case, and with `-` or `_`.
+/// Parses the name of a policy, ignoring case and the difference between `-` and `_`.
 pub fn policy(word: &str) -> Option<Policy> {
     POLICIES.into_iter().find(|policy| is_same(of_policy(*policy), word))
 }
 
-/// `1 voter`, `2 voters`.
+/// Formats a number with a singular or plural noun, as in `1 voter` or `2 voters`.
 pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// `alpha`, `alpha and bravo`, `alpha, bravo and charlie`.
+/// Joins names into an English list, as in `alpha and bravo` or `alpha, bravo and charlie`.
 pub fn listed(names: &[&str]) -> String {
     match names {
         [] => String::new(),
@@ -53,7 +53,8 @@ pub fn listed(names: &[&str]) -> String {
     }
 }
 
-/// The first of `total` names: `a, b, c, d, e and 7 more`.
+/// Lists at most five of `names`, followed by how many of the `total` are left out. An example is
+/// `a, b, c, d, e and 7 more`.
 pub fn abridged(names: &[&str], total: usize) -> String {
     const NAMED_MAX: usize = 5;
     let named = &names[..names.len().min(NAMED_MAX)];
@@ -63,7 +64,7 @@ pub fn abridged(names: &[&str], total: usize) -> String {
     }
 }
 
-/// `shop-writer does not run on the master alpha`.
+/// Formats a message such as `shop-writer does not run on the master alpha`.
 pub fn missing_programs(programs: &[String], master: &str) -> String {
     let verb = if programs.len() == 1 { "does" } else { "do" };
     let programs = listed(&programs.iter().map(String::as_str).collect::<Vec<_>>());

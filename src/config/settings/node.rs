@@ -19,7 +19,7 @@ use super::reader::{self, Source, Strictness, Table};
 
 /// Default listening address for peers.
 pub const LISTEN_DEFAULT: &str = "[::]:9901";
-/// Its port.
+/// The default port for connections between nodes.
 pub const PORT_DEFAULT: u16 = 9901;
 const SECRETS_DEFAULT: &str = "/etc/quorate/secrets";
 
@@ -31,7 +31,7 @@ const HEAD: &str = "# Settings of this node only. quorate created this file, and
 # For an address, a unit or a program on the master, add a service: quorate help service add
 # To receive alerts, add a contact (full build): quorate help contact add
 ";
-/// The widest line of a comment.
+/// The maximum width of a comment line in the generated node.yaml.
 const COLUMNS: usize = 100;
 
 /// The contents of node.yaml.
@@ -39,27 +39,27 @@ const COLUMNS: usize = 100;
 pub struct NodeSettings {
     /// This node's name, as in cluster.yaml.
     pub id: NodeId,
-    /// Where it listens for peers, as `host:port`.
+    /// The address on which this node listens for peers, as `host:port`.
     pub listen: String,
     /// The address that peers connect to, if it differs from `listen`.
     pub advertise: Option<String>,
-    /// What is logged.
+    /// The log level and format.
     pub log: LogSettings,
-    /// File that records when the node acted as master.
+    /// The file that records when this node acted as master.
     pub acting_log: Option<PathBuf>,
-    /// Programs that are run when the role changes.
+    /// The programs that run when this node's role changes.
     pub hooks: Option<Hooks>,
-    /// Program that checks whether the node is eligible to be master.
+    /// The program that checks whether this node is eligible to be master.
     pub health: Option<HealthProbe>,
-    /// Program that reports how fresh the node's data is.
+    /// The program that reports how up to date this node's data is.
     pub position: Option<PositionProbe>,
-    /// The programs that cluster.yaml may run.
+    /// The programs that checks and contacts in cluster.yaml may run on this node.
     pub checks: CommandPolicy,
     pub http: HttpSettings,
-    /// The directories from which cluster.yaml may read secrets. Without the key, the daemon fills
-    /// in the default, which depends on the path of node.yaml.
+    /// The directories from which cluster.yaml may read secrets. If the key is not set, the daemon
+    /// fills in a default that depends on the path of node.yaml.
     pub secrets: Option<Vec<PathBuf>>,
-    /// Hardware watchdog device.
+    /// The path of the hardware watchdog device.
     pub watchdog: Option<PathBuf>,
     /// Whether the state directory may move to another machine, or to another path.
     pub may_move: bool,
@@ -95,14 +95,14 @@ impl Default for LogSettings {
 /// Format of log lines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LogFormat {
-    /// Text for people.
+    /// Human-readable text.
     Text,
     /// One JSON object per line.
     Json,
 }
 
 impl LogFormat {
-    /// The value in node.yaml.
+    /// Returns the keyword for this format in node.yaml.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Text => "text",
@@ -112,20 +112,28 @@ impl LogFormat {
 }
 
 impl NodeSettings {
-    /// All programs that node.yaml names, each with its key and path.
+    /// Returns every program that node.yaml names, as (key, path of the program).
     pub fn programs(&self) -> impl Iterator<Item = (String, &str)> {
-        let Self { hooks, health, position, .. } = self;
-        let hook = |name: HookName| {
-            let words = hooks.as_ref()?.command(name)?;
-            Some((format!("hooks.{}", name.word()), words))
-        };
-        let health = health.as_ref().map(|probe| ("health".into(), &probe.command[..]));
-        let position = position.as_ref().map(|probe| ("position".into(), &probe.command[..]));
-        let all = HookName::ALL.map(hook).into_iter().chain([health, position]);
-        all.flatten().map(|(key, words)| (key, words[0].as_str()))
+        let mut programs = Vec::new();
+
+        if let Some(hooks) = &self.hooks {
+            for name in HookName::ALL {
+                if let Some(words) = hooks.command(name) {
+                    programs.push((format!("hooks.{}", name.word()), words[0].as_str()));
+                }
+            }
+        }
+        if let Some(probe) = &self.health {
+            programs.push(("health".to_owned(), probe.command[0].as_str()));
+        }
+        if let Some(probe) = &self.position {
+            programs.push(("position".to_owned(), probe.command[0].as_str()));
+        }
+
+        programs.into_iter()
     }
 
-    /// Settings with all defaults.
+    /// Creates the default settings for the node `id`.
     pub fn new(id: NodeId) -> Self {
         Self {
             id,
@@ -144,26 +152,31 @@ impl NodeSettings {
         }
     }
 
-    /// The settings of the node.yaml at `path`, with the defaults that depend on that path.
+    /// Fills in the defaults that depend on `path`, the location of node.yaml.
     pub fn located_at(mut self, path: &Path) -> Self {
         let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+
+        // By default, secrets are read from the standard directory and from a directory next to
+        // node.yaml. The two are often the same.
         let mut default = vec![SECRETS_DEFAULT.into(), path.with_file_name("secrets")];
         default.dedup();
         self.secrets.get_or_insert(default);
         self
     }
 
-    /// The directories from which cluster.yaml may read secrets.
+    /// Returns the directories from which cluster.yaml may read secrets.
     pub fn secret_directories(&self) -> Vec<PathBuf> {
         self.secrets.clone().unwrap_or_else(|| vec![SECRETS_DEFAULT.into()])
     }
 
-    /// The address for peers: `advertise`; otherwise `listen`, if that is a single address;
-    /// otherwise the host name with the port of `listen`. `host_name` is called only if it is
-    /// needed.
+    /// Returns the address that peers use to connect to this node.
+    ///
+    /// This is `advertise` if that key is set, and otherwise `listen`. If `listen` is a wildcard
+    /// address, the result is the host name with the port of `listen`. `host_name` is called only
+    /// in that case.
     ///
     /// # Errors
-    /// The host name is unknown.
+    /// Returns the error of `host_name` if the host name is needed but unknown.
     pub fn advertise_address<E>(
         &self,
         host_name: impl FnOnce() -> Result<String, E>,
@@ -171,41 +184,49 @@ impl NodeSettings {
         if let Some(advertise) = &self.advertise {
             return Ok(advertise.clone());
         }
+
         match Address::parse(&self.listen) {
             Ok(listen) if !listen.is_specific() => {
                 host_name().map(|name| format!("{name}:{}", listen.port))
             }
+            // Strip the interface from an address such as `[fe80::1%eth0]:9901`, because its name
+            // is meaningless on other machines.
             Ok(listen) if listen.interface().is_some() => Ok(listen.for_others()),
             Ok(_) | Err(_) => Ok(self.listen.clone()),
         }
     }
 }
 
-/// Parses a node.yaml. `file` is its name in error messages.
+/// Parses a node.yaml. `file` is the file name for error messages.
 pub fn parse(text: &str, file: &str) -> Result<NodeSettings, ConfigError> {
     let source = Source::read(text, file, Strictness::Strict)?;
     let table = source.table(FILE.top)?;
-    let id = named(&table.required(&KEYS[0].key)?)?;
+
+    let [id_key, ..] = &KEYS;
+    let id = named(&table.required(&id_key.key)?)?;
     let mut settings = NodeSettings::new(id);
     read_keys(&table, &mut settings)?;
     Ok(settings)
 }
 
-/// Sets `key` to `value`, as if node.yaml had it. `origin` names the value in error messages.
+/// Sets `key` to `value`, as if it were written in node.yaml. Error messages give `origin` as the
+/// source of the value.
 ///
 /// # Errors
-/// The key is unknown, or does not take that value.
+/// Fails if the key is unknown or the value is invalid.
 pub fn set(
     settings: &mut NodeSettings,
     key: &str,
     value: &str,
     origin: &str,
 ) -> Result<(), ConfigError> {
+    // Build a one-line YAML file. Within single quotes, YAML escapes a quote by doubling it.
     let text = format!("{key}: '{}'", value.replace('\'', "''"));
     let source = Source::read(&text, origin, Strictness::Strict)?;
     read_keys(&source.table(FILE.top)?, settings)
 }
 
+/// Overwrites the fields of `settings` whose keys are set in `table`.
 fn read_keys(table: &Table<'_>, settings: &mut NodeSettings) -> Result<(), ConfigError> {
     for declared in &KEYS {
         if let Some(field) = table.find(declared.key.name) {
@@ -215,7 +236,7 @@ fn read_keys(table: &Table<'_>, settings: &mut NodeSettings) -> Result<(), Confi
     Ok(())
 }
 
-/// The keys whose values differ, and need a restart to take effect.
+/// Returns the keys that differ between `old` and `new` and take effect only after a restart.
 pub fn needs_restart(old: &NodeSettings, new: &NodeSettings) -> impl Iterator<Item = &'static str> {
     let differs = |it: &&NodeKey| !it.reloads && (it.write)(old) != (it.write)(new);
     KEYS.iter().filter(differs).map(|declared| declared.key.name)
@@ -226,15 +247,19 @@ pub fn render(settings: &NodeSettings) -> String {
     let mut text = HEAD.to_owned();
     for NodeKey { key, write, sample, .. } in &KEYS {
         text += &format!("\n{}", comment(key.means));
-        match write(settings) {
-            Some(lines) => text += &format!("{lines}\n"),
-            None => sample.lines().for_each(|line| text += &format!("# {line}\n")),
+        if let Some(lines) = write(settings) {
+            text += &format!("{lines}\n");
+        } else {
+            // A key that is not set appears as a commented-out example.
+            for line in sample.lines() {
+                text += &format!("# {line}\n");
+            }
         }
     }
     text
 }
 
-/// `text` as comment lines.
+/// Wraps `text` into YAML comment lines of at most `COLUMNS` columns.
 fn comment(text: &str) -> String {
     let mut lines = String::from("#");
     let mut columns = 1;

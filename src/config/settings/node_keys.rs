@@ -26,26 +26,29 @@ pub(super) static FILE: File = File {
               log: {level: info}\n",
     top: &Mapping::new("", &[&DECLARED]),
 };
+/// The `key` field of each entry in `KEYS`.
 const DECLARED: [Key; KEYS.len()] = column_of!(KEYS, key);
 
-/// A key of node.yaml itself. This is its only declaration: the parser, the file that `quorate
-/// init` writes, the manual and a reload follow it. To add a key, add its field to
-/// [`NodeSettings`] and an entry to [`KEYS`].
+/// The declaration of a top-level key of node.yaml.
+///
+/// The parser, the file that `quorate init` writes, the manual and the reload logic are all derived
+/// from this declaration. To add a key, add a field to [`NodeSettings`] and an entry to [`KEYS`].
 #[derive(Debug)]
 pub(super) struct NodeKey {
-    /// Its name, values, default and meaning.
+    /// The key's name, accepted values, default and description.
     pub(super) key: Key,
-    /// Reads its value.
+    /// Parses the key's value and stores it in the settings.
     pub(super) read: fn(&Field<'_>, &mut NodeSettings) -> Result<(), ConfigError>,
-    /// Its lines in the file; nothing if it is not set.
+    /// Renders the key's lines for node.yaml. Returns `None` if the key is not set.
     pub(super) write: fn(&NodeSettings) -> Option<String>,
-    /// What stands in the file as a comment if it is not set.
+    /// An example that is written to node.yaml as a comment if the key is not set.
     pub(super) sample: &'static str,
-    /// Whether a reload is enough after a change.
+    /// Whether a change takes effect on a reload, without a restart of the daemon.
     pub(super) reloads: bool,
 }
 
-/// All keys of node.yaml, in the order of the file.
+/// All keys of node.yaml, in the order of the file. They are read in this order too, so `advertise`
+/// can use the port of `listen`. The first key must be `id`.
 pub(super) const KEYS: [NodeKey; 17] = [
     NodeKey {
         key: NAME.required("give this node a name: `id: alpha`").key(
@@ -65,6 +68,7 @@ pub(super) const KEYS: [NodeKey; 17] = [
              address needs its interface: `\"[fe80::1%eth0]:9901\"`. The default port is 9901.",
         ),
         read: |field, node| {
+            // Add the default port, and then validate the completed address.
             let complete = with_default_port(field.text()?, PORT_DEFAULT);
             field.with_value(&YamlNode::Text(complete.clone())).address()?;
             node.listen = complete;
@@ -97,7 +101,8 @@ pub(super) const KEYS: [NodeKey; 17] = [
         ),
         read: |field, node| LOG.parse(field).map(|log| node.log = log),
         write: |node| {
-            let [level, format] = [node.log.level.as_str(), node.log.format.word()];
+            let level = node.log.level.as_str();
+            let format = node.log.format.word();
             Some(format!("log: {{level: {}, format: {format}}}", level.to_lowercase()))
         },
         sample: "",
@@ -276,10 +281,12 @@ pub(super) const KEYS: [NodeKey; 17] = [
     },
 ];
 
+/// Quotes `path` for YAML.
 fn path(path: &Path) -> String {
     quoted(&path.to_string_lossy())
 }
 
+/// Parses the path of the watchdog device.
 fn device(field: &Field<'_>) -> Result<PathBuf, ConfigError> {
     field.absolute_path().map_err(|problem| problem.hint("write `off`, or `/dev/watchdog`"))
 }

@@ -1,5 +1,6 @@
-//! Operators in cluster.yaml: their keys for `--host`, their passwords for the web interface, and
-//! what each may do.
+//! The `operators` section of cluster.yaml, which lists the users who may administer the cluster
+//! remotely. Each operator has a permission, and a key for `--host` or a password for the web
+//! interface.
 //!
 //! ```yaml
 //! operators:
@@ -16,26 +17,26 @@ use super::pending_members::{SECRET_HASH, UNTIL};
 use super::reader::Field;
 use super::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 
-/// Most operators in a document.
+/// The maximum number of operators in cluster.yaml.
 const OPERATORS_MAX: usize = 64;
 const HINT: &str = "`quorate operator add` writes these lines";
 
-/// What an operator may do. Each includes those before it.
+/// The permission level of an operator. Each level includes the levels before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Permission {
-    /// Queries.
+    /// Allows queries only.
     Read,
-    /// Handovers, standby and maintenance.
+    /// Also allows handovers of mastership, standby and maintenance.
     Operate,
-    /// Every edit of the document, which includes granting any permission.
+    /// Also allows every edit of cluster.yaml, which includes granting any permission.
     Admin,
 }
 
 impl Permission {
-    /// All of them, the default first.
+    /// All permission levels, from the lowest (the default) to the highest.
     pub const ALL: [Self; 3] = [Self::Read, Self::Operate, Self::Admin];
 
-    /// Its name in cluster.yaml.
+    /// Returns the name of this permission in cluster.yaml.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -75,29 +76,35 @@ keys! {
 }
 
 impl Operator {
-    /// A new operator with the least permission. Earlier releases require a `key`, so it gets a
-    /// hash that no public key has.
+    /// Creates an operator with the lowest permission and no real key. Earlier releases require
+    /// every operator to have a key, so `pin` gets a placeholder fingerprint that matches no public
+    /// key.
     pub fn without_key(name: NodeId) -> Self {
-        let pin = Pin(hash(&format!("no key for {name}")).0);
+        let Hash(placeholder) = hash(&format!("no key for {name}"));
+        let pin = Pin(placeholder);
         let permission = Permission::Read;
         Self { name, permission, pin, password: None, link: None, link_until: None }
     }
 
+    /// Returns whether the operator has a real key, rather than the placeholder from `without_key`.
     pub fn has_key(&self) -> bool {
         self.pin != Self::without_key(self.name.clone()).pin
     }
 
-    /// The same with a link for `token` in place of its password.
+    /// Replaces the operator's password by a one-time link for setting a new one. The link is
+    /// identified by `token` and expires at `until`.
     pub fn with_link(self, token: &str, until: String) -> Self {
         Self { password: None, link: Some(hash(token)), link_until: Some(until), ..self }
     }
 
-    /// Whether `token` is that of its link at `now`, a time in the form of `link_until`.
+    /// Returns whether `token` matches the operator's one-time link and the link has not expired.
+    /// `now` must have the same format as `link_until`, because the times are compared as text.
     pub fn accepts_link(&self, token: &str, now: &str) -> bool {
         self.link == Some(hash(token)) && self.link_until.as_deref().is_some_and(|it| now < it)
     }
 
-    /// The keys with which it signs in, and their values.
+    /// Returns the YAML keys for the operator's password and one-time link, each with its value if
+    /// it is set.
     pub(super) fn login(&self) -> [(&'static str, Option<YamlValue>); 3] {
         [
             ("password", self.password.as_ref().map(|it| it.as_str().to_owned())),
@@ -107,50 +114,61 @@ impl Operator {
         .map(|(key, text)| (key, text.map(YamlValue::Text)))
     }
 
-    /// The edits that give the operator of this name its password and link.
+    /// Returns the edits that write this operator's password and one-time link to the entry of the
+    /// same name in cluster.yaml.
     pub fn login_edits(&self) -> Vec<YamlEdit> {
         self.login().map(|(key, value)| self.edit(key, value)).into()
     }
 
-    /// The edit that sets or removes one of its keys.
+    /// Returns the edit that sets `key` in this operator's entry, or removes the key if `value` is
+    /// `None`.
     pub fn edit(&self, key: &str, value: Option<YamlValue>) -> YamlEdit {
         YamlEdit::at(&["operators", self.name.as_str(), key], value)
     }
 
-    /// The edit that adds it.
+    /// Returns the edit that adds this operator to cluster.yaml.
     pub fn addition(&self) -> YamlEdit {
         let mut entries = vec![
             ("name".to_owned(), YamlValue::Text(self.name.to_string())),
             ("permission".to_owned(), YamlValue::Word(self.permission.word().to_owned())),
             ("key".to_owned(), YamlValue::Text(format!("SHA256:{}", self.pin))),
         ];
-        entries
-            .extend(self.login().into_iter().filter_map(|(key, it)| Some((key.to_owned(), it?))));
+        for (key, value) in self.login() {
+            if let Some(value) = value {
+                entries.push((key.to_owned(), value));
+            }
+        }
+
         YamlEdit::AddItem("operators", YamlValue::Table(entries))
     }
 }
 
-/// Parses the operators of a document that the cluster committed.
+/// Parses the operators in a cluster.yaml that the cluster has committed.
 pub fn parse_operators(text: &str) -> Result<Vec<Operator>, ConfigError> {
     ClusterDocument::committed(text).map(|document| document.operators)
 }
 
-/// `text` with the passwords and links that its operators have in `present`. An earlier text must
-/// neither bring back an old password nor remove a new one.
+/// Returns `text` with each operator's password and one-time link copied from `present`, the
+/// current cluster.yaml. This ensures that applying an older copy of cluster.yaml neither brings
+/// back an old password nor removes a new one.
 pub fn with_logins_of(text: &str, present: &str) -> Result<String, YamlEditError> {
-    let [new, old] = [text, present].map(|it| parse_operators(it).map_err(YamlEditError::Wrong));
-    let old = old?;
+    let current = parse_operators(present).map_err(YamlEditError::Wrong)?;
+    let proposed = parse_operators(text).map_err(YamlEditError::Wrong)?;
+
     let mut edits = Vec::new();
-    for operator in new? {
-        let wanted = old.iter().find(|it| it.name == operator.name).cloned();
+    for operator in proposed {
+        // An operator who is not in the current file ends up with neither a password nor a link.
+        let wanted = current.iter().find(|it| it.name == operator.name).cloned();
         let wanted = wanted.unwrap_or_else(|| Operator::without_key(operator.name.clone()));
         if wanted.login() != operator.login() {
             edits.extend(wanted.login_edits());
         }
     }
+
     if edits.is_empty() { Ok(text.to_owned()) } else { yaml_edit::write(text, &edits) }
 }
 
+/// Parses the list of operators. Names and keys must be unique.
 fn read(list: &Field<'_>) -> Result<Vec<Operator>, ConfigError> {
     let mut found: Vec<Operator> = Vec::new();
     for item in &list.items()? {
@@ -158,6 +176,7 @@ fn read(list: &Field<'_>) -> Result<Vec<Operator>, ConfigError> {
             let message = format!("there may be at most {OPERATORS_MAX} operators");
             return Err(item.problem(message).hint("remove those that are not needed"));
         }
+
         let next = Operator::read(&item.table(&MAPPING)?)?;
         if let Some(earlier) = found.iter().find(|it| it.name == next.name || it.pin == next.pin) {
             let message = format!("operator {} already has this name or key", earlier.name);
@@ -168,10 +187,11 @@ fn read(list: &Field<'_>) -> Result<Vec<Operator>, ConfigError> {
     Ok(found)
 }
 
-/// A permission of a later release counts as the lowest.
+/// Parses a permission. In a committed file, an unknown permission from a later release counts as
+/// the lowest permission.
 fn permission(field: &Field<'_>) -> Result<Permission, ConfigError> {
     match PERMISSION.parse(field) {
         Err(_) if field.ignores_unknown() => Ok(Permission::Read),
-        known => known,
+        result => result,
     }
 }

@@ -1,5 +1,5 @@
-//! Temporary overrides in cluster.yaml: a node's `standby`, the cluster's `maintenance`. The daemon
-//! checks whether one has expired.
+//! Parser for the temporary overrides in cluster.yaml: a node's `standby` and the cluster's
+//! `maintenance`. The daemon, not this parser, checks whether an override has expired.
 
 use std::time::UNIX_EPOCH;
 
@@ -28,6 +28,7 @@ keys! {
     }
 }
 
+/// Parses an override, which is either a boolean or a mapping. Returns `None` for `false`.
 fn read(field: &Field<'_>) -> Result<Option<Override>, ConfigError> {
     if field.as_switch().is_some() {
         return Ok(field.switch()?.then(Override::default));
@@ -36,6 +37,7 @@ fn read(field: &Field<'_>) -> Result<Option<Override>, ConfigError> {
     Ok(Some(Override { by: by.into(), since, until, stops: stop }))
 }
 
+/// Parses `standby`, which is an override that must not have `stop`.
 fn standby(field: &Field<'_>) -> Result<Option<Override>, ConfigError> {
     match read(field)? {
         Some(entry) if entry.stops => {
@@ -45,7 +47,7 @@ fn standby(field: &Field<'_>) -> Result<Option<Override>, ConfigError> {
     }
 }
 
-/// A time in milliseconds since 1970.
+/// Parses a time into milliseconds since the Unix epoch.
 fn instant(field: &Field<'_>) -> Result<u64, ConfigError> {
     let span = field.time()?.duration_since(UNIX_EPOCH).unwrap_or_default();
     Ok(u64::try_from(span.as_millis()).unwrap_or(u64::MAX))

@@ -1,5 +1,6 @@
-//! Stored password hashes in the PHC string format, with salt and digest in Base64 without padding.
-//! Only the web interface computes them.
+//! Parsing and formatting of stored password hashes. Only the web interface computes the hashes.
+//!
+//! They are in the PHC string format, with the salt and the digest in Base64 without padding:
 //!
 //! ```text
 //! $argon2id$v=19$m=KIB,t=PASSES,p=LANES$SALT$DIGEST
@@ -16,17 +17,19 @@ use super::keys::Release;
 use super::reader::Field;
 
 pub const DIGEST_BYTES: usize = 32;
-/// The most memory that a stored hash can make a node use.
+/// The maximum memory cost of a stored hash, in KiB. It limits the memory that a node uses to
+/// verify a password.
 pub const MEMORY_KIB_MAX: u32 = 64 << 10;
-/// More work would keep all other sign-ins waiting.
+/// The maximum number of PBKDF2 iterations. With more, verifying one password would hold up the
+/// other sign-ins for too long.
 const ITERATIONS_MAX: u32 = 10_000_000;
 const PASSES_MAX: u32 = 10;
 const LANES_MAX: u32 = 8;
-/// What the `argon2` crate requires at least.
+/// The minimum memory per lane that the `argon2` crate accepts, in KiB.
 const LANE_KIB_MIN: u32 = 8;
 const ARGON2_SALT_BYTES_MIN: usize = 8;
 
-/// A hash function with its cost.
+/// A password hash function with its cost parameters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HashScheme {
     Argon2id {
@@ -34,19 +37,20 @@ pub enum HashScheme {
         passes: u32,
         lanes: u32,
     },
-    /// With HMAC-SHA256. Release 0.9 knows no other scheme.
+    /// PBKDF2 with HMAC-SHA256. It is the only scheme that release 0.9 supports.
     Pbkdf2 {
         iterations: NonZeroU32,
     },
 }
 
 impl HashScheme {
-    /// Both costs are those of OWASP's Password Storage Cheat Sheet.
+    /// The default Argon2id parameters. These and the iteration count of `PBKDF2` come from OWASP's
+    /// Password Storage Cheat Sheet.
     pub const ARGON2ID: Self = Self::Argon2id { memory_kib: 19_456, passes: 2, lanes: 1 };
     pub const PBKDF2: Self =
         Self::Pbkdf2 { iterations: NonZeroU32::new(600_000).expect("it is not zero") };
 
-    /// How a hash of this function begins, at any cost.
+    /// Returns the prefix that identifies this hash function in a PHC string.
     pub const fn prefix(self) -> &'static str {
         match self {
             Self::Argon2id { .. } => "$argon2id$v=19$",
@@ -54,14 +58,18 @@ impl HashScheme {
         }
     }
 
-    /// None if the function is unknown, or its cost is beyond the limits.
+    /// Parses the part of a PHC string before the salt. Returns `None` if the hash function is
+    /// unknown or a cost parameter is out of range.
     fn parse(text: &str) -> Option<Self> {
+        // Parses a parameter such as `t=2`. Its value must be between 1 and `most`.
         let number = |text: &str, name: &str, most: u32| {
             text.strip_prefix(name)?.parse().ok().filter(|it: &NonZeroU32| it.get() <= most)
         };
+
         if let Some(cost) = text.strip_prefix(Self::PBKDF2.prefix()) {
             return Some(Self::Pbkdf2 { iterations: number(cost, "i=", ITERATIONS_MAX)? });
         }
+
         let mut costs = text.strip_prefix(Self::ARGON2ID.prefix())?.splitn(3, ',');
         let memory_kib = number(costs.next()?, "m=", MEMORY_KIB_MAX)?.get();
         let passes = number(costs.next()?, "t=", PASSES_MAX)?.get();
@@ -70,7 +78,8 @@ impl HashScheme {
     }
 }
 
-/// The `password` of an operator. One in a format of a later release matches no password.
+/// The stored hash of an operator's password. A hash in an unknown format from a later release
+/// matches no password.
 #[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct PasswordHash(String);
 
@@ -82,7 +91,9 @@ impl PasswordHash {
             }
             HashScheme::Pbkdf2 { iterations } => format!("i={iterations}"),
         };
-        let [salt, digest] = [salt, digest].map(Base64Unpadded::encode_string);
+
+        let salt = Base64Unpadded::encode_string(salt);
+        let digest = Base64Unpadded::encode_string(digest);
         Self(format!("{}{cost}${salt}${digest}", scheme.prefix()))
     }
 
@@ -90,27 +101,39 @@ impl PasswordHash {
         &self.0
     }
 
-    /// Its scheme, salt and digest; none if this release does not compute such a hash.
+    /// Splits the hash into its scheme, salt and digest. Returns `None` if this release cannot
+    /// compute such a hash.
     pub fn parts(&self) -> Option<(HashScheme, Vec<u8>, [u8; DIGEST_BYTES])> {
+        // Split from the end, because the scheme itself contains `$`.
         let mut parts = self.0.rsplitn(3, '$');
         let digest = Base64Unpadded::decode_vec(parts.next()?).ok()?.try_into().ok()?;
         let salt = Base64Unpadded::decode_vec(parts.next()?).ok()?;
         let scheme = HashScheme::parse(parts.next()?)?;
+
         let is_usable =
             matches!(scheme, HashScheme::Pbkdf2 { .. }) || salt.len() >= ARGON2_SALT_BYTES_MIN;
         is_usable.then_some((scheme, salt, digest))
     }
 
-    /// No error quotes the value: it may be the password itself.
+    /// Parses the `password` key. Error messages never quote the value, because the user may have
+    /// written the plain password there.
     pub(super) fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let hash = Self(field.as_text().unwrap_or_default().to_owned());
-        let is_argon2 = hash.0.starts_with(HashScheme::ARGON2ID.prefix());
+        let is_argon2 = hash.as_str().starts_with(HashScheme::ARGON2ID.prefix());
         if is_argon2 {
             field.requires(Release::V0_10);
         }
-        if hash.parts().is_some() || hash.0.starts_with("REDACTED-") || field.ignores_unknown() {
+
+        // Accept a valid hash, or the placeholder `REDACTED-…` for the stored hash. In a committed
+        // file, also accept an unknown format, which may come from a later release.
+        //
+        // `ignores_unknown` checks for that last case. It must come last in the condition, because
+        // as a side effect it marks the file as not fully understood.
+        let is_mask = hash.as_str().starts_with("REDACTED-");
+        if hash.parts().is_some() || is_mask || field.ignores_unknown() {
             return Ok(hash);
         }
+
         let message = if is_argon2 {
             format!(
                 "an Argon2id hash needs at most m={MEMORY_KIB_MAX},t={PASSES_MAX},p={LANES_MAX}, a \

@@ -1,19 +1,21 @@
-//! Paths of the configuration, the state directory and the control socket, and the origin of each.
+//! Resolution of the paths of node.yaml, the state directory and the control socket. Each path
+//! comes from a flag, an environment variable or a default, and records which of these it was.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-/// Variables in which systemd passes a unit its own directories. Only the daemon uses them: other
-/// commands may run in any unit.
+/// The environment variables in which systemd tells a unit where its directories are. Only the
+/// daemon reads them. Other quorate commands may run inside an unrelated unit, and would then pick
+/// up that unit's directories.
 pub const UNIT_VARIABLES: [&str; 2] = ["STATE_DIRECTORY", "RUNTIME_DIRECTORY"];
 
-/// Control socket of the daemon that root starts.
+/// The control socket of a daemon that runs as root.
 pub const SYSTEM_SOCKET: &str = "/run/quorate/quorate.sock";
-/// The node.yaml of a daemon that root starts.
+/// The node.yaml of a daemon that runs as root.
 pub const SYSTEM_CONFIG: &str = "/etc/quorate/node.yaml";
 pub const SYSTEM_STATE_DIR: &str = "/var/lib/quorate";
 
-/// Paths from the command line.
+/// The command-line flags that override paths.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Flags {
     pub config: Option<PathBuf>,
@@ -23,18 +25,19 @@ pub struct Flags {
     pub operator_key: Option<PathBuf>,
 }
 
-/// A path and its origin: a flag, a variable or a default.
+/// A path, together with the flag, environment variable or default that it came from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ResolvedPath {
     pub path: PathBuf,
-    /// Such as `--config`, `$QUORATE_DIR` or `default for root`.
+    /// The source of the path, such as `--config`, `$QUORATE_DIR` or `default for root`.
     pub origin: String,
-    /// The node that is asked in place of a control socket. `path` then names it in messages.
+    /// The remote node to connect to instead of a local control socket. If it is set, `path` only
+    /// holds the node's name for messages.
     pub remote: Option<Box<Remote>>,
 }
 
 impl ResolvedPath {
-    /// A path on this machine.
+    /// Creates a path on this machine.
     pub fn local(path: PathBuf, origin: &str) -> Self {
         Self { path, origin: origin.to_owned(), remote: None }
     }
@@ -46,10 +49,10 @@ impl ResolvedPath {
     }
 }
 
-/// A node that is asked over the network.
+/// A node that the client connects to over the network, selected with `--host`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Remote {
-    /// Its name in the key file, or its address.
+    /// The node's address, or its name in the operator's key file.
     pub host: String,
     /// The operator's key file.
     pub key_file: PathBuf,
@@ -57,7 +60,7 @@ pub struct Remote {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Paths {
-    /// node.yaml.
+    /// The path of node.yaml.
     pub config: ResolvedPath,
     /// The directory of the state file, the keys and the exported cluster.yaml.
     pub state_dir: ResolvedPath,
@@ -66,35 +69,45 @@ pub struct Paths {
 }
 
 impl Paths {
-    /// Flags take precedence over the environment, and that over defaults. `variable` looks up the
-    /// environment; an empty value counts as unset. `euid` is the effective user id.
+    /// Resolves all paths. Flags take precedence over environment variables, which take precedence
+    /// over the defaults.
+    ///
+    /// `variable` looks up an environment variable, and an empty value counts as unset. `euid` is
+    /// the effective user id.
     pub fn resolve(flags: &Flags, variable: impl Fn(&str) -> Option<OsString>, euid: u32) -> Self {
         let environment = Environment { variable, euid };
-        let choice = |flag: &Option<PathBuf>, name| {
+        let from_flag = |flag: &Option<PathBuf>, name| {
             flag.clone().map(|path| ResolvedPath::local(path, &format!("--{name}")))
         };
-        // No variable stands for `--host`: `quorate is-master && JOB` must not ask another node.
+
+        // There is deliberately no environment variable for `--host`. If one were set, a script
+        // such as `quorate is-master && JOB` could unknowingly ask a remote node instead of the
+        // local one.
         let remote = flags.host.clone().map(|host| {
             let key_file = environment.operator_key(flags);
             ResolvedPath::remote(Remote { host, key_file })
         });
+
         Self {
-            config: choice(&flags.config, "config").unwrap_or_else(|| environment.config()),
-            state_dir: choice(&flags.state_dir, "state-dir")
+            config: from_flag(&flags.config, "config").unwrap_or_else(|| environment.config()),
+            state_dir: from_flag(&flags.state_dir, "state-dir")
                 .unwrap_or_else(|| environment.state_dir()),
-            socket: choice(&flags.socket, "socket")
+            socket: from_flag(&flags.socket, "socket")
                 .or(remote)
                 .unwrap_or_else(|| environment.socket()),
         }
     }
 
-    /// The paths for a client of the daemon. A user without a node of their own connects to the
-    /// system's daemon, which the members of its group may do. A user with a node never does, even
-    /// if that node's daemon is stopped: the system's may belong to another cluster.
+    /// Returns the paths that a client uses to reach the daemon.
+    ///
+    /// A user without a node of their own connects to the system-wide daemon, whose socket is open
+    /// to members of its group. A user with a node always uses that node, even if its daemon is
+    /// stopped, because the system-wide daemon may belong to a different cluster.
     pub fn for_client(self, exists: impl Fn(&Path) -> bool) -> Self {
         if self.has_own_node(&exists) || !exists(Path::new(SYSTEM_SOCKET)) {
             return self;
         }
+
         let system =
             |path: &str| ResolvedPath::local(path.into(), "default without a node of this user");
         Self {
@@ -104,24 +117,32 @@ impl Paths {
         }
     }
 
-    /// Whether these paths lead to a node on this machine, running or not.
+    /// Returns whether these paths belong to a node on this machine, whether or not its daemon is
+    /// running.
     pub fn has_node(&self, exists: impl Fn(&Path) -> bool) -> bool {
         self.has_own_node(&exists) || exists(&self.config.path) || exists(&self.state_dir.path)
     }
 
+    /// Returns whether the user runs a personal node instead of using the system-wide one. That is
+    /// the case if the user has set a path explicitly, or if a file exists at one of the user's own
+    /// default paths.
     fn has_own_node(&self, exists: &dyn Fn(&Path) -> bool) -> bool {
-        // For a user without a home, the system's paths are the defaults.
+        // A user without a home directory gets the system-wide paths as defaults. Files at those
+        // paths belong to the system's node, so never count them as the user's own.
         let is_system =
             |path: &Path| [SYSTEM_CONFIG, SYSTEM_STATE_DIR].map(Path::new).contains(&path);
         let is_own = |resolved: &ResolvedPath| {
-            let is_there = exists(&resolved.path) && !is_system(&resolved.path);
-            is_there || !resolved.origin.starts_with(DEFAULT)
+            let has_own_file = exists(&resolved.path) && !is_system(&resolved.path);
+            let is_explicit = !resolved.origin.starts_with(DEFAULT_ORIGIN_PREFIX);
+            has_own_file || is_explicit
         };
+
         [&self.socket, &self.config, &self.state_dir].into_iter().any(is_own)
     }
 }
 
-/// The operator's key file. The arguments are those of [`Paths::resolve`].
+/// Returns the path of the operator's key file. The arguments are the same as for
+/// [`Paths::resolve`].
 pub fn operator_key(
     flags: &Flags,
     variable: impl Fn(&str) -> Option<OsString>,
@@ -130,9 +151,10 @@ pub fn operator_key(
     Environment { variable, euid }.operator_key(flags)
 }
 
-/// Start of the origin of every default path.
-const DEFAULT: &str = "default ";
+/// The prefix of `ResolvedPath::origin` for every default path.
+const DEFAULT_ORIGIN_PREFIX: &str = "default ";
 
+/// The environment variables and the user id from which paths are derived.
 struct Environment<F> {
     variable: F,
     euid: u32,
@@ -140,21 +162,22 @@ struct Environment<F> {
 
 impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
     fn config(&self) -> ResolvedPath {
-        self.named("QUORATE_CONFIG")
+        self.in_variable("QUORATE_CONFIG")
             .or_else(|| self.for_root(SYSTEM_CONFIG))
             .or_else(|| self.in_base("XDG_CONFIG_HOME", "quorate/node.yaml"))
             .or_else(|| self.in_base("HOME", ".config/quorate/node.yaml"))
             .unwrap_or_else(|| without_home(SYSTEM_CONFIG))
     }
 
+    /// Returns the path of the operator's key file. By default, the file is next to node.yaml.
     fn operator_key(&self, flags: &Flags) -> PathBuf {
-        let named = || self.value("QUORATE_OPERATOR_KEY").map(PathBuf::from);
+        let in_variable = || self.value("QUORATE_OPERATOR_KEY").map(PathBuf::from);
         let beside_config = || self.config().path.with_file_name("operator.key");
-        flags.operator_key.clone().or_else(named).unwrap_or_else(beside_config)
+        flags.operator_key.clone().or_else(in_variable).unwrap_or_else(beside_config)
     }
 
     fn state_dir(&self) -> ResolvedPath {
-        self.named("QUORATE_DIR")
+        self.in_variable("QUORATE_DIR")
             .or_else(|| self.first_entry("STATE_DIRECTORY"))
             .or_else(|| self.for_root(SYSTEM_STATE_DIR))
             .or_else(|| self.in_base("XDG_STATE_HOME", "quorate"))
@@ -163,10 +186,12 @@ impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
     }
 
     fn socket(&self) -> ResolvedPath {
-        let in_runtime =
-            |place: ResolvedPath| ResolvedPath { path: place.path.join("quorate.sock"), ..place };
-        self.named("QUORATE_SOCKET")
-            .or_else(|| self.first_entry("RUNTIME_DIRECTORY").map(in_runtime))
+        let socket_in = |directory: ResolvedPath| ResolvedPath {
+            path: directory.path.join("quorate.sock"),
+            ..directory
+        };
+        self.in_variable("QUORATE_SOCKET")
+            .or_else(|| self.first_entry("RUNTIME_DIRECTORY").map(socket_in))
             .or_else(|| self.for_root(SYSTEM_SOCKET))
             .or_else(|| self.in_base("XDG_RUNTIME_DIR", "quorate/quorate.sock"))
             .unwrap_or_else(|| {
@@ -177,35 +202,45 @@ impl<F: Fn(&str) -> Option<OsString>> Environment<F> {
             })
     }
 
+    /// Returns the environment variable `name`, unless it is unset or empty.
     fn value(&self, name: &str) -> Option<OsString> {
         (self.variable)(name).filter(|value| !value.is_empty())
     }
 
-    fn named(&self, name: &str) -> Option<ResolvedPath> {
+    /// Returns the path in the environment variable `name`.
+    fn in_variable(&self, name: &str) -> Option<ResolvedPath> {
         let path = self.value(name)?.into();
         Some(ResolvedPath::local(path, &format!("${name}")))
     }
 
-    /// systemd separates several directories with colons; the first is ours.
+    /// Returns the first path in the environment variable `name`. systemd separates several
+    /// directories with colons, and quorate uses the first.
     fn first_entry(&self, name: &str) -> Option<ResolvedPath> {
         let value = self.value(name)?.into_string().ok()?;
         let path = value.split(':').find(|entry| !entry.is_empty())?.into();
         Some(ResolvedPath::local(path, &format!("${name}")))
     }
 
+    /// Returns `path` as the default location if the user is root, and `None` for other users.
     fn for_root(&self, path: &str) -> Option<ResolvedPath> {
         (self.euid == 0).then(|| ResolvedPath::local(path.into(), "default for root"))
     }
 
-    /// The XDG specification requires that a relative base is ignored.
+    /// Returns the path `below` under the base directory in the environment variable `name`. A
+    /// relative base directory is ignored, as the XDG specification requires.
     fn in_base(&self, name: &str, below: &str) -> Option<ResolvedPath> {
         let base = self.value(name)?;
-        let path = Path::new(&base).is_absolute().then(|| Path::new(&base).join(below))?;
+        if !Path::new(&base).is_absolute() {
+            return None;
+        }
+
+        let path = Path::new(&base).join(below);
         Some(ResolvedPath::local(path, &format!("default below ${name}")))
     }
 }
 
-/// A service user may have no home directory, but may have access to root's paths.
+/// Returns the system-wide `path` as the default for a user without a home directory. A service
+/// account often has no home directory, but may have access to the system-wide paths.
 fn without_home(path: &str) -> ResolvedPath {
     ResolvedPath::local(path.into(), "default without $HOME")
 }

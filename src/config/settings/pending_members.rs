@@ -7,8 +7,8 @@
 //!   - {id: "delta", address: "10.0.0.4:9901", role: observer, becomes: voter, key: …, storage: …}
 //! ```
 //!
-//! An invitation for several nodes has one entry for each name, all with the same secret. One of
-//! them has the id that is in the token.
+//! An invitation for several nodes has one entry for each node name, and all these entries have the
+//! same secret. The join token contains the id of one of the entries.
 
 use std::time::Duration;
 
@@ -23,13 +23,13 @@ use super::reader::Field;
 use super::yaml_edit::{YamlEdit, YamlValue};
 use super::{names, time};
 
-/// Most invitations that may be open at once (H39).
+/// The maximum number of invitations that may be open at the same time (H39).
 pub const INVITES_MAX: usize = 32;
 
 /// How long an invitation is valid by default.
 pub const INVITE_TTL: Duration = Duration::from_secs(60 * 60);
 
-/// Value of `approval` if an operator must approve the node's key.
+/// The value of `approval` which means that an operator must approve the node's key.
 const MANUAL: &str = "manual";
 
 const INVITE_HINT: &str = "`quorate invite` writes these lines: do not write them by hand";
@@ -37,7 +37,8 @@ const INVITE_HINT: &str = "`quorate invite` writes these lines: do not write the
 pub(super) const INVITES: Type<Vec<Invite>> = entries(&MAPPING, INVITES_MAX).parsed_by(invites);
 pub(super) const APPROVAL: Type<bool> = choice![MANUAL => true].without("no approval is needed");
 
-/// A time in the form that sorts as text.
+/// The type of an expiry time. The time is normalized to RFC 3339 in UTC, so that times can be
+/// compared as text.
 pub(super) const UNTIL: Type<String> = text("a time", until);
 pub(super) const SECRET_HASH: Type<Hash> = text("SHA256: and 64 digits of 0-9 a-f", secret);
 
@@ -65,41 +66,54 @@ keys! {
 }
 
 impl Invite {
-    /// Whether it has expired at `now`, a time in the same format as `until`.
+    /// Returns whether the invitation has expired at `now`, which must have the same format as
+    /// `until`.
     pub fn is_over(&self, now: &str) -> bool {
         self.until.as_str() <= now
     }
 
-    /// The edits that add it for each of `names`, or once as it is if there are none.
+    /// Returns the edits that add one copy of this invitation for each of `names`, with consecutive
+    /// ids. If `names` is empty, the invitation is added once, unchanged.
     pub fn additions(&self, names: &[NodeId]) -> Vec<YamlEdit> {
-        let first = u32::from_str_radix(&self.id, 16).expect("an id has eight hexadecimal digits");
-        let named = |(name, index): (&NodeId, u32)| {
-            let id = format!("{:08x}", first.wrapping_add(index));
-            Self { id, name: Some(name.clone()), ..self.clone() }.addition()
-        };
+        let first_id =
+            u32::from_str_radix(&self.id, 16).expect("an id has eight hexadecimal digits");
         if names.is_empty() {
-            vec![self.addition()]
-        } else {
-            names.iter().zip(0..).map(named).collect()
+            return vec![self.addition()];
         }
+
+        let mut edits = Vec::new();
+        for (offset, name) in (0_u32..).zip(names) {
+            let id = format!("{:08x}", first_id.wrapping_add(offset));
+            let invite = Self { id, name: Some(name.clone()), ..self.clone() };
+            edits.push(invite.addition());
+        }
+        edits
     }
 
-    /// The edit that adds it.
+    /// Returns the edit that adds this invitation to cluster.yaml.
     pub fn addition(&self) -> YamlEdit {
         let text = |key: &str, text: String| (key.to_owned(), YamlValue::Text(text));
         let word = |key: &str, word: &str| (key.to_owned(), YamlValue::Word(word.to_owned()));
+
         let mut entries =
             vec![text("id", self.id.clone()), word("role", names::of_role(self.role))];
-        entries.extend(self.name.iter().map(|name| text("name", name.to_string())));
-        entries.extend(self.address.iter().map(|address| text("address", address.clone())));
-        entries.extend(self.is_manual.then(|| word("approval", MANUAL)));
+        if let Some(name) = &self.name {
+            entries.push(text("name", name.to_string()));
+        }
+        if let Some(address) = &self.address {
+            entries.push(text("address", address.clone()));
+        }
+        if self.is_manual {
+            entries.push(word("approval", MANUAL));
+        }
         entries.push(text("until", self.until.clone()));
         entries.push(text("secret", format!("SHA256:{}", self.secret)));
+
         YamlEdit::AddItem("invites", YamlValue::Table(entries))
     }
 }
 
-/// Parses the names of the nodes to invite, which commas separate.
+/// Parses a comma-separated list of the names of nodes to invite, and drops duplicates.
 pub fn parse_names(text: &str) -> Result<Vec<NodeId>, String> {
     let mut names = Vec::new();
     for word in text.split(',').map(str::trim) {
@@ -118,36 +132,47 @@ pub fn parse_names(text: &str) -> Result<Vec<NodeId>, String> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PendingMember {
     pub id: NodeId,
-    /// The role that it gets.
+    /// The role that the observer gets when it is promoted.
     pub becomes: MemberRole,
-    /// Whether its key needs no further approval.
+    /// Whether the node's key has been approved, or needs no approval.
     pub is_approved: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PendingMembers {
-    /// The open invitations, in the order of the document.
+    /// The open invitations, in file order.
     pub invites: Vec<Invite>,
-    /// The observers that wait for promotion, in the order of the document.
+    /// The observers that wait for promotion, in file order.
     pub newcomers: Vec<PendingMember>,
 }
 
 impl PendingMembers {
-    /// Edits that remove the invitations that have expired at `now` and the one with the id
-    /// `revoked`, starting from the end.
+    /// Returns the edits that remove all invitations that have expired at `now`, and also the
+    /// invitation with the id `revoked`. The edits go from the last entry to the first, so that a
+    /// removal does not shift the indices of the remaining edits.
     pub fn removals(&self, revoked: &str, now: &str) -> Vec<YamlEdit> {
-        let revoked = self.invites.iter().find(|it| it.id == revoked).map(|it| it.secret);
-        let is_gone = |invite: &Invite| invite.is_over(now) || Some(invite.secret) == revoked;
-        let gone = self.invites.iter().enumerate().rev().filter(|(_, invite)| is_gone(invite));
-        gone.map(|(index, _)| YamlEdit::RemoveItem("invites", index)).collect()
+        // An invitation for several nodes is stored as several entries with the same secret. Look
+        // up the secret of the revoked entry, so that the other entries of that invitation are
+        // removed too.
+        let revoked_entry = self.invites.iter().find(|invite| invite.id == revoked);
+        let revoked_secret = revoked_entry.map(|invite| invite.secret);
+
+        let mut edits = Vec::new();
+        for (index, invite) in self.invites.iter().enumerate().rev() {
+            if invite.is_over(now) || Some(invite.secret) == revoked_secret {
+                edits.push(YamlEdit::RemoveItem("invites", index));
+            }
+        }
+        edits
     }
 }
 
-/// Parses the pending members in a document that the cluster committed.
+/// Parses the pending members in a cluster.yaml that the cluster has committed.
 pub fn parse_pending_members(text: &str) -> Result<PendingMembers, ConfigError> {
     ClusterDocument::committed(text).map(|document| document.pending)
 }
 
+/// Parses the list `invites`. Fails if it is too long, or if two entries have the same id.
 fn invites(list: &Field<'_>) -> Result<Vec<Invite>, ConfigError> {
     let items = list.items()?;
     if items.len() > INVITES_MAX {
@@ -155,6 +180,7 @@ fn invites(list: &Field<'_>) -> Result<Vec<Invite>, ConfigError> {
             format!("{} invitations are open, but at most {INVITES_MAX} may be", items.len());
         return Err(items[INVITES_MAX].problem(message).hint("remove those that are not needed"));
     }
+
     let mut found: Vec<Invite> = Vec::new();
     for item in &items {
         let next = Invite::read(&item.table(&MAPPING)?)?;
@@ -173,7 +199,7 @@ fn id(field: &Field<'_>) -> Result<String, ConfigError> {
 
 fn until(field: &Field<'_>) -> Result<String, ConfigError> {
     let expected = "a time like \"2026-11-22T03:00:00Z\"";
-    end(field).ok_or_else(|| field.expected(expected).hint(INVITE_HINT))
+    canonical_time(field).ok_or_else(|| field.expected(expected).hint(INVITE_HINT))
 }
 
 fn secret(field: &Field<'_>) -> Result<Hash, ConfigError> {
@@ -181,23 +207,26 @@ fn secret(field: &Field<'_>) -> Result<Hash, ConfigError> {
     hash.ok_or_else(|| field.expected("`SHA256:` and 64 digits of 0-9 a-f").hint(INVITE_HINT))
 }
 
-/// The end of an invitation, in the one format in which text order is time order.
-fn end(field: &Field<'_>) -> Option<String> {
+/// Parses an expiry time, and returns it in the canonical format, which allows times to be compared
+/// as strings. If the file uses another format, the value is marked for rewriting.
+fn canonical_time(field: &Field<'_>) -> Option<String> {
     let text = field.as_text()?;
-    if is_time(text) {
+    if is_canonical_time(text) {
         return Some(text.to_owned());
     }
-    let end = format_rfc3339_seconds(time::parse(text)?).to_string();
-    field.respell(YamlValue::Text(end.clone()));
-    Some(end)
+
+    let canonical = format_rfc3339_seconds(time::parse(text)?).to_string();
+    field.respell(YamlValue::Text(canonical.clone()));
+    Some(canonical)
 }
 
 fn is_id(text: &str) -> bool {
     text.len() == 8 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// Whether a text has the one format in which text order is time order.
-fn is_time(text: &str) -> bool {
+/// Returns whether `text` has the canonical time format, as in `2026-11-22T03:00:00Z`.
+fn is_canonical_time(text: &str) -> bool {
+    // A `0` stands for any digit. All other characters must match exactly.
     const SHAPE: &[u8] = b"0000-00-00T00:00:00Z";
     let fits = |(byte, shape): (u8, &u8)| match shape {
         b'0' => byte.is_ascii_digit(),

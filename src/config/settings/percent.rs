@@ -4,21 +4,23 @@
 /// Parts per million in one percent.
 const PPM_PER_PERCENT: u64 = 10_000;
 
-/// Parses `1%`, `0.05%` or `1 %` as parts per million, up to `100%`; `None` if it is invalid or
-/// inexact.
+/// Parses a percentage such as `1%`, `0.05%` or `1 %` into parts per million. Returns `None` if the
+/// text is invalid, exceeds `100%`, or has more than four decimals.
 pub fn parse(text: &str) -> Option<u64> {
     let number = text.trim().strip_suffix('%')?.trim_end();
-    let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
+    let (whole, decimals) = number.split_once('.').unwrap_or((number, "0"));
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    if !is_digits(whole) || !is_digits(part) || part.len() > 4 {
+    if !is_digits(whole) || !is_digits(decimals) || decimals.len() > 4 {
         return None;
     }
-    let fraction: u64 = format!("{part:0<4}").parse().ok()?;
+
+    // Pad the decimals with zeros to four digits, which gives parts per million: `.5` is 5000.
+    let fraction: u64 = format!("{decimals:0<4}").parse().ok()?;
     let ppm = whole.parse::<u64>().ok()?.checked_mul(PPM_PER_PERCENT)?.checked_add(fraction)?;
     (ppm <= 100 * PPM_PER_PERCENT).then_some(ppm)
 }
 
-/// Formats parts per million as a percentage, which `parse` accepts.
+/// Formats parts per million as a percentage, in a form that `parse` accepts.
 pub fn show(ppm: u64) -> String {
     let decimals = format!("{:04}", ppm % PPM_PER_PERCENT);
     let decimals = decimals.trim_end_matches('0');

@@ -1,5 +1,7 @@
-//! The `health` and `position` sections of node.yaml: programs that a node runs periodically, to
-//! check whether it is fit to be master and how fresh its data is.
+//! The `health` and `position` sections of node.yaml.
+//!
+//! Each section names a program that the node runs periodically. `health` checks whether the node
+//! is fit to be master, and `position` reports how up to date the node's data is.
 
 use std::time::Duration;
 
@@ -46,26 +48,27 @@ keys! {
 /// The program that checks whether this node is fit to be master.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HealthProbe {
-    /// Absolute path and arguments.
+    /// The absolute path of the program, followed by its arguments.
     pub command: Vec<String>,
     /// Time from the start of one run to the start of the next: 100 ms to 1 h.
     pub interval: Duration,
-    /// Timeout of a run: 50 ms to `interval`.
+    /// The timeout of one run, from 50 ms to `interval`.
     pub timeout: Duration,
-    /// Successful runs in a row that make an unhealthy node healthy: 1 to 100.
+    /// The number of consecutive successful runs that make an unhealthy node healthy, from 1 to
+    /// 100.
     pub rise: u32,
-    /// Failed runs in a row that make a healthy node unhealthy: 1 to 100.
+    /// The number of consecutive failed runs that make a healthy node unhealthy, from 1 to 100.
     pub fall: u32,
 }
 
-/// The program that reports how fresh this node's data is.
+/// The program that reports how up to date this node's data is.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PositionProbe {
-    /// Absolute path and arguments.
+    /// The absolute path of the program, followed by its arguments.
     pub command: Vec<String>,
     /// Time from the start of one run to the start of the next: 100 ms to 1 h.
     pub interval: Duration,
-    /// Timeout of a run: 50 ms to `interval`.
+    /// The timeout of one run, from 50 ms to `interval`.
     pub timeout: Duration,
 }
 
@@ -76,15 +79,20 @@ fn read_health(field: &Field<'_>) -> Result<HealthProbe, ConfigError> {
     Ok(HealthProbe { command, interval, timeout, rise, fall })
 }
 
+/// Parses the keys that the `health` and `position` sections have in common. `PositionProbe` has
+/// exactly these fields, so it serves as the result for both.
 fn read_common(table: &Table<'_>) -> Result<PositionProbe, ConfigError> {
     let RunKeys { command, interval, timeout } = RunKeys::read(table)?;
     let timeout = timeout.unwrap_or(interval.min(seconds(2)));
+
     if timeout > interval {
-        let [timeout, interval] = [timeout, interval].map(duration::show);
+        let timeout = duration::show(timeout);
+        let interval = duration::show(interval);
         let message = format!("`timeout` is {timeout}, longer than `interval`, {interval}");
         let hint = "a run must end before the next one starts: shorten one or lengthen the other";
         return Err(table.problem_with("timeout", message).hint(hint));
     }
+
     Ok(PositionProbe { command, interval, timeout })
 }
 
@@ -101,7 +109,8 @@ pub(super) fn render_position(probe: &PositionProbe) -> String {
     format!("position: {{{}}}", render_common(command, *interval, *timeout))
 }
 
-fn render_common(words: &[String], interval: Duration, timeout: Duration) -> String {
-    let [interval, timeout] = [interval, timeout].map(duration::show);
-    format!("command: {}, interval: {interval}, timeout: {timeout}", command::render(words))
+fn render_common(argv: &[String], interval: Duration, timeout: Duration) -> String {
+    let interval = duration::show(interval);
+    let timeout = duration::show(timeout);
+    format!("command: {}, interval: {interval}, timeout: {timeout}", command::render(argv))
 }

@@ -1,4 +1,5 @@
-//! The keys of the kinds of probes that every build has: `command`, `tcp`, `process` and `unit`.
+//! Keys and parsers for the kinds of probes that both the small and the full build support:
+//! `command`, `tcp`, `process` and `unit`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -35,11 +36,13 @@ pub const UNIT_KEY: Key = TEXT
     .label("System service")
     .target("Service name");
 pub const COMMAND_OPTIONS: &[Key] = CommandKeys::KEYS;
+/// The option `warning` on its own, for probe kinds other than `command`. `COMMAND_OPTIONS` has
+/// both `warning` and `unknown`.
 pub const WARNING: &[Key] = &select(CommandKeys::KEYS, ["warning"]);
 pub const WARNING_IS: Type<WarningIs> =
     choice!["up" => WarningIs::Up, "down" => WarningIs::Down, "warning" => WarningIs::Warning];
 
-/// What a probe reports if its target works, but with a warning.
+/// The state that a probe reports if its target works but has a warning, such as a slow response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WarningIs {
     Up,
@@ -63,14 +66,15 @@ keys! {
     }
 }
 
-/// The plugin of a `command` check.
+/// The settings of a `command` check, which runs a Nagios plugin.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommandProbe {
     /// The program and its arguments.
     pub argv: Vec<String>,
-    /// What WARNING counts as, if the probe itself says so.
+    /// The state to report if the plugin exits with WARNING. `None` if this probe does not override
+    /// the default.
     pub warning: Option<WarningIs>,
-    /// Whether UNKNOWN counts as down.
+    /// Whether the target counts as down if the plugin exits with UNKNOWN.
     pub is_unknown_down: bool,
 }
 
@@ -92,35 +96,45 @@ keys! {
     }
 }
 
-/// Which of `kinds` the probe in `table` has, by index, and its target. Refuses the keys of other
-/// kinds.
+/// Determines the kind of the probe in `table`. Returns the kind's index in `kinds`, and the field
+/// that holds the probe's target. Fails if the table has no kind, or has keys that belong to
+/// another kind.
 pub fn kind_of<'a>(table: &Table<'a>, kinds: &[Kind]) -> Result<(usize, Field<'a>), ConfigError> {
+    // A key such as `tcp` selects the kind, and its value is the target. Find the first of `kinds`
+    // whose key is in `table`.
     let found = kinds.iter().enumerate().find_map(|(at, kind)| Some((at, table.field(&kind.key)?)));
     let (index, target) = found.ok_or_else(|| {
         let kinds: Vec<_> = table.mapping().kinds.iter().map(|kind| kind.key.name).collect();
         table.problem("this check has no target").hint(format!("add one of {}", kinds.join(", ")))
     })?;
+
+    // Allow only the key that selects the kind, the options of that kind, and the keys common to
+    // all kinds.
     let Kind { key: Key { name, .. }, options } = kinds[index];
     let options = table.mapping().groups.iter().chain(options).copied().flatten();
     table.refuse_others([name].into_iter().chain(options.map(|key| key.name)), name)?;
     Ok((index, target))
 }
 
-/// The key `warning` of a probe of any kind.
+/// Parses the `warning` key of a probe of any kind.
 pub fn warning(table: &Table<'_>) -> Result<Option<WarningIs>, ConfigError> {
     let Some(field) = table.field(&WARNING[0]) else { return Ok(None) };
     let meaning = WARNING_IS.parse(&field)?;
+
+    // Releases before 0.10 accept `warning` only for `command` probes, and only as `up` or `down`.
     if table.field(&COMMAND_KEY).is_none() || meaning == WarningIs::Warning {
         field.requires(Release::V0_10);
     }
     Ok(Some(meaning))
 }
 
+/// Parses a `command` probe. `field` holds the command, and `table` holds the probe's other keys.
 pub fn command(field: &Field<'_>, table: &Table<'_>) -> Result<CommandProbe, ConfigError> {
     let CommandKeys { warning, unknown: is_unknown_down } = CommandKeys::read(table)?;
     Ok(CommandProbe { argv: COMMAND.parse(field)?, warning, is_unknown_down })
 }
 
+/// Parses the target of a `process` probe, which needs a name, a pid file, or both.
 pub fn process(field: &Field<'_>) -> Result<ProcessProbe, ConfigError> {
     let process = ProcessProbe::read(&field.table(&PROCESS)?)?;
     if process.name.is_none() && process.pidfile.is_none() {
@@ -144,24 +158,28 @@ fn process_name(field: &Field<'_>) -> Result<String, ConfigError> {
     {
         return Ok(name.to_owned());
     }
+
     let hint =
         "write a name such as haproxy, or a pid file: `process: {pidfile: /run/haproxy.pid}`";
     Err(field.invalid("the name of a process", hint))
 }
 
-/// The rule for the name keeps editors of cluster.yaml from exploring other files of a node.
+/// Parses the path of a pid file. The file name must contain `pid`, so that a user who can edit
+/// cluster.yaml cannot use this probe to explore other files on a node.
 fn pidfile(field: &Field<'_>) -> Result<PathBuf, ConfigError> {
     let path = field.absolute_path()?;
     let text = field.text()?.to_ascii_lowercase();
-    let is_named = text.rsplit('/').next().is_some_and(|name| name.contains("pid"));
-    if is_named && !text.contains(char::is_control) {
+    let has_pid_in_name = text.rsplit('/').next().is_some_and(|name| name.contains("pid"));
+    if has_pid_in_name && !text.contains(char::is_control) {
         return Ok(path);
     }
+
     Err(field.invalid("a pid file", "its name must contain `pid`, as in /run/haproxy.pid"))
 }
 
-/// The characters of systemd.unit(5), and `+`, which other init systems allow. The name is neither
-/// an option, nor a path, nor a pattern.
+/// Parses the name of a system service. The allowed characters are those of systemd.unit(5), plus
+/// `+`, which other init systems allow. These rules ensure that the name cannot be taken for an
+/// option, a path or a glob pattern.
 pub fn unit_name(field: &Field<'_>) -> Result<String, ConfigError> {
     let name = field.text()?;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || ":-_.@+\\".contains(c);

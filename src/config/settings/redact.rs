@@ -1,18 +1,22 @@
-//! Removes secrets from what a server or a program has written.
+//! Removes secrets from the responses of servers and the output of programs.
 
 use base64ct::{Base64Unpadded, Encoding};
 
-/// So many consecutive bytes of a secret are removed wherever they appear, since a server may
-/// quote only a part, or escape some characters.
+/// Any run of this many consecutive bytes of a secret is redacted. Matching only whole secrets is
+/// not enough, since a server may quote just a part, or escape some characters.
 const FRAGMENT_BYTES: usize = 8;
 
-/// `text` with `<secret>` in place of each of `secrets`: as it is, in Base64, or escaped for a
-/// URL, JSON or HTML. It builds an index of `text`: pass an excerpt.
+/// Replaces each of `secrets` in `text` by `<secret>`. A secret is recognized verbatim, in Base64,
+/// and escaped for a URL, JSON or HTML.
+///
+/// This function builds an index of all of `text`, so pass only an excerpt of a large text.
 pub fn redact(text: &str, secrets: &[String]) -> String {
     let is_secret = secret_bytes(text, secrets);
+
     let mut shown = String::new();
     let mut was_secret = false;
     for (at, character) in text.char_indices() {
+        // Each run of secret characters is replaced by a single marker.
         match (is_secret[at], was_secret) {
             (false, _) => shown.push(character),
             (true, false) => shown.push_str("<secret>"),
@@ -20,33 +24,43 @@ pub fn redact(text: &str, secrets: &[String]) -> String {
         }
         was_secret = is_secret[at];
     }
+
     shown
 }
 
-/// For each byte of `text`, whether it belongs to a fragment of a secret, in any letter case.
+/// Returns one flag for each byte of `text`, which is set if the byte belongs to a fragment of a
+/// secret. Letter case is ignored.
 fn secret_bytes(text: &str, secrets: &[String]) -> Vec<bool> {
     let text = text.as_bytes().to_ascii_lowercase();
-    // A cluster may have a thousand secrets, so each fragment is found by a binary search.
-    let mut parts: Vec<(&[u8], usize)> =
+
+    // Build a sorted index of all fragments of `text`, one for each offset. A cluster may have a
+    // thousand secrets, and the index lets each be found by binary search.
+    let mut index: Vec<(&[u8], usize)> =
         (0..text.len()).map(|at| (&text[at..text.len().min(at + FRAGMENT_BYTES)], at)).collect();
-    parts.sort_unstable();
+    index.sort_unstable();
+
     let mut is_secret = vec![false; text.len()];
-    for form in secrets.iter().map(|it| it.trim()).filter(|it| !it.is_empty()).flat_map(forms) {
+    let secrets = secrets.iter().map(|secret| secret.trim()).filter(|secret| !secret.is_empty());
+    for form in secrets.flat_map(encodings) {
         let form = form.as_bytes().to_ascii_lowercase();
         for fragment in form.windows(form.len().min(FRAGMENT_BYTES)) {
-            let first = parts.partition_point(|(part, _)| *part < fragment);
-            for (_, at) in parts[first..].iter().take_while(|(part, _)| part.starts_with(fragment))
+            // Mark every occurrence of the fragment in `text`. All occurrences are adjacent in the
+            // sorted index.
+            let first = index.partition_point(|(part, _)| *part < fragment);
+            for (_, at) in index[first..].iter().take_while(|(part, _)| part.starts_with(fragment))
             {
                 is_secret[*at..at + fragment.len()].fill(true);
             }
         }
     }
+
     is_secret
 }
 
-fn forms(secret: &str) -> Vec<String> {
+/// Returns the forms in which `secret` may appear: verbatim, escaped for HTML, JSON or a URL, and
+/// in Base64.
+fn encodings(secret: &str) -> Vec<String> {
     let mut url = String::new();
-    let mut json = String::new();
     for byte in secret.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
             url.push(byte.into());
@@ -54,6 +68,9 @@ fn forms(secret: &str) -> Vec<String> {
             url += &format!("%{byte:02X}");
         }
     }
+
+    // JSON escapes quotes and backslashes, and may write non-ASCII characters as `\u` escapes.
+    let mut json = String::new();
     for unit in secret.encode_utf16() {
         match u8::try_from(unit) {
             Ok(byte @ (b'"' | b'\\')) => json.extend(['\\', byte.into()]),
@@ -61,15 +78,21 @@ fn forms(secret: &str) -> Vec<String> {
             Ok(_) | Err(_) => json += &format!("\\u{unit:04x}"),
         }
     }
+
     let entities = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("\"", "&quot;")];
     let html = entities.iter().fold(secret.to_owned(), |text, (from, to)| text.replace(from, to));
-    let mut forms =
+
+    let mut encodings =
         vec![secret.to_owned(), html, json, url, Base64Unpadded::encode_string(secret.as_bytes())];
-    // After a user name, as in Basic authentication, the groups of Base64 may begin at any byte.
+    // A secret may be Base64-encoded as part of a longer text, as in Basic authentication. Base64
+    // encodes groups of three bytes, so the secret has three possible encodings, depending on its
+    // offset in that text. `encodings` already has one of them. Get the other two by skipping the
+    // secret's first one or two bytes.
     if secret.len() >= FRAGMENT_BYTES {
-        forms
+        encodings
             .extend([1, 2].map(|start| Base64Unpadded::encode_string(&secret.as_bytes()[start..])));
     }
-    forms.dedup();
-    forms
+
+    encodings.dedup();
+    encodings
 }

@@ -1,4 +1,5 @@
-//! Parser for `services/NAME.yaml`: what a node runs while it is master, and while another is.
+//! Parser for `services/NAME.yaml`. A service file defines what a node runs while it is master, and
+//! what it runs while it follows another master.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -33,11 +34,11 @@ const ADDRESSES_MAX: usize = 64;
 const ROUTES_MAX: usize = 64;
 const STEPS_MAX: usize = 16;
 const PROBES_MAX: usize = 8;
-/// `IFNAMSIZ`, without the final zero.
+/// The maximum length of an interface name: `IFNAMSIZ` minus the terminating NUL.
 const INTERFACE_BYTES_MAX: usize = 15;
 const ADDRESS_FORM: &str = "ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL]";
 
-/// A service file with the probes of the small build.
+/// The declaration of a service file in the small build, which has only the basic kinds of probes.
 pub const SMALL_FILE: File = File {
     name: "services/NAME.yaml",
     about: "One service of this node, in the directory `services` beside node.yaml. `quorate \
@@ -55,22 +56,28 @@ const STEP: Mapping = Mapping::new("run and backup", &[StepKeys::KEYS]).about(
 );
 const POSITION: Mapping = Mapping::new("position", &[PositionKeys::KEYS]).or_only("command");
 
+/// The type of `stopped_services` in cluster.yaml.
 pub(super) const STOPPED: Type<BTreeSet<String>> = text("a list of names", |field| {
-    let name = |item: &Field<'_>| {
-        let name = Some(item.text()?).filter(|name| is_name(name)).map(str::to_owned);
-        name.ok_or_else(|| item.invalid("the name of a service", NAME_RULE))
-    };
-    field.items()?.iter().map(name).collect()
+    let mut names = BTreeSet::new();
+    for item in field.items()? {
+        let name = item.text()?;
+        if !is_name(name) {
+            return Err(item.invalid("the name of a service", NAME_RULE));
+        }
+        names.insert(name.to_owned());
+    }
+    Ok(names)
 })
 .list();
 pub(super) const USER: Type<String> = text("the name or number of a user", user).without("root");
-const STEPS: Type<Vec<Step>> = mapping(&STEP, |field| several(field, STEPS_MAX, step))
+const STEPS: Type<Vec<Step>> = mapping(&STEP, |field| read_items(field, STEPS_MAX, step))
     .shape(Shape::OneOrMore)
     .format("a step or the name of a unit, or a list of at most 16");
-const PROBES: Type<Vec<ServiceProbe>> =
-    mapping(&service_probe::SMALL_PROBE, |field| several(field, PROBES_MAX, service_probe::read))
-        .shape(Shape::OneOrMore)
-        .format("a probe, or a list of at most 8");
+const PROBES: Type<Vec<ServiceProbe>> = mapping(&service_probe::SMALL_PROBE, |field| {
+    read_items(field, PROBES_MAX, service_probe::read)
+})
+.shape(Shape::OneOrMore)
+.format("a probe, or a list of at most 8");
 
 keys! {
     struct ServiceKeys {
@@ -97,7 +104,7 @@ keys! {
         /// Further interfaces to watch. If any of them has no carrier, the node is not eligible to
         /// be master.
         interface: Vec<String> =
-            text("a name, or a list", |field| several(field, ADDRESSES_MAX, interface))
+            text("a name, or a list", |field| read_items(field, ADDRESSES_MAX, interface))
                 .list()
                 .or_empty(),
         /// Steps on the master. They start in order, after the addresses, and stop in reverse.
@@ -158,12 +165,13 @@ keys! {
     }
 }
 
+/// A parsed service file. `ServiceKeys` documents the keys behind most of the fields.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Service {
     pub name: String,
-    /// The same for files with the same keys and values, whatever their order, layout and comments.
-    /// Both builds compute the same one. Interfaces do not count, since their names may differ
-    /// between machines.
+    /// A hash of the file's keys and values, for comparing the service between nodes. Key order,
+    /// layout and comments do not affect it, and the small and the full build compute the same
+    /// hash. Interface names are left out, since they may differ between machines.
     pub digest: String,
     pub addresses: Vec<ServiceAddress>,
     pub routes: Vec<ServiceRoute>,
@@ -180,20 +188,25 @@ pub struct Service {
     pub on_fail: OnServiceFailure,
 }
 
+/// What happens when a service fails again after a restart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OnServiceFailure {
+    /// Another node becomes master.
     Move,
+    /// The failure is only reported.
     Alert,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServiceAddress {
     pub ip: IpAddr,
+    /// The prefix length, in bits.
     pub length: u8,
     pub interface: Option<String>,
     pub label: Option<String>,
 }
 
+/// The command that prints how recent this node's data is, and how often it runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServicePosition {
     pub command: Vec<String>,
@@ -203,57 +216,73 @@ pub struct ServicePosition {
 }
 
 impl Service {
-    /// A service that has only `addresses`.
+    /// Creates a service that consists of `addresses` and nothing else.
     pub fn of_addresses(addresses: Vec<ServiceAddress>) -> Self {
+        // Get the default settings by parsing a minimal file. It has a dummy `interface` because an
+        // empty file would be rejected.
         let defaults = parse("", "interface: lo", "").expect("this is a valid service");
         Self { addresses, interfaces: Vec::new(), ..defaults }
     }
 
-    /// The `health` probes that require a unit or program which runs only on the master.
+    /// Returns the `health` probes that look for a unit or program that the service starts only on
+    /// the master. Such a probe is a configuration mistake: `health` probes run on every node, so
+    /// it fails on all the others.
     pub fn health_of_own_steps(&self) -> impl Iterator<Item = &ServiceTest> {
-        let counted = self.health.iter().filter(|it| it.on_fail == OnProbeFailure::Count);
-        counted.map(|it| &it.test).filter(|test| {
-            let name = match test {
-                ServiceTest::Process(process) => process.name.as_deref(),
-                ServiceTest::Unit(name) => Some(name.trim_end_matches(".service")),
-                ServiceTest::Command { .. } | ServiceTest::Tcp(_) | ServiceTest::Extended(_) => {
-                    None
-                }
-            };
-            let starts = |step: &Step| match step {
-                Step::Command { command, .. } => command[0].rsplit('/').next() == name,
-                Step::Unit { .. } => step.unit() == name,
-                Step::Script(_) => false,
-            };
-            self.run.iter().any(starts) && !self.backup.iter().any(starts)
+        let counted = self.health.iter().filter(|probe| probe.on_fail == OnProbeFailure::Count);
+        counted.map(|probe| &probe.test).filter(|test| {
+            let starts_target = |step: &Step| starts_target_of(step, test);
+            self.run.iter().any(starts_target) && !self.backup.iter().any(starts_target)
         })
     }
 }
 
+/// Returns whether `step` starts the process or unit that `test` looks for, judging by its name.
+fn starts_target_of(step: &Step, test: &ServiceTest) -> bool {
+    let name = match test {
+        ServiceTest::Process(process) => process.name.as_deref(),
+        ServiceTest::Unit(name) => Some(name.trim_end_matches(".service")),
+        ServiceTest::Command { .. } | ServiceTest::Tcp(_) | ServiceTest::Extended(_) => None,
+    };
+
+    match step {
+        Step::Command { command, .. } => command[0].rsplit('/').next() == name,
+        Step::Unit { .. } => step.unit() == name,
+        Step::Script(_) => false,
+    }
+}
+
 impl ServiceAddress {
-    /// The interface of a link-local address. On another one, it would be another address.
+    /// Returns the interface if the address is link-local. The same link-local IP on another
+    /// interface is a different address.
     pub fn link(&self) -> Option<&str> {
         if is_link_local(self.ip) { self.interface.as_deref() } else { None }
     }
 
-    /// Whether a machine can have only one of the two.
+    /// Returns whether `self` and `other` are the same address, which a machine can have only once.
+    /// Equal link-local IPs on different interfaces count as different addresses.
     pub fn is_same(&self, other: &Self) -> bool {
-        self.ip == other.ip && self.link().zip(other.link()).is_none_or(|(a, b)| a == b)
+        match (self.link(), other.link()) {
+            (Some(own_link), Some(other_link)) => self.ip == other.ip && own_link == other_link,
+            _ => self.ip == other.ip,
+        }
     }
 }
 
-/// A service file with the keys of this build.
+/// Returns the declaration of a service file, with the keys that this build supports.
 pub fn file() -> &'static File {
     extension::installed().map_or(&SMALL_FILE, |extension| extension.service_file)
 }
 
-/// The keys of a probe in this build.
+/// Returns the keys that a probe can have in this build.
 pub(super) fn probe_keys() -> &'static Mapping {
     file().top.get("health").and_then(|key| key.mapping).expect("`health` is a mapping")
 }
 
-/// The top-level keys of a service file whose probes have the keys of `probe`.
+/// Returns the declarations of the top-level keys of a service file. `probe` declares the keys that
+/// a probe under `health` or `check` may have.
 pub const fn keys_with(probe: &'static Mapping) -> [Key; ServiceKeys::KEYS.len()] {
+    // Copy the keys, and attach `probe` to `health` and `check`. This takes a `while` loop and
+    // `is_same`, because a `const fn` can use neither iterators nor `==` on strings.
     let mut keys = [ServiceKeys::KEYS[0]; ServiceKeys::KEYS.len()];
     let mut at = 0;
     while at < keys.len() {
@@ -268,11 +297,12 @@ pub const fn keys_with(probe: &'static Mapping) -> [Key; ServiceKeys::KEYS.len()
     keys
 }
 
-/// The directory of the service files, given the path of node.yaml.
+/// Returns the directory of the service files, given the path of node.yaml.
 pub fn directory(config: &Path) -> PathBuf {
     config.with_file_name("services")
 }
 
+/// Returns whether `name` is a valid service name, as described by `NAME_RULE`.
 pub fn is_name(name: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     name.len() <= 40
@@ -280,20 +310,27 @@ pub fn is_name(name: &str) -> bool {
         && name.bytes().all(|byte| is_plain(byte) || b"-_".contains(&byte))
 }
 
-/// `file` is the name of the text in error messages.
+/// Parses `text` as the service `name`. `file` is the file name to show in error messages.
 pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError> {
     let source = source(text, file)?;
     let table = source.table(self::file().top)?;
     let keys = ServiceKeys::read(&table)?;
-    let has_effect = !(keys.address.is_empty() && keys.run.is_empty() && keys.backup.is_empty());
-    if !has_effect && keys.route.is_empty() && keys.health.is_empty() && keys.interface.is_empty() {
+
+    let is_empty = keys.address.is_empty()
+        && keys.run.is_empty()
+        && keys.backup.is_empty()
+        && keys.route.is_empty()
+        && keys.health.is_empty()
+        && keys.interface.is_empty();
+    if is_empty {
         let hint = "add `address`, `run`, `backup`, `route`, `health` or `interface`";
         return Err(table.problem("this service has nothing to run or to watch").hint(hint));
     }
-    if keys.health.iter().any(|it| it.on_fail == OnProbeFailure::Down) {
+    if keys.health.iter().any(|probe| probe.on_fail == OnProbeFailure::Down) {
         let problem = table.problem_with("health", "only a `check` can find the service down");
         return Err(problem.hint("move the probe with `on_fail: down` to `check`"));
     }
+
     Ok(Service {
         name: name.to_owned(),
         digest: digest_of(table.entries(), &keys.address, &keys.route),
@@ -313,47 +350,62 @@ pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError>
     })
 }
 
-/// What readers without access to the file learn of a `problem` in its `text`: the place, and the
-/// declared key that it is in. The message could quote any part of the file, and no mask can find
-/// a secret in an invalid text.
+/// Describes `problem` for users who are not allowed to read the service file `text`. The
+/// description has only the position of the error and the declared key that contains it.
+///
+/// The original message is left out because it could quote any part of the file, and secrets cannot
+/// be masked reliably in an invalid file.
 pub fn public_error(name: &str, text: &str, problem: &ConfigError) -> String {
-    let tree = yaml::read(text, "").ok();
-    let spans = tree.as_ref().and_then(|tree| Spans::scan(text, tree));
-    let keys = spans.zip(problem.line.zip(problem.column)).map(|(spans, (line, column))| {
-        let path = spans.path_at(Location { line, column });
-        let mut mapping = Some(file().top);
-        let declared = path.iter().map_while(|name| {
-            let key = mapping?.get(name)?;
-            mapping = key.mapping;
-            Some(key.name)
-        });
-        declared.collect::<Vec<_>>().join(".")
-    });
-    let place =
-        keys.filter(|it| !it.is_empty()).map(|it| format!(" in `{it}`")).unwrap_or_default();
+    let place = match declared_keys_at(text, problem) {
+        Some(keys) if !keys.is_empty() => format!(" in `{keys}`"),
+        Some(_) | None => String::new(),
+    };
     let message = format!("there is an error{place}, which quorate service test {name} shows");
     ConfigError { message, hint: None, ..problem.clone() }.to_string()
 }
 
-/// Whether `text` is meant as a service file: it has no `id`, as the other files do, and most of its
-/// keys are those of a service.
-pub fn is_service_file(text: &str) -> bool {
-    let Ok(YamlNode::Table(entries)) = yaml::read(text, "") else { return false };
-    let known = entries.iter().filter(|(key, _)| file().top.has(key)).count();
-    known > 0 && 2 * known >= entries.len() && entries.iter().all(|(key, _)| key != "id")
+/// Returns the dotted path of the key at which `problem` occurs in `text`, such as `check.tcp`.
+///
+/// The path ends before the first unknown key. That key might be part of a secret, which YAML has
+/// read as a key because of a typo.
+fn declared_keys_at(text: &str, problem: &ConfigError) -> Option<String> {
+    let tree = yaml::read(text, "").ok()?;
+    let spans = Spans::scan(text, &tree)?;
+    let location = Location { line: problem.line?, column: problem.column? };
+
+    let mut mapping = Some(file().top);
+    let mut declared = Vec::new();
+    for name in spans.path_at(location) {
+        let Some(key) = mapping.and_then(|mapping| mapping.get(name)) else { break };
+        declared.push(key.name);
+        mapping = key.mapping;
+    }
+    Some(declared.join("."))
 }
 
-/// `text` in its usual [`spelling`].
+/// Guesses whether `text` is meant as a service file. That is the case if at least half of its keys
+/// are keys of a service, and it lacks the `id` that node.yaml and cluster.yaml have.
+pub fn is_service_file(text: &str) -> bool {
+    let Ok(YamlNode::Table(entries)) = yaml::read(text, "") else { return false };
+    let service_keys = entries.iter().filter(|(key, _)| file().top.has(key)).count();
+    service_keys > 0
+        && 2 * service_keys >= entries.len()
+        && entries.iter().all(|(key, _)| key != "id")
+}
+
+/// Rewrites `text` so that its keys and values have their canonical [`spelling`].
 pub fn usual_spelling(text: &str) -> Result<String, ConfigError> {
     source(text, "")?.usual_text().unwrap_or_else(|| Ok(text.to_owned()))
 }
 
+/// Parses `text` as YAML, and normalizes alternative spellings of its keys and values.
 fn source<'a>(text: &'a str, file: &'a str) -> Result<Source<'a>, ConfigError> {
     let source = Source::read(text, file, Strictness::Strict)?;
     Ok(source.respelled(|tree| spelling::of_mapping(self::file().top, tree)))
 }
 
-fn several<T>(
+/// Reads a single item or a list of at most `most` items, each with `read`.
+fn read_items<T>(
     field: &Field<'_>,
     most: usize,
     read: fn(&Field<'_>) -> Result<T, ConfigError>,
@@ -367,6 +419,12 @@ fn several<T>(
     items.iter().map(read).collect()
 }
 
+/// Returns the index of the first item that conflicts with an earlier item.
+fn first_conflict<T>(items: &[T], conflicts: fn(&T, &T) -> bool) -> Option<usize> {
+    (0..items.len()).find(|&at| items[..at].iter().any(|earlier| conflicts(earlier, &items[at])))
+}
+
+/// Reads the key `address`, and rejects an address that is listed twice.
 fn addresses(field: &Field<'_>) -> Result<Vec<ServiceAddress>, ConfigError> {
     let read = |item: &Field<'_>| {
         let text = item.text()?;
@@ -375,9 +433,9 @@ fn addresses(field: &Field<'_>) -> Result<Vec<ServiceAddress>, ConfigError> {
             item.problem(format!("`{}`: {why}", text.escape_debug())).hint(hint)
         })
     };
-    let all = several(field, ADDRESSES_MAX, read)?;
-    let repeated = (0..all.len()).find(|at| all[..*at].iter().any(|it| it.is_same(&all[*at])));
-    match repeated {
+    let all = read_items(field, ADDRESSES_MAX, read)?;
+
+    match first_conflict(&all, ServiceAddress::is_same) {
         Some(at) => Err(field.one_or_more()[at]
             .problem(format!("{} is listed twice", all[at].ip))
             .hint("remove one")),
@@ -385,6 +443,8 @@ fn addresses(field: &Field<'_>) -> Result<Vec<ServiceAddress>, ConfigError> {
     }
 }
 
+/// Reads the key `route`. Fails if two routes have the same destination, metric and table, because
+/// the kernel would use only one of them.
 fn routes(field: &Field<'_>) -> Result<Vec<ServiceRoute>, ConfigError> {
     let read = |item: &Field<'_>| {
         let text = item.text()?;
@@ -393,15 +453,14 @@ fn routes(field: &Field<'_>) -> Result<Vec<ServiceRoute>, ConfigError> {
             item.problem(format!("`{}`: {why}", text.escape_debug())).hint(hint)
         })
     };
-    let all = several(field, ROUTES_MAX, read)?;
-    let repeated =
-        (0..all.len()).find(|at| all[..*at].iter().any(|it| it.competes_with(&all[*at])));
-    repeated.map_or(Ok(()), |at| {
-        Err(field.one_or_more()[at]
+    let all = read_items(field, ROUTES_MAX, read)?;
+
+    match first_conflict(&all, ServiceRoute::competes_with) {
+        Some(at) => Err(field.one_or_more()[at]
             .problem(format!("the route to {} is listed twice", all[at].target()))
-            .hint("remove one, or give it another `metric`"))
-    })?;
-    Ok(all)
+            .hint("remove one, or give it another `metric`")),
+        None => Ok(all),
+    }
 }
 
 impl std::str::FromStr for ServiceAddress {
@@ -410,24 +469,35 @@ impl std::str::FromStr for ServiceAddress {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut words = text.split_whitespace();
         let first = words.next().unwrap_or_default();
-        let (ip, length) = first.split_once('/').map_or((first, None), |(ip, it)| (ip, Some(it)));
+        let (ip, length) = match first.split_once('/') {
+            Some((ip, length)) => (ip, Some(length)),
+            None => (first, None),
+        };
         let ip: IpAddr = ip.parse().map_err(|_| "it does not begin with an IP address")?;
+
         let is_broadcast = matches!(ip, IpAddr::V4(ip) if ip.is_broadcast());
+        let is_ipv4_mapped = ip != ip.to_canonical();
         if ip.is_unspecified()
             || ip.is_loopback()
             || ip.is_multicast()
             || is_broadcast
-            || ip != ip.to_canonical()
+            || is_ipv4_mapped
         {
             return Err("no interface can take over such an address".into());
         }
-        let most = if ip.is_ipv4() { 32 } else { 128 };
-        let length =
-            length.map_or(Some(most), |it| it.parse().ok().filter(|it| (1..=most).contains(it)));
-        let length = length.ok_or_else(|| format!("the length must be 1 to {most}"))?;
+
+        let length_max: u8 = if ip.is_ipv4() { 32 } else { 128 };
+        let length = match length {
+            Some(digits) => {
+                digits.parse::<u8>().ok().filter(|bits| (1..=length_max).contains(bits))
+            }
+            None => Some(length_max),
+        };
+        let length = length.ok_or_else(|| format!("the length must be 1 to {length_max}"))?;
+
         let mut address = Self { ip, length, interface: None, label: None };
         while let Some(word) = words.next() {
-            let place = match word {
+            let slot = match word {
                 "dev" => &mut address.interface,
                 "label" if ip.is_ipv4() => &mut address.label,
                 "label" => return Err("only an IPv4 address can have a label".into()),
@@ -437,7 +507,7 @@ impl std::str::FromStr for ServiceAddress {
             let name = name.ok_or_else(|| {
                 format!("`{word}` needs a name of at most {INTERFACE_BYTES_MAX} bytes")
             })?;
-            if place.replace(name.to_owned()).is_some() {
+            if slot.replace(name.to_owned()).is_some() {
                 return Err(format!("`{word}` is given twice"));
             }
         }
@@ -445,28 +515,41 @@ impl std::str::FromStr for ServiceAddress {
     }
 }
 
+/// Returns whether `name` can be the name of a network interface.
 pub(super) fn is_interface(name: &str) -> bool {
-    let is_odd = |c: char| c == '/' || c.is_whitespace() || c.is_control();
-    (1..=INTERFACE_BYTES_MAX).contains(&name.len()) && !name.contains(is_odd)
+    let is_forbidden = |c: char| c == '/' || c.is_whitespace() || c.is_control();
+    (1..=INTERFACE_BYTES_MAX).contains(&name.len()) && !name.contains(is_forbidden)
 }
 
 fn interface(field: &Field<'_>) -> Result<String, ConfigError> {
-    let name = Some(field.text()?).filter(|name| is_interface(name)).map(str::to_owned);
-    name.ok_or_else(|| field.invalid("the name of an interface", "`ip link` lists them"))
+    let name = field.text()?;
+    if !is_interface(name) {
+        return Err(field.invalid("the name of an interface", "`ip link` lists them"));
+    }
+    Ok(name.to_owned())
 }
 
 fn user(field: &Field<'_>) -> Result<String, ConfigError> {
     let name = field.literal()?;
+    // `Field::literal` returns the string `null` for an omitted value, so reject that name too.
     let is_name = !name.is_empty()
         && name != "null"
         && !name.contains(|c: char| c == ':' || c.is_whitespace() || c.is_control());
-    is_name.then_some(name).ok_or_else(|| field.invalid("a user", "write a name of /etc/passwd"))
+    if !is_name {
+        return Err(field.invalid("a user", "write a name of /etc/passwd"));
+    }
+    Ok(name)
 }
 
+/// Reads one step of `run` or `backup`.
 fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
     let table = field.table(&STEP)?;
     let StepKeys { unit, command, start, stop, check, user, timeout } = StepKeys::read(&table)?;
     let timeout = timeout.unwrap_or(START_TIMEOUT);
+
+    // Determine the kind of step. `kind` is the key that selects it, and `allowed` lists the other
+    // keys that this kind accepts, for the check further down. A script step (`start` or `stop`)
+    // accepts all the other keys, so it is returned at once.
     let (step, kind, allowed): (_, _, &[&str]) = match (unit, command) {
         (Some(name), _) => (Step::Unit { name, timeout }, "unit", &["timeout"]),
         (None, Some(command)) => (Step::Command { command, user }, "command", &["user"]),
@@ -479,14 +562,17 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
                 .hint("add `unit`, `command`, or `start` and `stop`"));
         }
     };
+
     if step.unit().is_some_and(|name| ["quorate", "quorate-services"].contains(&name)) {
         return Err(table
             .problem_with("unit", "quorate cannot run itself: it has to run on every node")
             .hint("name the unit that should run on the master only"));
     }
-    refuse_others(&table, kind, allowed).map(|()| step)
+    refuse_others(&table, kind, allowed)?;
+    Ok(step)
 }
 
+/// Rejects any key of `table` other than `kind` and the `allowed` keys.
 pub(super) fn refuse_others(
     table: &Table<'_>,
     kind: &str,
@@ -494,12 +580,12 @@ pub(super) fn refuse_others(
 ) -> Result<(), ConfigError> {
     let other =
         table.entries().iter().find(|(key, _)| key != kind && !allowed.contains(&key.as_str()));
-    other.map_or(Ok(()), |(key, _)| {
-        let hint = format!("beside `{kind}`, valid keys are: {}", allowed.join(", "));
-        Err(table
-            .problem_with(key, format!("`{key}` cannot be used together with `{kind}`"))
-            .hint(hint))
-    })
+    let Some((key, _)) = other else { return Ok(()) };
+
+    let hint = format!("beside `{kind}`, valid keys are: {}", allowed.join(", "));
+    Err(table
+        .problem_with(key, format!("`{key}` cannot be used together with `{kind}`"))
+        .hint(hint))
 }
 
 fn position(field: &Field<'_>) -> Result<ServicePosition, ConfigError> {
@@ -508,23 +594,31 @@ fn position(field: &Field<'_>) -> Result<ServicePosition, ConfigError> {
     Ok(ServicePosition { command, user, interval, timeout })
 }
 
+/// Computes the `digest` of a service from the top-level entries of its file. Addresses and routes
+/// are hashed in parsed form, without their interface names.
 fn digest_of(
     entries: &[(String, YamlNode)],
     addresses: &[ServiceAddress],
     routes: &[ServiceRoute],
 ) -> String {
-    let others =
-        entries.iter().filter(|(key, _)| !["address", "route", "interface"].contains(&&**key));
+    let others = entries
+        .iter()
+        .filter(|(key, _)| !["address", "route", "interface"].contains(&key.as_str()));
     let mut parts: Vec<String> =
         others.map(|(key, value)| format!("{key}:{}", canonical(value))).collect();
-    parts.extend(addresses.iter().map(|it| format!("{}/{}", it.ip, it.length)));
-    let anywhere = |it: &ServiceRoute| ServiceRoute { interface: None, ..it.clone() };
-    parts.extend(routes.iter().map(|it| format!("route {}", anywhere(it))));
+
+    parts.extend(addresses.iter().map(|address| format!("{}/{}", address.ip, address.length)));
+    let without_interface =
+        |route: &ServiceRoute| ServiceRoute { interface: None, ..route.clone() };
+    parts.extend(routes.iter().map(|route| format!("route {}", without_interface(route))));
+
     parts.sort();
     let hash = digest(&SHA256, parts.join("\n").as_bytes());
     hash.as_ref()[..4].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// Formats `node` for hashing. Key order and quotes do not affect the result, and a list with one
+/// item is formatted like the item.
 fn canonical(node: &YamlNode) -> String {
     match node {
         YamlNode::Table(entries) => {

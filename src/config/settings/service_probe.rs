@@ -1,6 +1,8 @@
-//! The `health` and `check` probes of a service file. Every build has `command`, `tcp`, `process`
-//! and `unit`. The full build adds all other kinds and keys of its checks, through its
-//! [`extension`]; the small build refuses a file that has one of those.
+//! Parser for the `health` and `check` probes of a service file.
+//!
+//! Every build supports the probe kinds `command`, `tcp`, `process` and `unit`. Through its
+//! [`extension`], the full build adds all other kinds and keys that its monitoring checks have. The
+//! small build rejects a file that uses any of them.
 
 use std::any::Any;
 use std::fmt;
@@ -21,8 +23,11 @@ use super::probe_kinds::{self, CommandProbe, ProcessProbe};
 use super::reader::{Field, Table};
 use super::service::{self, USER};
 
+/// A function that parses the target of one kind of probe. For `{tcp: "db:5432", every: 5s}`, it
+/// receives the value of `tcp` and the whole mapping.
 type ReadTarget = fn(&Field<'_>, &Table<'_>) -> Result<ServiceTest, ConfigError>;
 
+/// The kinds of probes in the small build, each with the function that reads its target.
 const SMALL_KINDS: [(Kind, ReadTarget); 4] = [
     (Kind { key: probe_kinds::TCP_KEY, options: &[] }, |field, _| {
         HostPort::read(field, None).map(ServiceTest::Tcp)
@@ -39,6 +44,7 @@ const SMALL_KINDS: [(Kind, ReadTarget); 4] = [
     }),
 ];
 
+/// The first column of `SMALL_KINDS`: the probe kinds without their parser functions.
 const KINDS: [Kind; SMALL_KINDS.len()] = column_of!(SMALL_KINDS, 0);
 
 /// The keys of a probe in the small build.
@@ -72,6 +78,7 @@ keys! {
     }
 }
 
+/// A parsed `health` or `check` probe. `ProbeKeys` documents the fields other than `test`.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ServiceProbe {
     pub test: ServiceTest,
@@ -82,11 +89,13 @@ pub struct ServiceProbe {
     pub on_fail: OnProbeFailure,
 }
 
+/// The effect of a failed probe.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OnProbeFailure {
-    /// The node is unfit, or the service has failed.
+    /// A failed `health` probe makes the node ineligible to be master. A failed `check` probe marks
+    /// the service as failed.
     Count,
-    /// The failure is a finding, and has no other effect.
+    /// The failure is reported as a problem, and has no other effect.
     Alert,
     /// The service is reported as down, but is neither restarted nor moved.
     Down,
@@ -98,40 +107,46 @@ pub enum ServiceTest {
     Command {
         command: Vec<String>,
         user: Option<String>,
+        /// Whether exit code 1, a warning, counts as success.
         tolerates_warning: bool,
     },
-    /// The small build's connection. The full build has its own resolver, and more options.
+    /// A TCP connection test in a build without monitoring (the small build). The full build
+    /// represents TCP tests as `Extended`, which has its own DNS resolver and more options.
     Tcp(HostPort),
     Process(ProcessProbe),
     Unit(String),
     Extended(Arc<dyn ExtendedProbe>),
 }
 
-/// A probe with a kind or a key that only the full build has. It displays its kind and target.
+/// A probe that only the full build supports. Its `Display` output names its kind and target.
 pub trait ExtendedProbe: Any + fmt::Debug + fmt::Display + Send + Sync {
-    /// Probes the target once. A warning is a failure.
+    /// Probes the target once. A warning is returned as an error, just like a failure.
     fn run(&self, timeout: Duration, resources: &ProbeResources) -> Result<(), ServiceProbeError>;
 
-    /// The name or address of the machine that it asks, if the file says so.
+    /// Returns the name or address of the probed host, if the service file specifies one.
     fn host(&self) -> Option<&str>;
 
-    /// The `resolvers` of a `dns` probe without `server`. If there are none, it asks the machine's.
+    /// Returns the configured `resolvers` if this is a `dns` probe without `server`, and otherwise
+    /// `None`. An empty list means that the probe uses the system's resolvers.
     fn name_servers(&self) -> Option<Vec<IpAddr>>;
 
-    /// Whether `user` is its login.
+    /// Returns whether this probe uses the `user` key as its login name.
     fn takes_user(&self) -> bool;
 
+    /// Returns whether `other` has the same type and settings. This provides `==` for trait
+    /// objects.
     fn equals(&self, other: &dyn ExtendedProbe) -> bool;
 }
 
-/// Why a probe of a service has not passed.
+/// The reason why a probe of a service did not succeed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ServiceProbeError {
-    /// The target fails.
+    /// The target is not working.
     Down(String),
     /// This node cannot run the probe.
     Local(String),
-    /// The target answers, but a limit of quorate prevents a verdict.
+    /// The target responds, but a limit in quorate prevents the probe from deciding whether it
+    /// works.
     Limit(String),
 }
 
@@ -144,10 +159,12 @@ impl fmt::Display for ServiceProbeError {
     }
 }
 
-/// What the [`ExtendedProbe`]s of one process share, such as its root certificates.
+/// Resources that all [`ExtendedProbe`]s of a process share, such as root certificates.
 #[derive(Debug)]
 pub struct ProbeResources {
     settings: NodeSettings,
+    /// The shared resources, created on first use. They are stored as `dyn Any` because their
+    /// concrete type exists only in the full build.
     context: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
@@ -156,7 +173,8 @@ impl ProbeResources {
         Self { settings: settings.clone(), context: OnceLock::new() }
     }
 
-    /// The shared value, which the first caller creates. All callers must ask for the same type.
+    /// Returns the shared value, which the first call creates with `create`. All callers must use
+    /// the same type `T`.
     pub fn context<T: Any + Send + Sync>(&self, create: impl FnOnce(&NodeSettings) -> T) -> &T {
         let context = self.context.get_or_init(|| Box::new(create(&self.settings)));
         context.downcast_ref().expect("a build has one type of extended probes")
@@ -188,40 +206,55 @@ impl fmt::Display for ServiceTest {
     }
 }
 
+/// Reads one probe of a service file.
 pub(super) fn read(field: &Field<'_>) -> Result<ServiceProbe, ConfigError> {
     let table = field.table(service::probe_keys());
     let (mut test, table) = match extension::installed() {
+        // The full build reads all kinds of probes itself.
         Some(extension) => {
             let table = table?;
             ((extension.read_service_test)(&table)?, table)
         }
+        // Without an extension, this is the small build. It knows only the probe kinds in
+        // `SMALL_KINDS`.
         None => {
             let table = table.map_err(|error| full_build_error(field).unwrap_or(error))?;
             let (index, target) = probe_kinds::kind_of(&table, SMALL_PROBE.kinds)?;
-            (SMALL_KINDS[index].1(&target, &table)?, table)
+            let (_, read_target) = SMALL_KINDS[index];
+            (read_target(&target, &table)?, table)
         }
     };
+
     let ProbeKeys { every, timeout, fails, rises, on_fail, user } = ProbeKeys::read(&table)?;
+    // The meaning of the key `user` depends on the kind of probe. For a command, it names the
+    // account that runs the command. For some extended probes, it is a login name. All other probes
+    // reject the key.
     if let ServiceTest::Command { user, .. } = &mut test {
         let allowed =
             ["user", "every", "timeout", "fails", "rises", "on_fail", "warning", "unknown"];
         service::refuse_others(&table, "command", &allowed)?;
         *user = USER.read(&table, "user")?;
-    } else if user.is_some() && !matches!(&test, ServiceTest::Extended(it) if it.takes_user()) {
+    } else if user.is_some() && !matches!(&test, ServiceTest::Extended(probe) if probe.takes_user())
+    {
         return Err(table
             .problem_with("user", "`user` has no effect on this kind of probe")
             .hint("remove it"));
     }
+
     Ok(ServiceProbe { test, every, timeout, fails, rises, on_fail })
 }
 
-/// The small build's error for a key that it lacks. It has no list of the full build's keys and
-/// their other spellings, so it cannot tell them from a mistake.
+/// Returns an error if `probe` has a key that the small build does not know. The key may be a typo,
+/// or may be valid in the full build. The small build cannot tell which, so the message mentions
+/// both.
 fn full_build_error(probe: &Field<'_>) -> Option<ConfigError> {
     let (key, value) = probe.entries().ok()?.into_iter().find(|(key, _)| !SMALL_PROBE.has(key))?;
-    // With a comma or without a space, a part of a secret becomes a key.
+
+    // Name the key in the error only if it looks like a real key. After a typo, such as a stray
+    // comma or a missing space, YAML can parse part of a secret as a key.
     let is_word = key.bytes().all(|byte| byte.is_ascii_alphabetic() || b"-_".contains(&byte));
     let name = if is_word && !value.is_null() { value.name() } else { "this key".into() };
+
     let error = value.problem(format!("{name} is unknown, or {NEEDS_FULL_BUILD}"));
     Some(error.hint(format!("valid keys: {}", SMALL_PROBE.names().join(", "))))
 }

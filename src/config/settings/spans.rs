@@ -1,57 +1,66 @@
-//! Byte ranges of the keys and values of a parsed text: for error locations, masks and edits.
+//! Finds the byte ranges of the keys and values in a parsed YAML text. The ranges are used to
+//! locate errors, to mask secrets and to edit the text in place.
 //!
-//! The YAML parser reports no positions. But without anchors, tags and block scalars, a text has
-//! the nodes of its tree in the same order, with only punctuation and comments between them, so one
-//! scan beside the tree finds them all.
+//! The YAML parser does not report positions, so this module walks through the text and the parsed
+//! tree side by side. That works because quorate rejects anchors, tags and block scalars. Without
+//! those, the text is just the nodes of the tree in order, separated by punctuation and comments.
 
 use std::ops::Range;
 
 use super::error::Location;
 use super::yaml::YamlNode;
 
-/// One step of a path into a document.
+/// One step of a path into a YAML tree.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// To the value of this key.
+    /// Selects the value of this key.
     Key(String),
-    /// To this key itself; it ends the path.
+    /// Selects this key itself rather than its value. It can only be the last step.
     Name(String),
-    /// To the item with this index.
+    /// Selects the list item with this index.
     Item(usize),
 }
 
-/// Gets the path of a text value, the value, and its range with its quotes.
+/// A callback that receives the path of a string value, the string, and its byte range including
+/// any quotes.
 type Visitor<'a> = dyn FnMut(&[Step], &str, Range<usize>) + 'a;
 
-/// A text, its tree, and the position of each node.
+/// A YAML text, its parsed tree, and the position of each node in the text.
 pub struct Spans<'a> {
     pub text: &'a str,
     pub tree: &'a YamlNode,
     root: Span,
 }
 
-/// The position of a node. An empty value has an empty range after its colon or dash.
+/// The position of a node in the text. An empty value has an empty range just after its colon or
+/// dash.
 struct Span {
     value: Range<usize>,
-    /// Its key, without the colon, if it is in a mapping.
+    /// The range of the node's key, without the colon, if the node is a value in a mapping.
     key: Option<Range<usize>>,
+    /// The spans of a mapping's values or a list's items, in the same order as in the tree.
     children: Vec<Span>,
 }
 
 impl<'a> Spans<'a> {
-    /// None if `tree` does not match `text`.
+    /// Finds the position of every node of `tree` in `text`. Returns `None` if `tree` does not
+    /// match `text`.
     pub fn scan(text: &'a str, tree: &'a YamlNode) -> Option<Self> {
         let mut scanner = Scanner { text, at: 0 };
+        // Skip the optional `---` at the start of the document.
         let marker = scanner.remaining().strip_prefix("---");
         if marker.is_some_and(|rest| rest.starts_with(char::is_whitespace)) {
             scanner.consume("---");
         }
+
         Some(Self { text, tree, root: scanner.node(tree)? })
     }
 
+    /// Returns the span at `path`, by descending through the tree and the spans in parallel.
     fn find(&self, path: &[Step]) -> Option<&Span> {
         let mut tree = self.tree;
         let mut span = &self.root;
+
         for step in path {
             let (index, child) = match (tree, step) {
                 (YamlNode::Table(entries), Step::Key(key) | Step::Name(key)) => {
@@ -61,55 +70,61 @@ impl<'a> Spans<'a> {
                 (YamlNode::List(items), Step::Item(index)) => (*index, items.get(*index)?),
                 _ => return None,
             };
-            (tree, span) = (child, &span.children[index]);
+            tree = child;
+            span = &span.children[index];
         }
         Some(span)
     }
 
-    /// The range of the value at `path`, with its quotes or brackets.
+    /// Returns the range of the value at `path`, including its quotes or brackets.
     pub fn value(&self, path: &[Step]) -> Option<Range<usize>> {
         Some(self.find(path)?.value.clone())
     }
 
-    /// The range of the key at the end of `path`, without its colon.
+    /// Returns the range of the last key of `path`, without its colon.
     pub(super) fn key(&self, path: &[Step]) -> Option<Range<usize>> {
         self.find(path)?.key.clone()
     }
 
-    /// The position after the colon of the key at the end of `path`.
+    /// Returns the offset just after the colon that follows the last key of `path`.
     pub fn colon_end(&self, path: &[Step]) -> Option<usize> {
         let rest = self.text[self.key(path)?.end..].trim_start_matches(' ').strip_prefix(':')?;
         Some(self.text.len() - rest.len())
     }
 
-    /// Whether the mapping or list at `path` is written in brackets.
+    /// Returns whether the mapping or list at `path` is written in flow style, that is, in
+    /// brackets. Returns `None` if `path` does not exist.
     pub fn is_flow(&self, path: &[Step]) -> Option<bool> {
         Some(self.text[self.value(path)?].starts_with(['{', '[']))
     }
 
+    /// Returns the line and column at which the key or value at `path` starts.
     pub(super) fn location(&self, path: &[Step]) -> Option<Location> {
         let is_key = matches!(path.last(), Some(Step::Name(_)));
         let range = if is_key { self.key(path) } else { self.value(path) };
         Some(Location::of(self.text, range?.start))
     }
 
-    /// The keys whose entries contain `place`, from the top down.
+    /// Returns the keys of the nested entries that contain the position `place`, outermost first.
     pub(super) fn path_at(&self, place: Location) -> Vec<&'a str> {
         let is_before = |offset| {
             let other = Location::of(self.text, offset);
             (other.line, other.column) <= (place.line, place.column)
         };
+
         let mut tree = self.tree;
         let mut span = &self.root;
         let mut keys = Vec::new();
         let start = |span: &Span| span.key.as_ref().unwrap_or(&span.value).start;
+        // At each level, descend into the last child that starts at or before `place`.
         while let Some(index) =
-            span.children.partition_point(|it| is_before(start(it))).checked_sub(1)
+            span.children.partition_point(|child| is_before(start(child))).checked_sub(1)
         {
             tree = match tree {
                 YamlNode::Table(entries) => {
-                    keys.push(entries[index].0.as_str());
-                    &entries[index].1
+                    let (key, value) = &entries[index];
+                    keys.push(key.as_str());
+                    value
                 }
                 YamlNode::List(items) => &items[index],
                 YamlNode::Nothing
@@ -120,18 +135,25 @@ impl<'a> Spans<'a> {
             };
             span = &span.children[index];
         }
+
         keys
     }
 
+    /// Calls `each` for every string value, in the order of the text.
     pub(super) fn visit_texts(&self, each: &mut Visitor<'_>) {
         visit(self.tree, &self.root, &mut Vec::new(), each);
     }
 }
 
+/// Calls `each` for every string value in `tree`. `span` and `path` are the span and the path of
+/// `tree`.
 fn visit(tree: &YamlNode, span: &Span, path: &mut Vec<Step>, each: &mut Visitor<'_>) {
     for (index, child) in span.children.iter().enumerate() {
         let (step, value) = match tree {
-            YamlNode::Table(entries) => (Step::Key(entries[index].0.clone()), &entries[index].1),
+            YamlNode::Table(entries) => {
+                let (key, value) = &entries[index];
+                (Step::Key(key.clone()), value)
+            }
             YamlNode::List(items) => (Step::Item(index), &items[index]),
             YamlNode::Nothing | YamlNode::Switch(_) | YamlNode::Whole(_) | YamlNode::Number => {
                 return;
@@ -142,20 +164,24 @@ fn visit(tree: &YamlNode, span: &Span, path: &mut Vec<Step>, each: &mut Visitor<
         visit(value, child, path, each);
         path.pop();
     }
+
     if let YamlNode::Text(value) = tree {
         each(path, value, span.value.clone());
     }
 }
 
+/// A cursor that moves through the text, guided by the parsed tree.
 struct Scanner<'a> {
     text: &'a str,
-    /// The end of the last token.
+    /// The offset just after the last consumed token.
     at: usize,
 }
 
 impl<'a> Scanner<'a> {
+    /// Consumes the text of the node `tree` and returns its span, or `None` if the text does not
+    /// match.
     fn node(&mut self, tree: &YamlNode) -> Option<Span> {
-        let mut start = self.next();
+        let mut start = self.next_token_start();
         let mut children = Vec::new();
         match tree {
             YamlNode::Table(entries) => {
@@ -165,41 +191,59 @@ impl<'a> Scanner<'a> {
                     self.consume(":");
                     children.push(Span { key, ..self.node(value)? });
                 }
-                (!is_flow || self.consume("}")).then_some(())?;
+                if is_flow && !self.consume("}") {
+                    return None;
+                }
             }
             YamlNode::List(items) => {
                 let is_flow = self.consume("[");
                 for item in items {
-                    (is_flow || self.consume("-")).then_some(())?;
+                    if !is_flow && !self.consume("-") {
+                        return None;
+                    }
                     children.push(self.node(item)?);
                 }
-                (!is_flow || self.consume("]")).then_some(())?;
+                if is_flow && !self.consume("]") {
+                    return None;
+                }
             }
             YamlNode::Text(value) => self.scalar(value)?,
-            YamlNode::Nothing if !["~", "null", "Null", "NULL"].contains(&self.word()) => {
+            // An omitted value has no token, so its range is empty.
+            YamlNode::Nothing if !["~", "null", "Null", "NULL"].contains(&self.peek_word()) => {
                 start = self.at;
             }
             YamlNode::Nothing | YamlNode::Switch(_) | YamlNode::Whole(_) | YamlNode::Number => {
-                self.consume(self.word());
+                self.consume(self.peek_word());
             }
         }
+
         Some(Span { value: start..self.at, key: None, children })
     }
 
+    /// Consumes `key` and returns its range.
     fn key(&mut self, key: &str) -> Option<Range<usize>> {
-        // Between brackets, the `?` before a key needs no space.
-        let marked = self.remaining().strip_prefix('?');
-        if marked.is_some_and(|rest| rest.starts_with(char::is_whitespace) || !key.starts_with('?'))
+        // Skip YAML's optional `?` marker before a key. If the key itself starts with `?`, a `?`
+        // counts as the marker only if white space follows it.
+        if let Some(rest) = self.remaining().strip_prefix('?')
+            && (rest.starts_with(char::is_whitespace) || !key.starts_with('?'))
         {
             self.consume("?");
         }
-        let start = self.next();
-        // The parser reads the key `true` as `on`.
-        self.scalar(key).or_else(|| (key == "on" && self.consume(self.word())).then_some(()))?;
+
+        let start = self.next_token_start();
+        if self.scalar(key).is_none() {
+            // The tree may have the key `on` where the text has `true`. YAML 1.1 tools rewrite `on`
+            // as `true`, and the parser converts it back.
+            let is_converted = key == "on" && self.consume(self.peek_word());
+            if !is_converted {
+                return None;
+            }
+        }
         Some(start..self.at)
     }
 
-    /// Passes the text `value`. Without quotes it may be folded, which changes only white space.
+    /// Consumes the string `value`, or returns `None` if the text does not match. An unquoted
+    /// string may be folded over several lines, so it is matched word by word.
     fn scalar(&mut self, value: &str) -> Option<()> {
         let mut rest = self.remaining();
         if let Some(quote @ ('"' | '\'')) = rest.chars().next() {
@@ -209,30 +253,32 @@ impl<'a> Scanner<'a> {
                 rest = rest.trim_ascii_start().strip_prefix(word)?;
             }
         }
+
         self.at = self.text.len() - rest.len();
         Some(())
     }
 
-    /// Passes `token` if it is next.
+    /// Consumes `token` if it comes next, and returns whether it did.
     fn consume(&mut self, token: &str) -> bool {
         let is_next = self.remaining().starts_with(token);
         if is_next {
-            self.at = self.next() + token.len();
+            self.at = self.next_token_start() + token.len();
         }
         is_next
     }
 
-    /// The next token, if it is a number, a boolean or null.
-    fn word(&self) -> &'a str {
+    /// Returns the next token without consuming it. Only suitable for a number, a boolean or null.
+    fn peek_word(&self) -> &'a str {
         let ends = |c: char| c.is_ascii_whitespace() || ",:[]{}".contains(c);
         self.remaining().split(ends).next().unwrap_or_default()
     }
 
-    fn next(&self) -> usize {
+    fn next_token_start(&self) -> usize {
         self.text.len() - self.remaining().len()
     }
 
-    /// The text from the next token on. Commas count as white space.
+    /// Returns the rest of the text, starting at the next token. Skips white space, commas and
+    /// comments.
     fn remaining(&self) -> &'a str {
         let mut rest = &self.text[self.at..];
         loop {
@@ -245,13 +291,14 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// The end of a text in quotes.
+/// Returns the offset just after the closing quote of the quoted string at the start of `text`.
 fn quoted_end(text: &str, quote: char) -> Option<usize> {
     let mut characters = text.char_indices().skip(1).peekable();
     while let Some((at, c)) = characters.next() {
         if quote == '"' && c == '\\' {
             characters.next();
         } else if c == quote {
+            // Within single quotes, `''` is an escaped quote.
             if quote == '\'' && characters.next_if(|(_, next)| *next == quote).is_some() {
                 continue;
             }

@@ -8,8 +8,8 @@ use quorate_protocol::types::ClusterId;
 use super::cluster::PRIORITY_DEFAULT;
 use super::names;
 
-/// The head of a new cluster.yaml, up to `nodes:`; a [`node_line`] for each node follows. `name`
-/// must be valid as a node name.
+/// Returns the start of a new cluster.yaml, up to and including `nodes:`. The caller appends a
+/// [`node_line`] for each node. `name` must follow the rules for node names.
 pub fn template(name: &str, id: ClusterId) -> String {
     format!(
         "# The configuration of this cluster. All nodes start with identical copies.
@@ -32,7 +32,7 @@ nodes:
     )
 }
 
-/// The line of a node below `nodes:`, without a line end.
+/// Formats the entry of `member` for the `nodes:` list, as one line without a line ending.
 pub fn node_line(member: &Member) -> String {
     let Member { id, address, role, priority, pin, storage, .. } = member;
     let mut line = format!("  - {{id: \"{id}\", address: \"{address}\"");

@@ -1,5 +1,5 @@
-//! The `timing` section of cluster.yaml: a preset, or single times. `protocol::timing` checks
-//! whether they fit together.
+//! Parser for the `timing` section of cluster.yaml, which is either the name of a preset or a
+//! mapping of individual durations. `protocol::timing` checks that the durations are consistent.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::reader::{Field, Table};
 use super::yaml_edit::YamlValue;
 use super::{duration, percent};
 
-/// Valid presets.
+/// The names that `timing` accepts as its value.
 pub const PRESETS: [&str; 4] = ["lan", "default", "wan", AUTO];
 const AUTO: &str = "auto";
 
@@ -27,7 +27,7 @@ const MAPPING: Mapping = Mapping::new("timing", &[TimingKeys::KEYS]).about(
 keys! {
     struct TimingKeys {
         /// A consistent set of times; each of the other keys overrides one of these times.
-        preset: Timing = PRESET.parsed_by(base).or("default"),
+        preset: Timing = PRESET.parsed_by(read_preset).or("default"),
         /// How often the master renews its lease.
         heartbeat: Option<Duration> = DURATION
             .format("a duration of at least 10ms, between 1/200 and 1/4 of dead_after")
@@ -55,29 +55,41 @@ keys! {
     }
 }
 
+/// Reads the value of `timing`: `auto`, the name of a preset, or a mapping.
 fn read(field: &Field<'_>) -> Result<Timing, ConfigError> {
     if let Some(word) = field.as_text() {
         if word.trim().eq_ignore_ascii_case(AUTO) {
             return Ok(auto(field));
         }
-        return field.word(&PRESETS).and_then(|_| PRESET.parse(field));
+        // Check the word against `PRESETS` first, so that an error lists all valid values. The
+        // error from `PRESET.parse` would leave out `auto`.
+        field.word(&PRESETS)?;
+        return PRESET.parse(field);
     }
+
     let table = field.table(&MAPPING)?;
     let keys = TimingKeys::read(&table)?;
     let heartbeat = keys.heartbeat.unwrap_or(keys.preset.heartbeat());
-    Timing::new(
+    let timing = Timing::new(
         heartbeat,
         keys.dead_after.unwrap_or(keys.preset.dead_after()),
         keys.stop.unwrap_or(keys.preset.stop()),
         keys.drift.unwrap_or(keys.preset.drift_ppm()),
         keys.stagger.unwrap_or(Timing::default_stagger(heartbeat)),
     )
-    .and_then(|timing| keys.adapt.map_or(Ok(timing), |memory| timing.adapting(memory)))
-    .map_err(|error| located(&table, error))
+    .map_err(|error| located(&table, error))?;
+
+    match keys.adapt {
+        Some(period) => timing.adapting(period).map_err(|error| located(&table, error)),
+        None => Ok(timing),
+    }
 }
 
-/// Earlier releases refuse a document with an unknown preset, but store one with an unknown key
-/// and go on voting (R44). So the word is replaced by its keys.
+/// Returns the timing for `timing: auto`. Also arranges for cluster.yaml to store the equivalent
+/// keys `heartbeat` and `adapt` instead of the word `auto`.
+///
+/// A node with an earlier release would reject the whole file because of that word. An unknown key
+/// such as `adapt` is merely ignored, so the node can keep voting (R44).
 fn auto(field: &Field<'_>) -> Timing {
     let timing = Timing::auto();
     let keys = [("heartbeat", timing.heartbeat()), ("adapt", timing.adapt().unwrap_or_default())];
@@ -86,24 +98,29 @@ fn auto(field: &Field<'_>) -> Timing {
     timing
 }
 
-fn base(field: &Field<'_>) -> Result<Timing, ConfigError> {
+/// Parses the key `preset`. `timing: auto` is valid, but `preset: auto` is not. For that mistake,
+/// the error suggests the equivalent keys.
+fn read_preset(field: &Field<'_>) -> Result<Timing, ConfigError> {
     PRESET.parse(field).map_err(|error| match field.as_text() {
         Some(AUTO) => error.hint("beside other keys, write `heartbeat: 100ms` and `adapt: 1h`"),
         Some(_) | None => error,
     })
 }
 
+/// Reads the key `drift`, a percentage, as parts per million.
 fn drift(field: &Field<'_>) -> Result<u64, ConfigError> {
     let ppm = field.as_text().and_then(percent::parse).ok_or_else(|| {
         field.problem("`drift` must be a percentage").hint("write one like `1%` or `0.5%`")
     })?;
+    // Earlier releases reject a space, as in `1 %`.
     if field.as_text().is_some_and(|text| text.contains(char::is_whitespace)) {
         field.respell(YamlValue::Word(percent::show(ppm)));
     }
     Ok(ppm)
 }
 
-/// The error, with the location of the first key concerned that is in the document.
+/// Converts `error` to a `ConfigError` with a position in the file. An error can be caused by
+/// several keys. The position is that of the first such key that the file sets.
 fn located(table: &Table<'_>, error: TimingError) -> ConfigError {
     let keys: &[&str] = match error {
         TimingError::DeadAfterOutOfRange => &["dead_after"],
@@ -115,6 +132,7 @@ fn located(table: &Table<'_>, error: TimingError) -> ConfigError {
         TimingError::StaggerOutOfRange => &["stagger", "dead_after", "heartbeat"],
         TimingError::NoTimeToAct { .. } => &["stop", "dead_after", "heartbeat", "stagger", "drift"],
     };
+
     let message = error.to_string();
     match keys.iter().find_map(|key| table.find(key)) {
         Some(field) => field.problem(message),

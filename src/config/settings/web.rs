@@ -1,4 +1,4 @@
-//! The key `web` of node.yaml: how one node serves the web interface.
+//! Parser for the `web` key of node.yaml, which configures how a node serves the web interface.
 
 use std::path::PathBuf;
 
@@ -11,16 +11,17 @@ use super::http::{self, IpNetwork};
 use super::keys::{Mapping, TEXT, Type, keys, mapping, text};
 use super::reader::Field;
 
+/// The type of the key `web` in node.yaml.
 pub(super) const OF_NODE: Type<WebListen> = mapping(&NODE_KEYS, listen)
     .words(&["on", "off"])
     .without("on for a voter, off for a witness or an observer");
 const NODE_KEYS: Mapping = Mapping::new("web", &[WebListener::KEYS]).about("See web.md.");
 const FILE: Type<PathBuf> = text("an absolute path", |field| field.absolute_path());
 
-/// Whether a node serves the web interface, once cluster.yaml has enabled it.
+/// Whether and how a node serves the web interface, provided that cluster.yaml enables it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum WebListen {
-    /// Not set: only as a voter.
+    /// The key is not set. The node serves the web interface only if it is a voter.
     #[default]
     ByRole,
     Off,
@@ -50,7 +51,8 @@ keys! {
 }
 
 impl WebListen {
-    /// How a node with that role listens, or why it does not.
+    /// Returns the listener settings for a node with `role`, or the reason why the node does not
+    /// serve the web interface.
     pub fn listener(&self, role: MemberRole) -> Result<WebListener, &'static str> {
         match self {
             Self::On(listener) => Ok(listener.clone()),
@@ -60,15 +62,16 @@ impl WebListen {
         }
     }
 
-    /// Its line in node.yaml, if it is set.
+    /// Formats the setting as a line of node.yaml. Returns `None` if it is not set.
     pub(super) fn render(&self) -> Option<String> {
         let WebListener { listen, certificate, key, proxy, operator_header } = match self {
             Self::ByRole => return None,
             Self::Off => return Some("web: \"off\"".to_owned()),
             Self::On(listener) => listener,
         };
+
         let file = |path: &Option<PathBuf>| Some(quoted(&path.as_ref()?.to_string_lossy()));
-        let proxy: Vec<_> = proxy.iter().map(|it| format!("\"{it}\"")).collect();
+        let proxy: Vec<_> = proxy.iter().map(|network| format!("\"{network}\"")).collect();
         let values = [
             ("listen", listen.as_deref().map(quoted)),
             ("certificate", file(certificate)),
@@ -76,18 +79,23 @@ impl WebListen {
             ("proxy", (!proxy.is_empty()).then(|| format!("[{}]", proxy.join(", ")))),
             ("operator_header", operator_header.as_deref().map(quoted)),
         ];
+
+        // Keys that are not set are omitted.
         let entries =
-            values.iter().filter_map(|(key, it)| Some(format!("{key}: {}", it.as_ref()?)));
+            values.iter().filter_map(|(key, value)| Some(format!("{key}: {}", value.as_ref()?)));
         Some(format!("web: {{{}}}", entries.collect::<Vec<_>>().join(", ")))
     }
 }
 
 impl WebListener {
+    /// Returns whether the listener uses TLS. It always does, unless it is behind a proxy and has
+    /// no configured certificate.
     pub fn has_tls(&self) -> bool {
         self.proxy.is_empty() || self.certificate.is_some()
     }
 
-    /// The URL at which others reach a listener at `address`; `fallback` replaces a wildcard.
+    /// Returns the URL under which clients reach a listener at `address`. If `address` is a
+    /// wildcard, the host of `fallback` is used instead.
     pub fn url(&self, address: &str, fallback: &str) -> String {
         let Ok(own) = Address::parse(address) else { return address.to_owned() };
         let Ok(fallback) = Address::parse(fallback) else { return address.to_owned() };
@@ -97,12 +105,14 @@ impl WebListener {
     }
 }
 
+/// Reads the value of `web`: `on`, `off`, or a mapping.
 fn listen(field: &Field<'_>) -> Result<WebListen, ConfigError> {
     match field.as_switch() {
         Some(true) => return Ok(WebListen::On(WebListener::default())),
         Some(false) => return Ok(WebListen::Off),
         None => {}
     }
+
     let table = field.table(&NODE_KEYS)?;
     table.require_together("certificate", "key")?;
     let listener = WebListener::read(&table)?;

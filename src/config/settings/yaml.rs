@@ -1,6 +1,9 @@
-//! Strict YAML parser. It rejects whatever in YAML surprises people or exhausts memory: anchors,
-//! aliases, tags, directives, block scalars, merge keys, duplicate keys, several documents, deep
-//! nesting and control characters.
+//! Strict YAML parser. It rejects the features of YAML that surprise people or can exhaust memory:
+//! anchors, aliases, tags, directives, block scalars, merge keys, duplicate keys, multiple
+//! documents, deep nesting and control characters.
+//!
+//! `read` first checks the size and the characters of the text, and then builds a `YamlNode` tree
+//! with `serde_yaml`.
 
 use std::cell::Cell;
 use std::fmt;
@@ -11,20 +14,24 @@ use serde::de::{MapAccess, SeqAccess, Visitor};
 use super::error::{ConfigError, Location};
 use super::spans::Step;
 
-/// Largest text, in bytes (H59, H65).
+/// The maximum size of a text, in bytes (H59, H65).
 const TEXT_BYTES_MAX: usize = 1 << 20;
-/// Deepest nesting (H59).
+/// The maximum nesting depth of lists and mappings (H59).
 const DEPTH_MAX: usize = 8;
-/// Most keys in one mapping, far more than any of ours has.
+/// The maximum number of keys in one mapping. Valid files have far fewer.
 const KEYS_MAX: usize = 64;
-/// Most characters that can start a YAML token; it limits the memory for one text.
+/// The maximum number of YAML tokens in a text, as estimated by `token_count`. This limits the
+/// memory needed to parse the text.
 const TOKENS_MAX: usize = 100_000;
-/// The YAML parser's time grows with nesting times tokens; this limits it.
+/// The limit on nesting depth times token count in a YAML text, because the running time of
+/// `serde_yaml` grows with this product. The real depth is not known before parsing, so it is
+/// estimated by counting opening brackets.
 const BRACKETS_TIMES_TOKENS_MAX: usize = 1 << 25;
-/// How far the end of a list or mapping is looked for, before the text is parsed.
+/// The maximum number of bytes that `closes_soon` scans to find the closing bracket of a list or
+/// mapping.
 const SHORT_BYTES_MAX: usize = 1024;
 
-/// A parsed value.
+/// A parsed YAML value.
 #[derive(Clone, PartialEq, Debug)]
 pub enum YamlNode {
     /// `null`, `~` or an empty value.
@@ -33,19 +40,20 @@ pub enum YamlNode {
     Switch(bool),
     /// An integer that is not negative.
     Whole(u64),
-    /// Any other number; no key takes one.
+    /// A fraction, or an integer that is negative or too large. Its value is not kept.
     Number,
-    /// Text, quoted or not.
+    /// A string, quoted or not.
     Text(String),
     List(Vec<YamlNode>),
-    /// A mapping, in the order of the text, without duplicate keys.
+    /// A mapping. Its entries are in the order of the text, and its keys are unique.
     Table(Vec<(String, YamlNode)>),
 }
 
 impl YamlNode {
-    /// The value of a declared default.
+    /// Converts a literal such as a key's declared default to a value. Recognizes `[]`, `{}`,
+    /// integers and booleans. Anything else is a string.
     pub(super) fn literal(text: &str) -> Self {
-        match (text, text.parse(), text.parse()) {
+        match (text, text.parse::<u64>(), text.parse::<bool>()) {
             ("[]", ..) => Self::List(Vec::new()),
             ("{}", ..) => Self::Table(Vec::new()),
             (_, Ok(number), _) => Self::Whole(number),
@@ -54,7 +62,7 @@ impl YamlNode {
         }
     }
 
-    /// The name of its type in messages.
+    /// Returns the name of this value's type, for error messages.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Nothing => "empty",
@@ -66,7 +74,7 @@ impl YamlNode {
         }
     }
 
-    /// The value at the end of `path`, if there is one.
+    /// Returns the value at `path`, if there is one.
     pub fn at(&self, path: &[Step]) -> Option<&Self> {
         path.iter().try_fold(self, |tree, step| match (tree, step) {
             (Self::Table(entries), Step::Key(key)) => {
@@ -77,7 +85,7 @@ impl YamlNode {
         })
     }
 
-    /// The same, for changing it.
+    /// Returns a mutable reference to the value at `path`, if there is one.
     pub(super) fn at_mut(&mut self, path: &[Step]) -> Option<&mut Self> {
         path.iter().try_fold(self, |tree, step| match (tree, step) {
             (Self::Table(entries), Step::Key(key)) => {
@@ -89,13 +97,16 @@ impl YamlNode {
     }
 }
 
+/// Parses `text`. `file` is the file name to show in error messages.
 pub fn read(text: &str, file: &str) -> Result<YamlNode, ConfigError> {
     refuse_size(text, file)?;
     refuse_characters(text, file)?;
     refuse_special_tokens(text, file)?;
+
     let fault = Cell::new(None);
     let seed = TreeSeed { depth: 0, fault: &fault };
     seed.deserialize(serde_yaml::Deserializer::from_str(text)).map_err(|error| {
+        // Without a `Fault`, the error is a syntax error from the parser itself.
         let Some(Fault { message, hint }) = fault.take() else {
             return explain(text, file, &error);
         };
@@ -103,72 +114,101 @@ pub fn read(text: &str, file: &str) -> Result<YamlNode, ConfigError> {
     })
 }
 
-/// A value in another format, such as JSON, within the same limits.
+/// Deserializes a value from another format, such as JSON, with the same limits on nesting and
+/// keys.
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<YamlNode, D::Error> {
     TreeSeed { depth: 0, fault: &Cell::new(None) }.deserialize(from)
 }
 
-/// Programs that read YAML 1.1, such as PyYAML, rewrite the key `on` as `true`. This undoes that,
-/// since releases before monitoring cannot store a document with a key that is not text.
-pub(super) fn restore_on(text: String) -> String {
+/// Replaces the key `true` by `on` in `text`. This undoes a change by YAML 1.1 tools such as
+/// PyYAML, which rewrite the key `on` as the boolean `true`.
+///
+/// The text itself must be corrected, and not just the parsed tree. Other nodes receive the text,
+/// and releases that predate monitoring reject a file with a boolean key.
+pub(super) fn restore_on_key(text: String) -> String {
     let restored = text.replace(" true:", " on:").replace("{true:", "{on:");
+    // The replacement may also have changed `true:` inside a string value, so use `restored` only
+    // if it parses to the same tree as `text`. Replacing a real key does not change the tree,
+    // because the parser already reads the key `true` as `on`.
     let is_same = || read(&text, "").is_ok_and(|tree| read(&restored, "") == Ok(tree));
     if restored != text && is_same() { restored } else { text }
 }
 
+/// Rejects a text that would take too much memory or time to parse.
 fn refuse_size(text: &str, file: &str) -> Result<(), ConfigError> {
     if text.len() > TEXT_BYTES_MAX {
         let message =
             format!("the file has {} bytes, but at most {TEXT_BYTES_MAX} are allowed", text.len());
         return Err(ConfigError::new(file, message).hint("check that this is the right file"));
     }
-    if tokens(text) > TOKENS_MAX || excess_bracket(text, BRACKETS_TIMES_TOKENS_MAX).is_some() {
+    if token_count(text) > TOKENS_MAX || excess_bracket(text, BRACKETS_TIMES_TOKENS_MAX).is_some() {
         return Err(ConfigError::new(file, "the file has too many lines, commas and brackets")
             .hint("check that this is the right file; write long lists one key per line"));
     }
     Ok(())
 }
 
-/// The number of characters that can start a YAML token.
-fn tokens(text: &str) -> usize {
+/// Counts the characters that can start a YAML token.
+fn token_count(text: &str) -> usize {
     text.bytes().filter(|byte| b"[{,:-?\n".contains(byte)).count()
 }
 
-/// The offset of the first bracket at which nesting times tokens may exceed `product_max`. Each
-/// bracket is examined by itself, since only the parser knows which are within quotes or comments.
+/// Finds the bracket at which `text` becomes too deeply nested, and returns its offset. The limit
+/// is that the depth, multiplied by the number of tokens, is at most `product_max`.
+///
+/// The text has not been parsed yet, so the depth is estimated by counting `[` and `{`, including
+/// those in strings and comments. A bracket that is closed again nearby is not counted (see
+/// `closes_soon`).
 pub fn excess_bracket(text: &str, product_max: usize) -> Option<usize> {
-    let allowed = product_max / tokens(text).max(1);
+    let allowed = product_max / token_count(text).max(1);
     let brackets = || text.match_indices(['[', '{']).map(|(at, _)| at);
-    // Most texts have too few brackets to need a closer look.
+
+    // Fast path: a text with at most `allowed` brackets cannot exceed the limit, so return `None`
+    // without running the slower filter.
     brackets().nth(allowed)?;
     brackets().filter(|at| !closes_soon(&text.as_bytes()[*at..])).nth(allowed)
 }
 
-/// Whether the list or mapping at the beginning of `text` is certainly short and shallow.
+/// Returns whether the list or mapping at the start of `text` closes within `SHORT_BYTES_MAX`
+/// bytes, without being nested too deeply. Returns `false` if this simple scan cannot tell, for
+/// example because it meets a comment.
 fn closes_soon(text: &[u8]) -> bool {
     let mut depth = 0;
     let mut at = 0;
+    // The quote character of the string that the scan is in, if any.
     let mut quote = None;
+    // The offset of the last byte that belonged to a quoted string.
     let mut last_quoted = None;
+
     while at < SHORT_BYTES_MAX
         && depth <= DEPTH_MAX
         && let Some(&byte) = text.get(at)
     {
         match (quote, byte) {
+            // Within double quotes, a backslash escapes the next character, so skip that character.
             (Some(b'"'), b'\\') => at += 1,
-            (Some(_), _) => (quote, last_quoted) = (quote.filter(|end| *end != byte), Some(at)),
+            (Some(closing), _) => {
+                if byte == closing {
+                    quote = None;
+                }
+                last_quoted = Some(at);
+            }
             (None, b'[' | b'{') => depth += 1,
             (None, b']' | b'}') if depth == 1 => return true,
             (None, b']' | b'}') => depth -= 1,
+            // A quote starts a string only at the beginning of a key or value.
             (None, b'"' | b'\'') => match text[..at].trim_ascii_end().last() {
                 Some(b'[' | b'{' | b',') => quote = Some(byte),
+                // A quote after a colon starts a string in two cases: there is white space in
+                // between (`a: "b"`), or the key is quoted too (`"a":"b"`). In contrast, YAML reads
+                // `a:"b"` as one unquoted string.
                 Some(b':') if text[at - 1] != b':' || last_quoted == Some(at - 2) => {
                     quote = Some(byte)
                 }
                 Some(_) | None => return false,
             },
             (None, b'#') => return false,
-            // A verbatim tag may contain brackets.
+            // A YAML tag of the form `!<...>` may contain brackets, so give up.
             (None, b'<') if text[at - 1] == b'!' => return false,
             (None, _) => {}
         }
@@ -177,21 +217,27 @@ fn closes_soon(text: &[u8]) -> bool {
     false
 }
 
-/// Invisible characters change what a line seems to say (H64).
+/// Rejects control characters and other invisible characters, which can make a line look different
+/// from what is parsed (H64).
 fn refuse_characters(text: &str, file: &str) -> Result<(), ConfigError> {
     if text.starts_with('\u{feff}') {
         return Err(ConfigError::new(file, "the file starts with a byte order mark")
             .at(Location { line: 1, column: 1 })
             .hint("remove it: save the file as UTF-8 without BOM"));
     }
-    let is_unseen = |c: char| match c {
+
+    let is_invisible = |c: char| match c {
         '\n' | '\t' => false,
+        // Line and paragraph separators, and marks that change the direction of text.
         '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => true,
+        // The byte order mark and two noncharacters.
         '\u{feff}' | '\u{fffe}' | '\u{ffff}' => true,
         _ => c.is_control(),
     };
+    // A carriage return is allowed as part of a Windows line ending.
     let ends_line = |offset: usize| text[offset..].starts_with("\r\n");
-    match text.char_indices().find(|(offset, c)| is_unseen(*c) && !ends_line(*offset)) {
+
+    match text.char_indices().find(|(offset, c)| is_invisible(*c) && !ends_line(*offset)) {
         None => Ok(()),
         Some((offset, c)) => {
             let message = format!("control character U+{:04X}", u32::from(c));
@@ -200,17 +246,24 @@ fn refuse_characters(text: &str, file: &str) -> Result<(), ConfigError> {
     }
 }
 
-/// Anchors, aliases, tags, directives and block scalars start with a special character. In a copy
-/// each such character becomes `@`, which is valid in comments and within text, but cannot start a
-/// token. The parser then reports whether, and where, one of them started a token.
+/// Rejects anchors, aliases, tags, directives and block scalars.
+///
+/// Each of these features starts with a special character, but the same characters are harmless
+/// inside a comment or string. To tell the cases apart, this function replaces them all by `@` and
+/// parses the result. YAML allows `@` in comments and strings but not at the start of a token, so
+/// parsing fails only if a feature was used.
 fn refuse_special_tokens(text: &str, file: &str) -> Result<(), ConfigError> {
     let special = ['&', '*', '!', '%', '|', '>'];
     let masked = text.replace(special, "@");
     let Err(error) = IgnoredAny::deserialize(serde_yaml::Deserializer::from_str(&masked)) else {
         return Ok(());
     };
+
     let place = Location::reported_by(&error);
-    let what = match place.and_then(|place| place.character(text)) {
+    // The parser saw the text with all special characters replaced by `@`. Look up the original
+    // character at the error's position, to find out which YAML feature was used.
+    let character = place.and_then(|place| place.character(text));
+    let what = match character {
         _ if !error.to_string().contains(CANNOT_START) => None,
         Some('&') => Some("anchors (`&`) are"),
         Some('*') => Some("aliases (`*`) are"),
@@ -219,9 +272,11 @@ fn refuse_special_tokens(text: &str, file: &str) -> Result<(), ConfigError> {
         Some('|' | '>') => Some("a block scalar (`|` or `>`) is"),
         Some(_) | None => None,
     };
+
     match (what, place) {
         (Some(what), Some(place)) => {
-            let hint = if what.starts_with('a') && what.contains(['&', '*']) {
+            let is_anchor_or_alias = matches!(character, Some('&' | '*'));
+            let hint = if is_anchor_or_alias {
                 "write the value itself in each place: a program that rewrote the file, such as \
                  Ansible, has shortened equal lists; put text that starts with `&` or `*` in quotes"
             } else {
@@ -233,30 +288,35 @@ fn refuse_special_tokens(text: &str, file: &str) -> Result<(), ConfigError> {
     }
 }
 
+/// Part of the message that `serde_yaml` reports for a character that cannot start a token.
 const CANNOT_START: &str = "cannot start any token";
 
-/// The YAML parser's error, with its location, and with a hint for the usual causes.
+/// Converts an error of the YAML parser to a `ConfigError`, with its position and a hint about the
+/// likely cause.
 fn explain(text: &str, file: &str, error: &serde_yaml::Error) -> ConfigError {
-    let words = error.to_string();
-    if words.contains("more than one document") {
+    let parser_message = error.to_string();
+    if parser_message.contains("more than one document") {
         return ConfigError::new(file, "the file contains more than one document")
             .at(second_document(text))
             .hint("keep one; `---` is allowed only before it");
     }
+
     let Some(place) = Location::reported_by(error) else {
-        return ConfigError::new(file, format!("not valid YAML: {words}"));
+        return ConfigError::new(file, format!("not valid YAML: {parser_message}"));
     };
-    let own_place = format!(" at line {} column {}", place.line, place.column);
-    let message = format!("not valid YAML: {}", words.replacen(&own_place, "", 1));
+
+    let position_suffix = format!(" at line {} column {}", place.line, place.column);
+    let message = format!("not valid YAML: {}", parser_message.replacen(&position_suffix, "", 1));
     let problem = ConfigError::new(file, message).at(place);
-    match syntax_hint(text, place.line, &words) {
+    match syntax_hint(text, place.line, &parser_message) {
         Some(hint) => problem.hint(hint),
         None => problem,
     }
 }
 
-/// The usual cause of the YAML parser's complaint `words` about `line` of `text`.
-pub fn syntax_hint(text: &str, line: usize, words: &str) -> Option<&'static str> {
+/// Returns a hint about the likely cause of `parser_message`, a syntax error in line `line` of
+/// `text`.
+pub fn syntax_hint(text: &str, line: usize, parser_message: &str) -> Option<&'static str> {
     let causes = [
         (CANNOT_START, "indent with spaces, not tabs; put text with special characters in quotes"),
         (
@@ -269,12 +329,15 @@ pub fn syntax_hint(text: &str, line: usize, words: &str) -> Option<&'static str>
         ("did not find expected node content", "close the bracket opened before, or add a value"),
         ("did not find expected ',' or", "close the bracket opened before, or add a comma"),
     ];
-    let cause = causes.iter().find(|(complaint, _)| words.contains(complaint));
-    pasted(text, line).or(cause.map(|(_, hint)| *hint))
+
+    let cause = causes.iter().find(|(fragment, _)| parser_message.contains(fragment));
+    paste_hint(text, line).or(cause.map(|(_, hint)| *hint))
 }
 
-/// What a chat or a web page has added to a text that was copied from it.
-fn pasted(text: &str, line: usize) -> Option<&'static str> {
+/// Returns a hint if line `line` or the line before it shows signs of being pasted from a chat or a
+/// web page: a code fence, or an unusual space character.
+fn paste_hint(text: &str, line: usize) -> Option<&'static str> {
+    // `index` counts from 0, and `line` from 1.
     let nearby =
         |(index, _): &(usize, &str)| (line.saturating_sub(1)..=line).contains(&(index + 1));
     let mut lines = text.lines().enumerate().filter(nearby).map(|(_, line)| line);
@@ -282,15 +345,15 @@ fn pasted(text: &str, line: usize) -> Option<&'static str> {
         if line.trim_start().starts_with("```") {
             return Some("remove the lines that begin with ```: they are Markdown code fences");
         }
-        let is_odd = |c: char| c.is_whitespace() && !matches!(c, ' ' | '\t');
-        line.contains(is_odd).then_some(
+        let is_unusual_space = |c: char| c.is_whitespace() && !matches!(c, ' ' | '\t');
+        line.contains(is_unusual_space).then_some(
             "retype the spaces in this line: one of them is a special character, as is common in \
              text from web pages",
         )
     })
 }
 
-/// The first document marker after some content.
+/// Returns the position of the first document marker (`---` or `...`) that follows some content.
 fn second_document(text: &str) -> Option<Location> {
     let is_content = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
     let mut lines = text.lines().enumerate().skip_while(|(_, line)| !is_content(line)).skip(1);
@@ -298,26 +361,32 @@ fn second_document(text: &str) -> Option<Location> {
     Some(Location { line: index + 1, column: 1 })
 }
 
-/// An error of ours. The parser's error type can carry only the location, so it is passed
-/// separately.
+/// An error that this module detects while it builds the tree. It is stored separately because
+/// serde's error type cannot carry the hint. The position still comes from the serde error.
 struct Fault {
     message: String,
     hint: &'static str,
 }
 
+/// Builds a `YamlNode` and enforces the nesting limit.
 #[derive(Clone, Copy)]
 struct TreeSeed<'a> {
+    /// The number of lists and mappings around the value.
     depth: usize,
+    /// Receives the details of an error that this module detects.
     fault: &'a Cell<Option<Fault>>,
 }
 
 impl TreeSeed<'_> {
+    /// Stores an error in `fault`, and returns a placeholder error that aborts the parser.
     fn refuse<T, E: Error>(self, message: impl Into<String>, hint: &'static str) -> Result<T, E> {
         let message = message.into();
         self.fault.set(Some(Fault { message, hint }));
         Err(E::custom("refused"))
     }
 
+    /// Returns the seed for the children of a list or mapping, or fails if they would be nested too
+    /// deeply.
     fn inner<E: Error>(self) -> Result<Self, E> {
         if self.depth == DEPTH_MAX {
             let message = format!("lists and mappings are nested more than {DEPTH_MAX} deep");
@@ -398,7 +467,8 @@ impl<'de> Visitor<'de> for TreeSeed<'_> {
     }
 }
 
-/// Parses a key, and rejects it if it cannot be added to `entries`.
+/// Parses a mapping key, and rejects it if it cannot be added to `entries`, for example because it
+/// is a duplicate.
 struct KeySeed<'a> {
     entries: &'a [(String, YamlNode)],
     tree: TreeSeed<'a>,
@@ -444,7 +514,8 @@ impl<'de> Visitor<'de> for KeySeed<'_> {
     }
 
     fn visit_bool<E: Error>(self, value: bool) -> Result<String, E> {
-        // See `restore_on`.
+        // YAML 1.1 tools rewrite the key `on` as the boolean `true`, so read `true` as `on`. This
+        // applies only below the top level. See also `restore_on_key`.
         if value && self.tree.depth > 0 { self.visit_str("on") } else { self.refuse_kind() }
     }
 

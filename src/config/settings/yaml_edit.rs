@@ -1,13 +1,24 @@
-//! Edits of a cluster.yaml that keep its layout: as few characters as possible change, and all
-//! comments, quotes, line endings and the order of keys stay. A comment on a removed line is
-//! removed with it.
-//! The result is parsed again. If it does not say exactly what was requested, the edit is refused
-//! and has to be made by hand.
+//! Edits cluster.yaml in place and preserves its layout. As few characters as possible change, and
+//! comments, quotes, line endings and the order of keys are kept. A comment on a removed line is
+//! removed with that line.
+//!
+//! Each edit is applied both to the text and to the parsed tree. The edited text is then parsed
+//! again. If it differs from the expected tree, the edit is rejected and the user has to make it by
+//! hand.
 //!
 //! ```text
 //! body ─ parse ─► tree ─ edits ─► expected tree ──────────────┐
 //!   └─ spans ──────────────────────── apply ─► text ─ parse ─► equal, and valid? ─► text
 //! ```
+//!
+//! A [`YamlEdit`] is what the caller asks for. A `TextChange` is one step towards it, and affects a
+//! single key or list item. [`apply_edit`] handles an edit in one of three ways:
+//!
+//! | edit | how it is applied |
+//! |---|---|
+//! | `Merge` | the wanted tree is computed first, and [`update`] edits the text to match it |
+//! | `PutEntry`, or `At` with a mapping | one `TextChange` after another, until nothing differs |
+//! | any other | at most one `TextChange`; after a rename, the references are updated too |
 
 mod apply;
 pub mod entries;
@@ -38,52 +49,56 @@ pub use value::YamlValue;
 /// The file's name in error messages.
 const FILE: &str = "cluster.yaml";
 
-/// One change of the document.
+/// One change to cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum YamlEdit {
-    /// Add a node, formatted like its neighbour.
+    /// Adds a node, formatted like the last entry of `nodes`.
     AddNode(Member),
     RemoveNode(NodeId),
-    /// Change the value at this path key by key, or remove it. A step into a list is the `name` or
-    /// `id` of an entry, or else an index: `["checks", "shop", "expect", "status"]`. A new
-    /// `name` of a check or contact also replaces the references to it.
+    /// Sets the value at this path, or removes it if the value is `None`. A mapping is changed key
+    /// by key.
+    ///
+    /// In the path, a list entry is selected by its `name` or `id`, or by its index if it has
+    /// neither: `["checks", "shop", "expect", "status"]`. Changing the `name` of a check or contact
+    /// also updates the references to it.
     At(Vec<String>, Option<YamlValue>),
-    /// Merge `KEY=VALUE` arguments into the mapping at this path, which is as for [`Self::At`]. An
-    /// empty path is the top level.
+    /// Merges `KEY=VALUE` arguments into the mapping at this path. The path has the same form as in
+    /// [`Self::At`], and an empty path selects the top level.
     Merge(Vec<String>, Vec<(String, String)>),
-    /// Append an item to this list, which may be new.
+    /// Appends an item to this top-level list, and creates the list if needed.
     AddItem(&'static str, YamlValue),
-    /// Remove the item with this index, and the list with its last item.
+    /// Removes the item with this index from this list. If it is the only item, the whole list is
+    /// removed.
     RemoveItem(&'static str, usize),
-    /// Remove the item of this list that has this value, if it is there.
+    /// Removes the item with this value from this list, if it is present.
     RemoveEqual(&'static str, YamlValue),
-    /// Add an entry to this list, or replace the one with that name. An entry without a name is added
-    /// unless an equal one is there.
+    /// Adds an entry to this list, or replaces the entry that has the same name. An entry without a
+    /// name is added unless the list has an equal entry.
     PutEntry(&'static str, YamlValue),
-    /// Remove the entry with this name from this list, if it is there.
+    /// Removes the entry with this name from this list, if it is present.
     RemoveEntry(&'static str, String),
 }
 
 impl YamlEdit {
-    /// [`Self::At`] these steps, such as `["timing", "dead_after"]`.
+    /// Creates a [`Self::At`] edit for the path `steps`, such as `["timing", "dead_after"]`.
     pub fn at(steps: &[&str], value: Option<YamlValue>) -> Self {
         Self::At(steps.iter().map(|step| (*step).to_owned()).collect(), value)
     }
 
-    /// [`Self::At`] a key of a node's entry.
+    /// Creates a [`Self::At`] edit for `key` in the entry of the node `id`.
     pub fn of_node(id: &NodeId, key: &str, value: Option<YamlValue>) -> Self {
         Self::at(&["nodes", id.as_str(), key], value)
     }
 }
 
-/// Why nothing was changed.
+/// The reason why an edit was rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum YamlEditError {
-    /// The document has no such entry.
+    /// The entry that the edit refers to does not exist.
     Absent(String),
-    /// Only a person can safely edit a text with this layout.
+    /// The text cannot be edited safely by a program, for the given reason.
     ByHand(&'static str),
-    /// The document would be invalid.
+    /// The edited file would be invalid.
     Wrong(ConfigError),
 }
 
@@ -103,61 +118,83 @@ impl fmt::Display for YamlEditError {
 
 impl std::error::Error for YamlEditError {}
 
-/// The result of edits.
+/// The edited text of cluster.yaml, and the side effects of the edits.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EditedText {
     pub text: String,
-    /// What else was changed because it referred to something that was removed, in sentences.
+    /// One sentence for each additional change, such as the removal of a reference to a removed
+    /// entry.
     pub effects: Vec<String>,
 }
 
-/// Applies all `edits` to `body`, in order. What they remove takes its references along.
+/// Applies all `edits` to `body` in order, and returns the new text. References to removed entries
+/// are removed too.
 ///
 /// # Errors
-/// See [`YamlEditError`]; nothing was changed.
+/// Returns a [`YamlEditError`] if an edit cannot be applied or the result is invalid.
 pub fn write(body: &str, edits: &[YamlEdit]) -> Result<String, YamlEditError> {
     write_with_effects(body, edits).map(|edited| edited.text)
 }
 
-/// [`write()`], for a caller that shows the effects.
+/// Like [`write()`], but also returns the side effects of the edits.
 pub fn write_with_effects(body: &str, edits: &[YamlEdit]) -> Result<EditedText, YamlEditError> {
     let mut text = body.to_owned();
     for edit in edits {
         text = apply_edit(&text, edit)?;
     }
-    let before = yaml::read(body, FILE).map_err(YamlEditError::Wrong)?;
+
+    let before = tree_of(body)?;
     let EditedText { text, effects } = references::follow_removals(&before, text)?;
-    let valid = match cluster::parse(body, FILE) {
-        Ok(_) => cluster::with_usual_entries(&text, FILE),
-        Err(_) => cluster::parse_agreed(&text, FILE).map(|_| text.clone()),
-    };
-    let wrong = |problem| YamlEditError::Wrong(places::name_if_unchanged(&before, &text, problem));
-    Ok(EditedText { text: valid.map_err(wrong)?, effects })
+
+    let to_error =
+        |problem| YamlEditError::Wrong(places::name_if_unchanged(&before, &text, problem));
+    let final_text = validate_and_normalize(body, &text).map_err(to_error)?;
+    Ok(EditedText { text: final_text, effects })
 }
 
-/// Writes the `unusual` values of `text` in their usual spelling, and keeps the rest of it; none if
-/// its layout does not allow that.
-pub(super) fn respell(text: &str, unusual: &[Respelling]) -> Option<String> {
+/// Checks that `edited` is a valid cluster.yaml, and returns the text to store. `original` is the
+/// text before the edits.
+fn validate_and_normalize(original: &str, edited: &str) -> Result<String, ConfigError> {
+    // The file may have failed strict parsing even before the edit, for example because a later
+    // release wrote it. In that case, validate the edited text only leniently, and do not normalize
+    // it.
+    if cluster::parse(original, FILE).is_err() {
+        cluster::parse_agreed(edited, FILE)?;
+        return Ok(edited.to_owned());
+    }
+
+    // Parse the text strictly, which validates it. The same call rewrites the checks, contacts and
+    // maintenance windows in their canonical spelling.
+    cluster::with_usual_entries(edited, FILE)
+}
+
+/// Applies `respellings` to `text`, and leaves the rest of the text unchanged. Returns `None` if
+/// the layout of the text does not allow that.
+pub(super) fn respell(text: &str, respellings: &[Respelling]) -> Option<String> {
     let tree = yaml::read(text, FILE).ok()?;
     let spans = Spans::scan(text, &tree)?;
+
     let mut expected = tree.clone();
     let mut edits = BTreeMap::new();
-    for Respelling { path, value } in unusual {
+    for Respelling { path, value } in respellings {
         let place = spans.value(path)?;
         let new = value.to_yaml_like(value::Quotes::of(&text[place.clone()]));
         edits.insert(place.start, (place, new));
         *expected.at_mut(path)? = value.tree();
     }
+
+    // Replace from the end, so that the remaining offsets stay valid.
     let mut after = text.to_owned();
     for (place, new) in edits.into_values().rev() {
         after.replace_range(place, &new);
     }
+
     (yaml::read(&after, FILE).ok()? == expected).then_some(after)
 }
 
-/// The entry of node `id`, for use elsewhere.
+/// Returns the entry of the node `id` in `body`, as a value that can be added to another text.
 pub fn node_in(body: &str, id: &NodeId) -> Result<YamlValue, YamlEditError> {
-    let tree = yaml::read(body, FILE).map_err(YamlEditError::Wrong)?;
+    let tree = tree_of(body)?;
     let index = index_of(&tree, id)?;
     let found = tree.at(&[Step::Key("nodes".into()), Step::Item(index)]);
     found
@@ -165,27 +202,56 @@ pub fn node_in(body: &str, id: &NodeId) -> Result<YamlValue, YamlEditError> {
         .ok_or(YamlEditError::ByHand("the entry of a node contains an unsupported number"))
 }
 
-/// The node in a text that is a single entry of `nodes:`, as printed by `quorate init`.
+/// Parses `text` as a single entry of `nodes:`, the line that `quorate init` prints.
 pub fn node_of(text: &str, file: &str) -> Result<YamlValue, ConfigError> {
-    let wrong = || {
+    let not_a_node = || {
         ConfigError::new(file, "this is not the line of one node")
             .hint("pass the line that `quorate init` prints on that machine")
     };
-    let YamlNode::List(items) = yaml::read(text, file)? else { return Err(wrong()) };
-    let [item @ YamlNode::Table(_)] = items.as_slice() else { return Err(wrong()) };
-    YamlValue::of(item).ok_or_else(wrong)
+    let YamlNode::List(items) = yaml::read(text, file)? else { return Err(not_a_node()) };
+    let [item @ YamlNode::Table(_)] = items.as_slice() else { return Err(not_a_node()) };
+    YamlValue::of(item).ok_or_else(not_a_node)
 }
 
-/// Applies one edit. Only the YAML is checked: a valid document may need the following edits too.
+/// Applies one edit to `text`. The result is checked only as YAML, because it may take further
+/// edits to make it a valid cluster.yaml.
 pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> {
-    let tree = yaml::read(text, FILE).map_err(YamlEditError::Wrong)?;
     if let YamlEdit::Merge(steps, pairs) = edit {
-        let why = "its layout is unusual, or a comment would be lost";
-        return update(text, &merged(tree, steps, pairs)?).ok_or(YamlEditError::ByHand(why));
+        return apply_merge(text, steps, pairs);
     }
-    let Some(change) = TextChange::of(&tree, edit)? else { return Ok(text.to_owned()) };
-    let spans = Spans::scan(text, &tree).ok_or(YamlEditError::ByHand("its layout is unusual"))?;
+
+    // A mapping is changed key by key, so setting a whole mapping may take several changes.
+    let may_set_mapping =
+        matches!(edit, YamlEdit::PutEntry(..) | YamlEdit::At(_, Some(YamlValue::Table(_))));
+    if may_set_mapping {
+        let mut current = text.to_owned();
+        while let Some(after) = apply_next_change(&current, &tree_of(&current)?, edit)? {
+            current = after;
+        }
+        return Ok(current);
+    }
+
+    // All other edits need only one change, so apply them once. A loop could even fail: after a
+    // rename, a second round would not find the check under its old name.
+    let tree = tree_of(text)?;
+    match apply_next_change(text, &tree, edit)? {
+        Some(after) => references::follow_rename(&tree, after, edit),
+        None => Ok(text.to_owned()),
+    }
+}
+
+/// Makes the next change that `edit` requires in `text`, whose parsed form is `tree`. Returns the
+/// new text, or `None` if nothing has to change. `edit` must not be a [`YamlEdit::Merge`].
+fn apply_next_change(
+    text: &str,
+    tree: &YamlNode,
+    edit: &YamlEdit,
+) -> Result<Option<String>, YamlEditError> {
+    let Some(change) = TextChange::of(tree, edit)? else { return Ok(None) };
+    let spans = Spans::scan(text, tree).ok_or(YamlEditError::ByHand("its layout is unusual"))?;
     let after = apply::apply(&spans, &change)?;
+
+    // Verify the text edit by making the same change in the tree.
     let mut expected = tree.clone();
     change.apply_to(&mut expected);
     let actual = yaml::read(&after, FILE).ok();
@@ -193,45 +259,65 @@ pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> 
     if !is_as_expected {
         return Err(YamlEditError::ByHand("its layout is unusual"));
     }
-    // Replacing a mapping takes one change for each key that differs. After a change of `name`, the
-    // same path would lead nowhere.
-    let goes_on =
-        matches!(edit, YamlEdit::PutEntry(..) | YamlEdit::At(_, Some(YamlValue::Table(_))));
-    if goes_on { apply_edit(&after, edit) } else { references::follow_rename(&tree, after, edit) }
+
+    Ok(Some(after))
 }
 
-/// `tree` after [`YamlEdit::Merge`].
+/// Applies a [`YamlEdit::Merge`] to `text`. The rules for merging work on trees, so this computes
+/// the wanted tree first. [`update`] then edits the text wherever it differs from that tree.
+fn apply_merge(
+    text: &str,
+    steps: &[String],
+    pairs: &[(String, String)],
+) -> Result<String, YamlEditError> {
+    let wanted = merged(tree_of(text)?, steps, pairs)?;
+    let why = "its layout is unusual, or a comment would be lost";
+    update(text, &wanted).ok_or(YamlEditError::ByHand(why))
+}
+
+/// Parses `text` as YAML, without checking that it is a valid cluster.yaml.
+fn tree_of(text: &str) -> Result<YamlNode, YamlEditError> {
+    yaml::read(text, FILE).map_err(YamlEditError::Wrong)
+}
+
+/// Returns `tree` with the `KEY=VALUE` `pairs` merged into the mapping at `steps`.
 fn merged(
     mut tree: YamlNode,
     steps: &[String],
     pairs: &[(String, String)],
 ) -> Result<YamlNode, YamlEditError> {
     let path = resolve(&tree, steps)?;
-    let top = path.is_empty().then(|| cluster::file().top);
-    let mapping = top.or_else(|| declaration(&path)?.mapping);
+    let mapping = if path.is_empty() {
+        Some(cluster::file().top)
+    } else {
+        declaration(&path).and_then(|key| key.mapping)
+    };
     let no_mapping = YamlEditError::ByHand("the entry is not a mapping");
     let Some(mapping) = mapping else { return Err(no_mapping) };
     let Some(YamlNode::Table(entries)) = tree.at_mut(&path) else { return Err(no_mapping) };
+
     merge(mapping, entries, pairs)
         .map_err(|why| YamlEditError::Wrong(ConfigError::new(FILE, why)))?;
     Ok(tree)
 }
 
-/// An edit, resolved against a tree that has a place for it.
+/// A single change to one list or mapping. The path in the change must exist in the tree to which
+/// it is applied.
 #[derive(Clone, Debug)]
 enum TextChange {
-    /// Set this key of this mapping.
+    /// Sets a key of the mapping at the path.
     Set(Vec<Step>, String, YamlValue),
-    /// Remove this key of this mapping.
+    /// Removes a key of the mapping at the path.
     Unset(Vec<Step>, String),
-    /// Append this item to this list, which exists and is not empty.
+    /// Appends an item to the list at the path, which is not empty.
     Append(Vec<Step>, YamlValue),
-    /// Remove this item of this list, which has others.
+    /// Removes the item with this index from the list at the path. The list must have at least two
+    /// items.
     Remove(Vec<Step>, usize),
 }
 
 impl TextChange {
-    /// `None` if nothing has to change.
+    /// Returns the next change that `edit` requires in `tree`, or `None` if nothing has to change.
     fn of(tree: &YamlNode, edit: &YamlEdit) -> Result<Option<Self>, YamlEditError> {
         Ok(match edit {
             YamlEdit::AddNode(member) => Some(Self::append(tree, "nodes", node(member))),
@@ -248,30 +334,46 @@ impl TextChange {
         })
     }
 
-    /// The next change towards `value` at `path`, or towards no value there.
+    /// Returns the next change needed to set `path` to `value`, or to remove the value at `path` if
+    /// `value` is `None`.
     fn at(
         tree: &YamlNode,
-        mut path: Vec<Step>,
+        path: Vec<Step>,
         value: Option<&YamlValue>,
     ) -> Result<Option<Self>, YamlEditError> {
-        if let Some(value) = value {
-            return Self::towards(tree, &path, value);
+        match value {
+            Some(value) => Self::towards(tree, &path, value),
+            None => Ok(Self::removal_of(tree, path)),
         }
-        Ok(match (path.pop(), tree.at(&path)) {
-            (Some(Step::Item(index)), Some(YamlNode::List(items))) if items.len() > 1 => {
-                Some(Self::Remove(path, index))
-            }
-            (Some(Step::Item(_)), _) => Self::at(tree, path, None)?,
-            (Some(Step::Key(key)), Some(YamlNode::Text(_))) if shorthand(&path) == Some(&key) => {
-                Self::at(tree, path, None)?
-            }
-            (Some(Step::Key(key)), _) => Self::unset(tree, path, &key),
-            (Some(Step::Name(_)) | None, _) => None,
-        })
     }
 
-    /// The next change towards `value` at `path`; none once it is there. Mappings are changed key by
-    /// key, which keeps their comments.
+    /// Returns the change that removes the value at `path`, or `None` if there is nothing to
+    /// remove. If the list or mapping that contains the value would become empty, the change
+    /// removes that parent instead.
+    fn removal_of(tree: &YamlNode, mut path: Vec<Step>) -> Option<Self> {
+        let last = path.pop()?;
+        let parent = path;
+
+        match (last, tree.at(&parent)) {
+            // The list has other items, so it stays.
+            (Step::Item(index), Some(YamlNode::List(items))) if items.len() > 1 => {
+                Some(Self::Remove(parent, index))
+            }
+            // Removing the only item removes the list.
+            (Step::Item(_), _) => Self::removal_of(tree, parent),
+            // The mapping is written in its short form: `timing: lan`, for example, stands for
+            // `timing: {preset: lan}`. So `key` is its only key, and removing it removes the whole
+            // mapping.
+            (Step::Key(key), Some(YamlNode::Text(_))) if shorthand(&parent) == Some(&key) => {
+                Self::removal_of(tree, parent)
+            }
+            (Step::Key(key), _) => Self::unset(tree, parent, &key),
+            (Step::Name(_), _) => None,
+        }
+    }
+
+    /// Returns the next change needed to set `path` to `value`, or `None` if it already has that
+    /// value. Mappings are changed key by key, which preserves their comments.
     fn towards(
         tree: &YamlNode,
         path: &[Step],
@@ -281,6 +383,9 @@ impl TextChange {
         if present.cloned().map(ordered) == Some(ordered(value.tree())) {
             return Ok(None);
         }
+
+        // Only a change from a mapping to a non-empty mapping is made key by key. In all other
+        // cases, replace the value as a whole.
         let Some(YamlNode::Table(old)) = present else {
             return Self::set(tree, path, value).map(Some);
         };
@@ -290,42 +395,51 @@ impl TextChange {
         if new.is_empty() {
             return Self::set(tree, path, value).map(Some);
         }
+
+        // First set the keys that differ, then remove the keys that are not in the new mapping.
         for (key, value) in new {
             let inner = [path, &[Step::Key(key.clone())]].concat();
             if let Some(change) = Self::towards(tree, &inner, value)? {
                 return Ok(Some(change));
             }
         }
+
         let surplus = old.iter().find(|(key, _)| new.iter().all(|(wanted, _)| wanted != key));
         Ok(surplus.map(|(key, _)| Self::Unset(path.to_vec(), key.clone())))
     }
 
-    /// Sets a value, and creates the mapping around it if needed.
+    /// Returns the change that sets `path` to `value`, and creates any missing parent mappings.
     fn set(tree: &YamlNode, path: &[Step], value: &YamlValue) -> Result<Self, YamlEditError> {
-        let Some((Step::Key(key), owners)) = path.split_last() else {
+        let Some((Step::Key(key), parent)) = path.split_last() else {
             return Err(YamlEditError::ByHand("no key is named"));
         };
         let entry = (key.clone(), value.clone());
-        match (tree.at(owners), shorthand(owners)) {
-            (Some(YamlNode::Table(_)), _) => Ok(Self::Set(owners.to_vec(), entry.0, entry.1)),
-            (None | Some(YamlNode::Nothing), _) => {
-                Self::set(tree, owners, &YamlValue::Table(vec![entry]))
+        match (tree.at(parent), shorthand(parent)) {
+            (Some(YamlNode::Table(_)), _) => {
+                Ok(Self::Set(parent.to_vec(), key.clone(), value.clone()))
             }
-            (Some(YamlNode::Text(text)), Some(short)) => {
-                let kept =
-                    (short != key).then(|| (short.to_owned(), YamlValue::Word(text.clone())));
-                Self::set(
-                    tree,
-                    owners,
-                    &YamlValue::Table(kept.into_iter().chain([entry]).collect()),
-                )
+            // The parent is missing or empty. Set it to a mapping with only this key.
+            (None | Some(YamlNode::Nothing), _) => {
+                Self::set(tree, parent, &YamlValue::Table(vec![entry]))
+            }
+            // The parent mapping is written in its short form, as in `timing: lan`. Expand it to
+            // `timing: {preset: lan}`, and add the new entry.
+            (Some(YamlNode::Text(text)), Some(short_key)) => {
+                let mut entries = Vec::new();
+                if short_key != key {
+                    entries.push((short_key.to_owned(), YamlValue::Word(text.clone())));
+                }
+                entries.push(entry);
+                Self::set(tree, parent, &YamlValue::Table(entries))
             }
             (Some(_), _) => Err(YamlEditError::ByHand("the parent of the key is not a mapping")),
         }
     }
 
-    /// Removes a key, and the mapping around it if it was the last one.
+    /// Returns the change that removes `key` from the mapping at `path`, or the whole mapping if
+    /// `key` is its only key. Returns `None` if the key is not set.
     fn unset(tree: &YamlNode, mut path: Vec<Step>, key: &str) -> Option<Self> {
+        // Return early if the key is not set.
         tree.at(&[path.as_slice(), &[Step::Key(key.into())]].concat())?;
         match (tree.at(&path), path.last()) {
             (Some(YamlNode::Table(entries)), Some(Step::Key(owner))) if entries.len() == 1 => {
@@ -337,6 +451,7 @@ impl TextChange {
         }
     }
 
+    /// Returns the change that appends `item` to the top-level `list`, or creates that list.
     fn append(tree: &YamlNode, list: &str, item: YamlValue) -> Self {
         let path = vec![Step::Key(list.into())];
         match tree.at(&path) {
@@ -345,6 +460,8 @@ impl TextChange {
         }
     }
 
+    /// Returns the change that removes item `index` from the top-level `list`. Removing the only
+    /// item removes the list.
     fn remove(tree: &YamlNode, list: &str, index: usize) -> Result<Self, YamlEditError> {
         let path = vec![Step::Key(list.into())];
         match tree.at(&path) {
@@ -356,7 +473,7 @@ impl TextChange {
         }
     }
 
-    /// The list or mapping that it changes.
+    /// Returns the path of the list or mapping that this change modifies.
     fn path(&self) -> &[Step] {
         let (Self::Set(path, ..)
         | Self::Unset(path, _)
@@ -365,7 +482,7 @@ impl TextChange {
         path
     }
 
-    /// Applies the change to a tree, for comparison.
+    /// Applies the change to `tree`, so that the edited text can be compared with the result.
     fn apply_to(&self, tree: &mut YamlNode) {
         match (self, tree.at_mut(self.path())) {
             (Self::Set(_, key, value), Some(YamlNode::Table(entries))) => {
@@ -379,7 +496,9 @@ impl TextChange {
             (Self::Remove(_, index), Some(YamlNode::List(items))) if *index < items.len() => {
                 items.remove(*index);
             }
-            // A missing part cannot change; the edited text will then differ.
+            // The list or mapping to change does not exist, so leave the tree as it is. This is
+            // safe, because the caller compares the edited text with this tree, and rejects the
+            // edit if they differ.
             _ => (),
         }
     }
@@ -389,20 +508,25 @@ fn path_of(keys: &[&str]) -> Vec<Step> {
     keys.iter().map(|key| Step::Key((*key).to_owned())).collect()
 }
 
-/// The path that the steps of [`YamlEdit::At`] stand for.
+/// Converts the `steps` of a [`YamlEdit::At`] to a path in `tree`, by looking up list entries by
+/// name or index.
 fn resolve(tree: &YamlNode, steps: &[String]) -> Result<Vec<Step>, YamlEditError> {
     let mut path = Vec::new();
     for (depth, step) in steps.iter().enumerate() {
         let is_list = |key: &Key| matches!(key.shape, Shape::Entries(_));
         let items = match tree.at(&path) {
             Some(YamlNode::List(items)) => items.as_slice(),
+            // If the schema declares a list here but the file omits it, treat it as an empty list.
             _ if declaration(&path).is_some_and(is_list) && !ends_in_item(&path) => &[],
+            // `path` does not point to a list, so `step` is a key of a mapping.
             _ => {
                 path.push(Step::Key(step.clone()));
                 continue;
             }
         };
-        let is_it = |(index, item): (usize, &YamlNode)| match entries::name_of(item) {
+
+        // Select an entry by its name, or by its index if it has no name.
+        let is_wanted = |(index, item): (usize, &YamlNode)| match entries::name_of(item) {
             "" => index.to_string() == *step,
             name => name == step,
         };
@@ -410,7 +534,7 @@ fn resolve(tree: &YamlNode, steps: &[String]) -> Result<Vec<Step>, YamlEditError
             "nodes" => YamlEditError::Absent(format!("node `{step}`")),
             list => YamlEditError::Absent(format!("`{step}` in `{list}`")),
         };
-        path.push(Step::Item(items.iter().enumerate().position(is_it).ok_or_else(absent)?));
+        path.push(Step::Item(items.iter().enumerate().position(is_wanted).ok_or_else(absent)?));
     }
     Ok(path)
 }
@@ -419,20 +543,23 @@ fn ends_in_item(path: &[Step]) -> bool {
     matches!(path.last(), Some(Step::Item(_)))
 }
 
-/// The declaration of the last key in `path`.
+/// Returns the declaration of the last key in `path`.
 fn declaration(path: &[Step]) -> Option<&'static Key> {
     let mut mapping = Some(cluster::file().top);
     let mut found = None;
     for step in path {
         if let Step::Key(name) = step {
             let key = mapping?.get(name)?;
-            (mapping, found) = (key.mapping, Some(key));
+            mapping = key.mapping;
+            found = Some(key);
         }
     }
     found
 }
 
-/// The key that a text at `path` is the value of, where it stands for a mapping.
+/// Returns the key to which a value belongs if the mapping at `path` is written as a single string.
+/// For example, `timing: lan` means `timing: {preset: lan}`, so the result is `preset`. Returns
+/// `None` if the mapping has no such short form.
 fn shorthand(path: &[Step]) -> Option<&'static str> {
     if path == path_of(&["timing"]) {
         return Some("preset");
@@ -440,33 +567,38 @@ fn shorthand(path: &[Step]) -> Option<&'static str> {
     declaration(path)?.mapping?.shorthand
 }
 
-/// The index of the node in `nodes`.
+/// Returns the index of the node `id` in the `nodes` list.
 fn index_of(tree: &YamlNode, id: &NodeId) -> Result<usize, YamlEditError> {
     let absent = || YamlEditError::Absent(format!("node `{id}`"));
     let Some(YamlNode::List(items)) = tree.at(&path_of(&["nodes"])) else { return Err(absent()) };
+
     let name = [Step::Key("id".into())];
-    let is_it = |item: &YamlNode| item.at(&name) == Some(&YamlNode::Text(id.as_str().to_owned()));
-    items.iter().position(is_it).ok_or_else(absent)
+    let is_wanted =
+        |item: &YamlNode| item.at(&name) == Some(&YamlNode::Text(id.as_str().to_owned()));
+    items.iter().position(is_wanted).ok_or_else(absent)
 }
 
-/// A node's entry, in the same order as [`cluster::node_line`].
+/// Builds the entry of `member` for `nodes`, with the keys in the same order as
+/// [`cluster::node_line`].
 fn node(member: &Member) -> YamlValue {
     let mut entries = vec![
         ("id".to_owned(), YamlValue::Text(member.id.to_string())),
         ("address".to_owned(), YamlValue::Text(member.address.to_string())),
     ];
+
     if member.role != MemberRole::Voter {
         entries.push(("role".to_owned(), YamlValue::Word(names::of_role(member.role).into())));
     }
     if member.priority != PRIORITY_DEFAULT {
         entries.push(("priority".to_owned(), YamlValue::Whole(member.priority.into())));
     }
+
     entries.push(("key".to_owned(), YamlValue::Text(format!("SHA256:{}", member.pin))));
     entries.push(("storage".to_owned(), YamlValue::Text(member.storage.to_string())));
     YamlValue::Table(entries)
 }
 
-/// The same tree with sorted keys: their order has no meaning.
+/// Sorts the keys of all mappings in `tree`, so that trees can be compared regardless of key order.
 fn ordered(tree: YamlNode) -> YamlNode {
     match tree {
         YamlNode::Table(entries) => {

@@ -1,19 +1,22 @@
-//! The time zones that a document names. Parsing only collects them: what a document means must not
-//! depend on the machine that reads it.
+//! Validates the time zones that cluster.yaml refers to. The parser only collects their names,
+//! because its result must not depend on the time zone database of the machine that runs it.
 
 use super::error::ConfigError;
 use super::reader::located;
 use super::spans::Step;
 use super::{extension, spelling};
 
-/// Each name with its place.
+/// The time zone names in a file, each with the path of the value that contains it.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NamedZones(pub(super) Vec<(Vec<Step>, String)>);
 
 impl NamedZones {
-    /// Refuses a zone of `text` that `is_unknown`, unless the document `before` names it already:
-    /// an edit of something else must remain possible. By the same rule, the small build refuses
-    /// a change to a section that it cannot read.
+    /// Rejects the edited `text` if it names a time zone for which `is_unknown` returns true. A
+    /// zone that the previous text `before` already named is tolerated, so that it does not block
+    /// unrelated edits.
+    ///
+    /// A build without monitoring (the small build) also rejects changes to the sections that it
+    /// cannot parse.
     pub fn check(
         &self,
         before: &str,
@@ -22,15 +25,21 @@ impl NamedZones {
         is_unknown: fn(&str) -> bool,
     ) -> Result<(), ConfigError> {
         extension::refuse_unread_changes(before, text, file)?;
+
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"/_+-".contains(c);
-        // An unknown zone in small letters gets capitals too.
-        let is_known = |zone: &str| {
+        // Check whether the previous text, `before`, already named the zone. `zone` has its
+        // canonical capitalization, but `before` may have it in lower case. So also try each word
+        // of `before` in capitalized form.
+        let was_named_before = |zone: &str| {
             before
                 .split(is_separator)
-                .any(|it| it == zone || spelling::zone(it).is_some_and(|it| it == zone))
+                .any(|word| word == zone || spelling::zone(word).is_some_and(|usual| usual == zone))
         };
-        let is_refused = |zone: &str| is_unknown(zone) && !is_known(zone);
-        let Some((path, zone)) = self.0.iter().find(|it| is_refused(&it.1)) else { return Ok(()) };
+        let is_refused = |zone: &str| is_unknown(zone) && !was_named_before(zone);
+
+        let Some((path, zone)) = self.0.iter().find(|(_, zone)| is_refused(zone)) else {
+            return Ok(());
+        };
         let message = format!("there is no time zone `{}`", zone.escape_debug());
         Err(located(&message, text, file, path)
             .hint("write a name from /usr/share/zoneinfo, such as Europe/Berlin, or UTC"))

@@ -1,4 +1,5 @@
-//! node.yaml and cluster.yaml: what is accepted, and the messages for mistakes.
+//! Tests of node.yaml and cluster.yaml: which files are accepted, and the error messages for the
+//! others.
 
 mod cluster;
 mod hooks;

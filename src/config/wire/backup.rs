@@ -1,7 +1,8 @@
-//! Backup file: what a cluster agreed on, without the identity of any disk. A header line with
-//! format version and checksum, then one line of JSON, as in a state file.
-//! It holds no key, vote or storage id, so a restored node cannot pass for the one that was backed
-//! up.
+//! The format of a backup file, which holds the cluster's replicated state. Like a state file, it
+//! has a header line with the format version and a checksum, followed by one line of JSON.
+//!
+//! A backup contains neither the node's private key nor its vote or storage id, so a node that is
+//! restored from it cannot impersonate the node that was backed up.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::wire::codec::ConfigParser;
 use crate::wire::record::{self, RecordError, Stored};
 use crate::wire::state_metadata::{Former, StateMetadata};
 
-/// The format this release writes, and the only one it reads.
+/// The format version that this release writes, and the only one that it reads.
 pub const VERSION: u32 = 1;
 
 const MAGIC: &str = "quorate-backup";
@@ -24,26 +25,30 @@ const MAGIC: &str = "quorate-backup";
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Backup {
     pub cluster: ClusterId,
-    /// The cluster's generation.
+    /// The cluster's generation, which a forced recovery increases.
     pub generation: u64,
     /// The node that made the backup.
     pub node: NodeId,
-    /// Wall-clock time of the backup, for people only.
+    /// The wall-clock time of the backup. It is informational only.
     pub made: String,
     /// The highest term that the node had seen.
     pub term: Term,
-    /// The newest document that it had accepted.
+    /// The newest cluster.yaml that the node had accepted.
     pub accepted: Document,
-    /// The newest document that it knew to be committed.
+    /// The newest cluster.yaml that the node knew to be committed.
     pub committed: Document,
-    /// The longest promise that it had given or requested (R12).
+    /// The duration of the longest promise that the node had given as a voter, or asked for as
+    /// master (R12). A promise is a voter's commitment not to vote for another master for that
+    /// long.
     pub promise_high_water: Duration,
-    /// The clusters from which forced recoveries created this one.
+    /// The earlier clusters that this cluster replaced through forced recoveries.
     pub formers: Vec<Former>,
-    /// The voters that it reached only by callback.
+    /// The voters that this node could not dial. It could talk to them only over connections that
+    /// they opened.
     pub undialable: BTreeSet<NodeId>,
 }
 
+/// The serialized form of `Backup`.
 #[derive(Serialize, Deserialize)]
 struct Content {
     cluster: ClusterId,
@@ -62,9 +67,9 @@ struct Content {
 }
 
 impl Backup {
-    /// The parts of `durable` and `marks` that do not identify a disk. `made` is the wall-clock
-    /// time.
-    pub fn of(durable: &Durable, marks: &StateMetadata, made: String) -> Self {
+    /// Creates a backup from a node's state. It omits the parts that are specific to the node's
+    /// disk, such as the vote and the storage id. `made` is the current wall-clock time.
+    pub fn of(durable: &Durable, metadata: &StateMetadata, made: String) -> Self {
         Self {
             cluster: durable.identity.cluster,
             generation: durable.identity.generation,
@@ -74,12 +79,12 @@ impl Backup {
             accepted: durable.accepted.clone(),
             committed: durable.committed.clone(),
             promise_high_water: durable.promise_high_water,
-            formers: marks.formers().cloned().collect(),
-            undialable: marks.undialable.clone(),
+            formers: metadata.formers().cloned().collect(),
+            undialable: metadata.undialable.clone(),
         }
     }
 
-    /// Whether `bytes` start like a backup.
+    /// Returns whether `bytes` start with the magic string of a backup file.
     pub fn is_in(bytes: &[u8]) -> bool {
         bytes.starts_with(MAGIC.as_bytes())
     }
@@ -107,11 +112,13 @@ impl Backup {
         let content: Content = record::unseal(MAGIC, VERSION, bytes)?;
         let accepted = content.accepted.document(None, parse_config)?;
         let committed = content.committed.document(None, parse_config)?;
+
         Ok(Self {
             cluster: content.cluster,
             generation: content.generation,
             node: content.node,
             made: content.made,
+            // A node's term is never lower than the term of a cluster.yaml that it has accepted.
             term: content.term.max(accepted.position.term),
             accepted,
             committed,

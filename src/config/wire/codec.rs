@@ -1,6 +1,7 @@
-//! Encoding of one message between nodes: a line of JSON, followed by the document's body verbatim
-//! if the message carries a document.
-//! Names, hashes, lengths and ranges are checked before a `Message` exists.
+//! Encodes and decodes the messages between nodes. A message is one line of JSON. If it carries a
+//! document (a version of cluster.yaml), the document's text follows verbatim.
+//!
+//! Decoding validates names, hashes, lengths and ranges before it returns a `Message`.
 //!
 //! ```text
 //! {"fetch":{"have":{"term":4,"version":17}}}
@@ -26,34 +27,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::attachment;
 
-/// The largest document's body, in bytes (H14).
+/// The maximum size of cluster.yaml in a message, in bytes (H14).
 pub const BODY_MAX: usize = 1 << 20;
-/// The longest promise a heartbeat may ask for (H18).
+/// The longest time for which a heartbeat may ask a voter not to vote for another node (H18).
 const PROMISE_MAX: Duration = Duration::from_secs(300);
-/// Longest excerpt of a peer's text in an error message, in characters.
+/// The maximum number of characters of a peer's text that an error message quotes.
 const QUOTE_MAX: usize = 200;
 
-/// Longest excerpt of an unknown message's name, in characters.
+/// The maximum number of characters of an unknown message's name that an error quotes.
 const KIND_MAX: usize = 32;
 
-/// Parses a document's body into the configuration that the protocol uses.
+/// A function that parses the text of cluster.yaml into the configuration that the protocol uses.
 pub type ConfigParser<'a> = &'a dyn Fn(&str) -> Result<ClusterConfig, String>;
 
 /// Why bytes could not be decoded as a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WireError {
-    /// Not the JSON of any message.
+    /// The bytes are not a message, because they are not a JSON object with exactly one key.
     Malformed(String),
-    /// A message that this release cannot read: it is from a later release, or invalid.
+    /// This release cannot decode the message. Either it comes from a later release, or it is
+    /// invalid.
     Unknown {
-        /// Its name.
+        /// The name of the message.
         kind: String,
-        /// Why it cannot be read.
+        /// The error of the JSON decoder.
         why: String,
     },
-    /// Unexpected bytes after the message.
+    /// Unexpected bytes follow the message.
     Trailing,
-    /// The message should carry a document, but has no body.
+    /// The message must carry a cluster.yaml, but no body follows the JSON line.
     NoBody,
     /// The body is larger than [`BODY_MAX`].
     BodyTooLarge(usize),
@@ -61,13 +63,14 @@ pub enum WireError {
     BodyNotText,
     /// The body does not match the SHA-256 in the message.
     HashMismatch,
-    /// The patch is malformed, or produces too much.
+    /// The patch is malformed, or its output is too large.
     BadPatch,
     /// The patch is based on a document that this node does not have.
     UnknownBase,
     /// This release cannot parse the body.
     UnparsableBody(String),
-    /// The heartbeat requests no promise, or one longer than 300 s.
+    /// The heartbeat asks the voter to promise not to vote for another node, but the duration of
+    /// the promise is zero or more than 300 s.
     PromiseOutOfRange,
 }
 
@@ -98,11 +101,12 @@ impl fmt::Display for WireError {
 
 impl std::error::Error for WireError {}
 
-/// Whether `message` needs a frame for documents.
+/// Returns whether `message` carries a cluster.yaml, and so needs a frame of the class `Document`.
 pub fn carries_document(message: &Message) -> bool {
     document_of(message).is_some()
 }
 
+/// Encodes `message` as a line of JSON, followed by its cluster.yaml if it carries one.
 pub fn encode(message: &Message) -> Vec<u8> {
     let mut bytes = serde_json::to_vec(&Line::of(message)).expect("messages always serialize");
     if let Some(body) = document_of(message).map(attachment::replicated_text) {
@@ -120,12 +124,14 @@ pub fn decode(bytes: &[u8], parse_config: ConfigParser<'_>) -> Result<Message, W
         Some(end) => (&bytes[..end], Some(&bytes[end + 1..])),
         None => (bytes, None),
     };
+
     let line: Line = serde_json::from_slice(line).map_err(|error| decode_error(line, &error))?;
     line.message(body, parse_config)
 }
 
-/// Distinguishes a malformed line from a message of a later release, which is also an object with a
-/// single key.
+/// Classifies a line that failed to decode. Every message is a JSON object with a single key. A
+/// line of that shape may be a message from a later release, and is reported as unknown. Anything
+/// else is malformed.
 fn decode_error(line: &[u8], error: &serde_json::Error) -> WireError {
     let why = quoted(error);
     match serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(line) {
@@ -137,28 +143,30 @@ fn decode_error(line: &[u8], error: &serde_json::Error) -> WireError {
     }
 }
 
+/// Makes the untrusted name of a message safe to display, like `quoted` but with a lower limit.
 fn quoted_kind(kind: &str) -> String {
     kind.chars().take(KIND_MAX).flat_map(char::escape_default).collect()
 }
 
-/// SHA-256 of a document's body.
+/// Returns the SHA-256 hash of `body`.
 pub fn hash_of(body: &[u8]) -> Hash {
     let sum = digest::digest(&digest::SHA256, body);
     Hash(sum.as_ref().try_into().expect("SHA-256 has 32 bytes"))
 }
 
-/// Text from elsewhere, made safe to show: truncated, and with control characters escaped.
-pub fn quoted(words: &dyn fmt::Display) -> String {
-    words.to_string().chars().take(QUOTE_MAX).flat_map(char::escape_default).collect()
+/// Makes untrusted text safe to display, by truncating it and escaping control characters.
+pub fn quoted(text: &dyn fmt::Display) -> String {
+    text.to_string().chars().take(QUOTE_MAX).flat_map(char::escape_default).collect()
 }
 
-/// Metadata of a document, sent ahead of its body.
+/// The metadata of a cluster.yaml, which is sent ahead of its text.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Header {
     pub(crate) position: Position,
     pub(crate) revision: u64,
     pub(crate) hash: Hash,
-    /// Missing in data from earlier releases, which ignore it.
+    /// The author and time of the edit that produced this cluster.yaml. Older releases neither send
+    /// nor read this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) byline: Option<Byline>,
 }
@@ -169,7 +177,8 @@ impl Header {
         Self { position, revision, hash, byline: byline.clone() }
     }
 
-    /// Combines header and body. Fails if the body does not match the header's hash.
+    /// Builds a `Document` from this header and `body`. Fails if the body is too large, does not
+    /// match the header's hash, or cannot be parsed.
     pub(crate) fn with_body(
         self,
         body: &[u8],
@@ -182,6 +191,7 @@ impl Header {
         if hash_of(body) != self.hash {
             return Err(WireError::HashMismatch);
         }
+
         let (text, attachment) = attachment::split(text);
         let config = parse_config(text).map_err(|why| WireError::UnparsableBody(quoted(&why)))?;
         Ok(Document {
@@ -220,6 +230,7 @@ enum Line {
 }
 
 impl Line {
+    /// Converts `message` to its JSON line, in which a cluster.yaml is replaced by its header.
     fn of(message: &Message) -> Self {
         match message.clone() {
             Message::Beat(it) => Self::Beat(it),
@@ -229,12 +240,12 @@ impl Line {
             Message::PreVoteReply(it) => Self::PreVoteReply(it),
             Message::Vote(it) => Self::Vote(it),
             Message::VoteReply(it) => Self::VoteReply(it),
-            Message::Append(it) => {
-                Self::Append { term: it.term, document: Header::of(&it.document) }
+            Message::Append(append) => {
+                Self::Append { term: append.term, document: Header::of(&append.document) }
             }
             Message::AppendAck(it) => Self::AppendAck(it),
             Message::Fetch(it) => Self::Fetch(it),
-            Message::Offer(it) => Self::Offer { document: Header::of(&it.document) },
+            Message::Offer(offer) => Self::Offer { document: Header::of(&offer.document) },
             Message::Release(it) => Self::Release(it),
             Message::TimeoutNow(it) => Self::TimeoutNow(it),
             Message::Handover(it) => Self::Handover(it),
@@ -246,6 +257,8 @@ impl Line {
         }
     }
 
+    /// Converts the JSON line to a `Message`. `body` is the data after the line. It is required for
+    /// a message that carries a cluster.yaml, and is an error for any other message.
     fn message(
         self,
         body: Option<&[u8]>,
@@ -253,7 +266,9 @@ impl Line {
     ) -> Result<Message, WireError> {
         let document =
             |header: Header| header.with_body(body.ok_or(WireError::NoBody)?, parse_config);
+
         let message = match self {
+            // The three messages that carry a cluster.yaml need the body, and return early.
             Self::Append { term, document: header } => {
                 return Ok(Message::Append(Append { term, document: document(header)? }));
             }
@@ -265,11 +280,11 @@ impl Line {
                 return Ok(Message::Edit(Edit { term, nonce, revision, document }));
             }
             Self::Beat(it) => Message::Beat(it),
-            Self::Heartbeat(it) => {
-                if it.promise.is_zero() || it.promise > PROMISE_MAX {
+            Self::Heartbeat(heartbeat) => {
+                if heartbeat.promise.is_zero() || heartbeat.promise > PROMISE_MAX {
                     return Err(WireError::PromiseOutOfRange);
                 }
-                Message::Heartbeat(it)
+                Message::Heartbeat(heartbeat)
             }
             Self::HeartbeatAck(it) => Message::HeartbeatAck(it),
             Self::PreVote(it) => Message::PreVote(it),
@@ -284,11 +299,13 @@ impl Line {
             Self::HandoverReply(it) => Message::HandoverReply(it),
             Self::EditReply(it) => Message::EditReply(it),
         };
+
+        // All other messages must not have a body.
         if body.is_some() { Err(WireError::Trailing) } else { Ok(message) }
     }
 }
 
-/// The document that the message carries.
+/// Returns the cluster.yaml that `message` carries, if any.
 pub fn document_of(message: &Message) -> Option<&Document> {
     match message {
         Message::Append(it) => Some(&it.document),

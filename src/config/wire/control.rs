@@ -1,6 +1,7 @@
-//! Requests of local programs to the daemon, and its answers with their reports.
-//! One frame per request and one per answer, except for `events` and `hold`, which continue until
-//! either side closes the socket.
+//! The control protocol: the requests that local programs send to the daemon, and its responses.
+//!
+//! Most exchanges consist of one request frame and one response frame. `events` and `hold` are
+//! streams, which continue until either side closes the socket.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,203 +12,224 @@ use crate::wire::run_session::{GrantReport, KeptRun, MomentReport, RunWhile, Spa
 use crate::wire::services::{FileAnswer, RunnerOrder, ServiceRequest};
 use crate::wire::web::WebReport;
 
-/// The largest request or answer, in bytes (H44).
+/// The maximum size of a request or response, in bytes (H44).
 pub const CONTROL_FRAME_MAX: usize = 1 << 20;
 
-/// A request from a local program. Unknown fields are refused, except in `Kept`, so that a later
-/// release can add fields to it.
+/// A request from a local program. A request with an unknown field is rejected. The exception is
+/// the variant `Kept`, so that later releases can add fields to it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Request {
-    /// The status of this node. Answered by `Response::Status`.
+    /// Requests the status of this node. Answered by `Response::Status`.
     Status {},
-    /// The committed document and its position. Answered by `Response::Document`.
+    /// Requests the committed cluster.yaml and its position. Answered by `Response::Document`.
     Show {},
-    /// A document that this node has seen, by content revision. Answered by `Response::Document`.
+    /// Requests one revision of cluster.yaml from this node's archive. Answered by
+    /// `Response::Document`.
     Revision {
-        /// The content revision.
+        /// The number of the revision.
         revision: u64,
     },
-    /// All committed documents that this node has kept: any number of `Response::Document`, by
-    /// revision, then `Response::EndOfHistory`.
+    /// Requests all committed revisions of cluster.yaml in this node's archive. Answered by one
+    /// `Response::Document` for each revision, in order, and then `Response::EndOfHistory`.
     Documents {},
-    /// Hand mastership over to `to`, or to the best other node. Answered by `Response::Handover`.
+    /// Hands the master role over to the node `to`, or else to the best other node. Answered by
+    /// `Response::Handover`.
     Transfer {
-        /// Name of the target.
+        /// The name of the node that should become master.
         to: Option<String>,
     },
-    /// The same, even if the data of `to` is older than the master's.
+    /// Like `Transfer`, but proceeds even if the node `to` has older data than the master.
     ForceTransfer {
-        /// Name of the target.
+        /// The name of the node that should become master.
         to: String,
     },
-    /// Step down as master. Answered by `Response::Handover`.
+    /// Makes this node step down as master. Answered by `Response::Handover`.
     StepDown {
-        /// How long not to run for election again, in milliseconds.
+        /// How long this node must not run for election afterwards, in milliseconds.
         hold_off_ms: u64,
     },
-    /// Hand mastership over because the program under `quorate run --restart` keeps failing, unless
-    /// mastership moves only on request. Answered by `Response::Handover`.
+    /// Hands the master role over because the program under `quorate run --restart` keeps failing.
+    /// Has no effect if automatic failover is off. Answered by `Response::Handover`.
     GiveAway {
-        /// How long not to run for election again, in milliseconds.
+        /// How long this node must not run for election afterwards, in milliseconds.
         hold_off_ms: u64,
     },
-    /// End the hold-off that a step-down of `node` left. Answered by `Response::Taken`; the node
-    /// itself may learn of it a little later.
+    /// Lets `node` run for election again after a step-down, without waiting for its hold-off
+    /// period to end. Answered by `Response::Taken`. The answer may arrive before `node` has
+    /// learned of the request.
     Online {
-        /// The node.
+        /// The name of the node.
         node: String,
     },
-    /// Try to reach a member at that address too: a hint to this node only, which needs no master.
-    /// Answered by `Response::Taken`.
+    /// Gives this node an additional address at which to try to reach a member. The address is not
+    /// replicated, so the request needs no master. Answered by `Response::Taken`.
     Locate {
         /// The member's name.
         node: String,
-        /// `host:port`.
+        /// The address, as `host:port`.
         address: String,
     },
-    /// Replace the document if it is still at `revision`. Answered by `Response::Edit`.
+    /// Replaces cluster.yaml, provided that it is still at `revision`. Answered by
+    /// `Response::Edit`.
     Edit {
-        /// The content revision on which the edit is based.
+        /// The revision on which the edit is based.
         revision: u64,
         /// The whole new cluster.yaml.
         body: String,
     },
-    /// Confirm that a node which has to be fenced holds nothing. Answered by `Response::Taken`.
+    /// Confirms that a former master holds no resources, so that it does not have to be fenced.
+    /// Answered by `Response::Taken`.
     ConfirmFenced {
-        /// Its name.
+        /// The name of the former master.
         node: String,
     },
-    /// Set how fresh this node's data is. Answered by `Response::Taken`.
+    /// Reports how recent this node's data is. Answered by `Response::Taken`.
     SetPosition {
-        /// The freshness; higher is fresher.
+        /// The position of the data. A higher number means more recent data.
         position: u64,
     },
-    /// Expect only the programs that run on this master now. Answered by `Response::Taken`.
+    /// Resets the list of `quorate run` programs that every master is expected to run. The new list
+    /// consists of the programs that currently run on this master. Answered by `Response::Taken`.
     ForgetPrograms {},
-    /// Everything that `quorate doctor` needs to know. Answered by `Response::Doctor`.
+    /// Requests the facts that `quorate doctor` evaluates. Answered by `Response::Doctor`.
     Doctor {},
-    /// Anything about monitoring: any number of `Response::Part`, then `Response::Taken`.
+    /// Wraps a request to the monitoring subsystem. Answered by any number of `Response::Part`, and
+    /// then `Response::Taken`.
     Monitor {
-        /// What is asked. Only the full build reads it.
+        /// The inner request, which only the full build can decode.
         request: serde_json::Value,
     },
-    /// Anything about services, apart from their state, which is in the status.
+    /// Wraps a request about services. To read the state of the services, clients use `Status`
+    /// instead.
     Service {
-        /// What is asked.
+        /// The inner request.
         request: ServiceRequest,
     },
-    /// The web listeners of all nodes. Answered by `Response::Web`.
+    /// Requests the web listeners of all nodes. Answered by `Response::Web`.
     Web {},
-    /// This node's key. Answered by `Response::Key`.
+    /// Requests information about this node's key. Answered by `Response::Key`.
     Key {},
-    /// Start or continue a rotation of this node's key. Answered by `Response::Key`.
+    /// Starts or continues a rotation of this node's key. Answered by `Response::Key`.
     RotateKey {},
-    /// The recent events, then new ones. Answered by any number of `Response::Event`.
+    /// Requests the recent events, and optionally subscribes to new ones. Answered by any number of
+    /// `Response::Event`.
     Events {
         /// Whether to continue with new events after the recent ones.
         follow: bool,
     },
-    /// This node's event history, restarts included: any number of `Response::Event`, then
-    /// `Response::EndOfHistory`.
+    /// Requests this node's event history, including events from before a restart. Answered by any
+    /// number of `Response::Event`, and then `Response::EndOfHistory`.
     History {},
-    /// Run a program while this node acts as master: see `wire::run_session`. Answered by
-    /// `Response::NotMaster` if it does not act now, then by `Granted`, `Extended` and `Stop` while
-    /// the stream is open.
+    /// Requests permission to run a program while this node is the active master. See
+    /// `wire::run_session`.
+    ///
+    /// If the node is not the active master yet, the first response is `Response::NotMaster`. The
+    /// stream stays open, and the daemon sends `Granted`, `Extended` and `Stop` on it as the
+    /// permission begins, is renewed and ends.
     Hold {
-        /// Whether this process is a subreaper: everything that it ever starts stays below it, so
-        /// killing that tree kills all of it.
+        /// Whether the client is a child subreaper (`PR_SET_CHILD_SUBREAPER`). If so, even orphaned
+        /// processes remain its descendants, so killing its process tree kills everything that it
+        /// has started.
         #[serde(default)]
         gathers: bool,
-        /// Or run while this node follows a master, with the same answers; `NotMaster` then means
-        /// that it follows none.
+        /// Selects when the program runs: while this node is master, or while it follows another
+        /// master. In the second case, the response `NotMaster` means that there is no master to
+        /// follow.
         #[serde(rename = "while", default)]
         role: RunWhile,
     },
-    /// After `Hold` only: this process has started a supervisor for its program. Not answered.
+    /// Reports that the client has started the supervisor process that runs its program. Valid only
+    /// on a connection that has sent `Hold`. The daemon sends no response.
     Kept(KeptRun),
-    /// After `Hold`: see [`crate::wire::jobs`]. Answered by `Response::Job`.
+    /// Reports a step of a cron job, as described in [`crate::wire::jobs`]. Valid only after
+    /// `Hold`. Answered by `Response::Job`.
     Job { step: JobStep },
-    /// The last runs of jobs. Answered by `Response::Jobs`.
+    /// Requests the most recent runs of the cron jobs. Answered by `Response::Jobs`.
     Jobs {},
-    /// Have the master change the record of jobs. Answered by `Response::Taken`.
+    /// Asks the master to change the replicated record of cron jobs. Answered by `Response::Taken`.
     ChangeJobs { change: JobChange },
-    /// Mask the secrets that this node stores in the output of a job. Answered by
-    /// `Response::Masked`; releases up to 0.11 refuse it.
+    /// Masks the secrets known to this node in `text`, the output of a job. Answered by
+    /// `Response::Masked`. Releases up to 0.11 reject this request.
     Mask { text: String },
-    /// Whether this node acts as master. Answered by `Response::Acting`; releases up to 0.10 refuse
-    /// it.
+    /// Asks whether this node is the active master. Answered by `Response::Acting`. Releases up to
+    /// 0.10 reject this request.
     Acting {},
-    /// After `Hold` only: everything that acted in `term` has ended. Not answered.
+    /// Reports that all processes which the client ran in `term` have ended. Valid only after
+    /// `Hold`, and not answered.
     Gone {
-        /// The term it acted in.
+        /// The term in which the processes ran.
         term: u64,
     },
 }
 
-/// An answer from the daemon. Unknown fields are ignored.
+/// A response from the daemon. Unknown fields are ignored.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "kebab-case")]
 pub enum Response {
-    /// To `Request::Status`.
+    /// The response to `Request::Status`.
     Status(Box<StatusReport>),
-    /// To `Request::Acting`.
+    /// The response to `Request::Acting`.
     Acting {
-        /// How long this node may still act if the lease is not renewed; none if it does not act.
+        /// How long this node remains the active master if its lease is not renewed, in
+        /// milliseconds. It is `None` if the node is not the active master.
         left_ms: Option<u64>,
     },
-    /// To `Request::Show`.
+    /// One revision of cluster.yaml, in response to `Request::Show`, `Request::Revision` or
+    /// `Request::Documents`.
     Document(DocumentReport),
-    /// To `Request::Transfer` and `Request::StepDown`.
+    /// The response to `Request::Transfer` and `Request::StepDown`.
     Handover(HandoverReport),
-    /// To `Request::Edit`.
+    /// The response to `Request::Edit`.
     Edit(EditReport),
-    /// To `Request::SetPosition`, `Request::Locate` and `Request::Online`: accepted.
+    /// The request was accepted. This answers requests without a result, such as
+    /// `Request::SetPosition`, `Request::Locate` and `Request::Online`.
     Taken,
-    /// To `Request::Monitor`, repeatedly.
+    /// One part of the response to `Request::Monitor`.
     Part {
-        /// The next characters of the report.
+        /// The next piece of the JSON text of the report.
         json: String,
     },
-    /// To `Request::Doctor`.
+    /// The response to `Request::Doctor`.
     Doctor(Box<FactsReport>),
-    /// To `Request::Key` and `Request::RotateKey`.
+    /// The response to `Request::Key` and `Request::RotateKey`.
     Key(Box<KeyReport>),
-    /// To `Request::Events`, repeatedly.
+    /// One event, in response to `Request::Events` or `Request::History`.
     Event(Box<EventReport>),
     /// All recent events have been sent, and `follow` was false.
     EndOfEvents,
     /// The whole history has been sent.
     EndOfHistory(HistoryEnd),
-    /// To `Request::Hold`: not now; wait, or close the stream.
+    /// Answers `Request::Hold`: the program must not run yet. The client may wait or close the
+    /// stream.
     NotMaster,
-    /// To `Request::Hold`: this node acts as master, so the program may run.
+    /// Answers `Request::Hold`: this node is the active master, so the program may run.
     Granted(Box<GrantReport>),
-    /// After `Granted`: the program may run on. After `Stop`: it is killed at another time.
+    /// Updates the deadlines of a program that runs under `Request::Hold`. While the program is
+    /// allowed to run, this extends its permission. Once it has been told to stop, this changes the
+    /// time at which it is killed.
     Extended(SpanReport),
-    Job {
-        verdict: JobVerdict,
-    },
+    /// The response to `Request::Job`.
+    Job { verdict: JobVerdict },
+    /// The response to `Request::Jobs`.
     Jobs(JobsReport),
-    /// To `Request::Mask`.
-    Masked {
-        text: String,
-    },
+    /// The response to `Request::Mask`.
+    Masked { text: String },
+    /// The response to `Request::Web`.
     Web(WebReport),
-    /// To `ServiceRequest::Fetch`.
-    ServiceFiles {
-        files: FileAnswer,
-    },
-    /// After `Granted`: the program must stop. Answered by `Request::Gone`.
+    /// The response to `ServiceRequest::Fetch`.
+    ServiceFiles { files: FileAnswer },
+    /// Tells the client to stop the program that `Granted` allowed. The client confirms with
+    /// `Request::Gone`.
     Stop {
-        /// The term that ends.
+        /// The master's term that is ending.
         term: u64,
-        /// When whatever is left of it is killed.
+        /// The time at which any remaining processes of the program are killed.
         kill: MomentReport,
     },
-    /// To the service runner, repeatedly.
+    /// One of a stream of messages from the daemon to the service runner.
     Runner {
-        /// What it has to know or to do.
+        /// The information or instruction for the service runner.
         order: RunnerOrder,
     },
     /// The request failed.
@@ -219,7 +241,7 @@ pub enum Response {
 pub struct ErrorReport {
     /// What happened, and what to do about it.
     pub message: String,
-    /// Whether the same request may succeed a little later: the daemon was too busy for it.
+    /// Whether the daemon was too busy, so that the same request may succeed a little later.
     #[serde(default)]
     pub retry: bool,
     /// Whether a remote operator lacks the permission for the request.

@@ -1,6 +1,6 @@
-//! Framing of control requests and answers: four bytes of length, big-endian, then that many bytes
-//! of JSON, at most [`CONTROL_FRAME_MAX`]. A longer frame is refused before anything is allocated
-//! (H44).
+//! Framing of control requests and responses. A frame is a four-byte big-endian length, followed by
+//! that many bytes of JSON. A frame longer than [`CONTROL_FRAME_MAX`] is rejected before any memory
+//! is allocated for it (H44).
 
 use core::fmt;
 use std::io::{self, Read, Write};
@@ -11,6 +11,9 @@ use serde::de::DeserializeOwned;
 use crate::wire::codec::quoted;
 use crate::wire::control::CONTROL_FRAME_MAX;
 
+/// The size of a frame's header, which holds the length of the JSON.
+const HEADER_BYTES: usize = 4;
+
 /// Why a frame could not be read or written. The stream cannot be used any more.
 #[derive(Debug)]
 pub enum ControlFrameError {
@@ -20,7 +23,7 @@ pub enum ControlFrameError {
     Stream(io::Error),
     /// The frame is longer than allowed.
     TooLong {
-        /// Its length in bytes.
+        /// The length of the frame, in bytes.
         bytes: u64,
     },
     /// The frame is not the expected JSON.
@@ -35,7 +38,8 @@ impl fmt::Display for ControlFrameError {
             Self::TooLong { bytes } => {
                 write!(f, "frame of {bytes} bytes exceeds the limit of {CONTROL_FRAME_MAX}")
             }
-            // The text is sent back in a frame, and serde repeats unknown input in full.
+            // Truncate serde's message, which quotes unknown input in full. The error is sent back
+            // to the client and has to fit into a frame.
             Self::Malformed(error) => {
                 write!(f, "invalid frame: {}", quoted(error))
             }
@@ -45,42 +49,54 @@ impl fmt::Display for ControlFrameError {
 
 impl core::error::Error for ControlFrameError {}
 
+/// Reads one frame, and decodes its JSON as a `T`.
 pub fn read<T: DeserializeOwned>(from: &mut impl Read) -> Result<T, ControlFrameError> {
-    let mut header = [0; 4];
+    let mut header = [0; HEADER_BYTES];
     read_header(from, &mut header)?;
     let length = u32::from_be_bytes(header);
     let length = match usize::try_from(length) {
         Ok(length) if length <= CONTROL_FRAME_MAX => length,
         Ok(_) | Err(_) => return Err(ControlFrameError::TooLong { bytes: u64::from(length) }),
     };
+
     let mut body = vec![0; length];
     from.read_exact(&mut body).map_err(ControlFrameError::Stream)?;
     serde_json::from_slice(&body).map_err(ControlFrameError::Malformed)
 }
 
-/// Fills `header`; an end of file before its first byte is a clean close.
-fn read_header(from: &mut impl Read, header: &mut [u8; 4]) -> Result<(), ControlFrameError> {
-    let first = loop {
+/// Reads the four bytes of the header. End of file before the first byte is a clean close, and is
+/// reported as `Closed`.
+fn read_header(
+    from: &mut impl Read,
+    header: &mut [u8; HEADER_BYTES],
+) -> Result<(), ControlFrameError> {
+    // Read the first byte separately, to tell a clean close before the header from a truncated
+    // header. `read_exact` would report the same error for both.
+    let bytes_read = loop {
         match from.read(&mut header[..1]) {
             Ok(count) => break count,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(ControlFrameError::Stream(error)),
         }
     };
-    if first == 0 {
+
+    if bytes_read == 0 {
         return Err(ControlFrameError::Closed);
     }
     from.read_exact(&mut header[1..]).map_err(ControlFrameError::Stream)
 }
 
-/// Writes one frame at once, and flushes it.
+/// Writes `value` as one frame from a single buffer, and flushes the stream.
 ///
 /// # Errors
-/// `TooLong` before anything is written, or `Stream`.
+/// Returns `TooLong`, without writing anything, if the frame is too large. Returns `Stream` if the
+/// write fails.
 pub fn write<T: Serialize>(to: &mut impl Write, value: &T) -> Result<(), ControlFrameError> {
-    let mut frame = vec![0; 4];
+    // Leave room for the header, which is filled in once the length is known.
+    let mut frame = vec![0; HEADER_BYTES];
     serde_json::to_writer(&mut frame, value).map_err(ControlFrameError::Malformed)?;
-    let length = frame.len() - 4;
+
+    let length = frame.len() - HEADER_BYTES;
     let header = match u32::try_from(length) {
         Ok(header) if length <= CONTROL_FRAME_MAX => header,
         Ok(_) | Err(_) => {
@@ -89,6 +105,7 @@ pub fn write<T: Serialize>(to: &mut impl Write, value: &T) -> Result<(), Control
             });
         }
     };
-    frame[..4].copy_from_slice(&header.to_be_bytes());
+
+    frame[..HEADER_BYTES].copy_from_slice(&header.to_be_bytes());
     to.write_all(&frame).and_then(|()| to.flush()).map_err(ControlFrameError::Stream)
 }

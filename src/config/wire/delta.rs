@@ -1,63 +1,97 @@
-//! The compact form of a heartbeat, its acknowledgement or a beat, for peers whose hello offers it.
+//! Delta encoding of the periodic messages `Heartbeat`, `HeartbeatAck` and `Beat`. It is used with
+//! peers that announce support for it in their hello.
 //!
-//! These messages mostly differ from the last one of their session only in clock readings and
-//! counters. Then only the change of each number is sent, less the change of the number before it,
-//! since most of them are clocks that advanced alike. Each is a zigzag varint, as in Protocol
-//! Buffers. Any other difference makes the sender use JSON again.
+//! A periodic message usually differs from the previous one in its session only in clock readings
+//! and counters. In that case, only the change of each number is sent. Most of the numbers are
+//! clocks that advance by the same amount, so each change is sent as its difference from the
+//! preceding change. For example, the changes 1, 500, 500, 502 are sent as 1, 499, 0, 2. Each
+//! difference is written as a zigzag varint, as in Protocol Buffers.
+//!
+//! If the message differs in any other way, the sender falls back to JSON.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::message::{Heartbeat, HeartbeatAck, Message, PeerState};
 
-/// The last periodic message of a session. Sender and receiver each keep one.
+/// The previous periodic message of a session, to which the next delta refers. The sender and the
+/// receiver each keep a copy.
 #[derive(Debug, Default)]
 pub struct DeltaBase(Option<Box<Message>>);
 
 impl DeltaBase {
-    /// Notes a message that was sent or received in full.
+    /// Records a message that was sent or received in full. If it is periodic, it becomes the base
+    /// for the next delta.
     pub fn note(&mut self, message: &Message) {
         if matches!(message, Message::Beat(_) | Message::Heartbeat(_) | Message::HeartbeatAck(_)) {
             self.0 = Some(Box::new(message.clone()));
         }
     }
 
-    /// The compact form of `message`; none if it has to be sent in full.
+    /// Encodes `message` as a delta, or returns `None` if it has to be sent in full. Either way, a
+    /// periodic message is remembered as the base for the next delta.
     pub fn encode(&mut self, message: &Message) -> Option<Vec<u8>> {
-        let mut numbers = Vec::with_capacity(16);
-        visit_numbers(&mut message.clone(), &mut |number| numbers.push(*number))?;
-        let mut numbers = numbers.iter();
-        let mut bytes = Vec::with_capacity(64);
-        let mut last_change = 0;
+        // Collect the numbers of `message`. Return at once if it is not a periodic message.
+        let mut new_numbers = Vec::with_capacity(16);
+        visit_numbers(&mut message.clone(), &mut |number| new_numbers.push(*number))?;
+        let mut new_numbers = new_numbers.iter();
+
         if let Some(base) = &mut self.0 {
+            // For each number, compute its `change` since the previous message, and store the new
+            // value in `base`. Encode only the difference between consecutive changes: the changes
+            // 500, 500, 502 become 500, 0, 2.
+            let mut delta = Vec::with_capacity(64);
+            let mut last_change = 0;
             visit_numbers(base, &mut |number| {
-                let change = numbers.next().map_or(0, |new| new.wrapping_sub(*number));
-                write_varint(&mut bytes, change.wrapping_sub(last_change));
-                (*number, last_change) = (number.wrapping_add(change), change);
+                let change = new_numbers.next().map_or(0, |new| new.wrapping_sub(*number));
+                write_varint(&mut delta, change.wrapping_sub(last_change));
+                *number = number.wrapping_add(change);
+                last_change = change;
             });
-            // This is what the receiver will compute.
+
+            // `base` now has the new numbers, so it is exactly what the receiver would decode from
+            // `delta`. Use the delta only if that equals `message`. Otherwise a non-numeric field
+            // has changed, which a delta cannot express.
             if **base == *message {
-                return Some(bytes);
+                return Some(delta);
             }
         }
+
         self.note(message);
         None
     }
 
-    /// The message in `bytes`; none if they do not fit the last one, which ends the session.
+    /// Decodes the delta in `bytes`. Returns `None` if it cannot be applied to the previous
+    /// message. The caller must then close the connection.
     pub fn decode(&mut self, mut bytes: &[u8]) -> Option<Message> {
         let base = self.0.as_mut()?;
-        let mut change = Some(0_u64);
+
+        // Read one varint for each number in `base`, and update that number. Afterwards, `base` is
+        // the new message.
+        let mut change = 0_u64;
+        let mut is_malformed = false;
         visit_numbers(base, &mut |number| {
-            change = change.and_then(|last| Some(last.wrapping_add(read_varint(&mut bytes)?)));
-            *number = number.wrapping_add(change.unwrap_or(0));
+            if !is_malformed && let Some(difference) = read_varint(&mut bytes) {
+                change = change.wrapping_add(difference);
+                *number = number.wrapping_add(change);
+            } else {
+                is_malformed = true;
+            }
         });
-        (change.is_some() && bytes.is_empty()).then(|| Message::clone(base))
+
+        // The delta must have exactly one varint for each number.
+        if is_malformed || !bytes.is_empty() {
+            return None;
+        }
+        Some(Message::clone(base))
     }
 }
 
-/// Visits the numbers of a periodic message; none for any other. Their order is part of the format.
+/// Calls `visit` for each counter and clock reading in a periodic message. Returns `None` for any
+/// other message. The order of the calls is part of the wire format.
 fn visit_numbers(message: &mut Message, visit: &mut dyn FnMut(&mut u64)) -> Option<()> {
+    // All periodic messages carry the sender's state. Heartbeats and their acknowledgements also
+    // have a sequence number.
     let state = if let Message::Heartbeat(Heartbeat { sequence, presence, .. })
     | Message::HeartbeatAck(HeartbeatAck { sequence, presence, .. }) = message
     {
@@ -68,8 +102,11 @@ fn visit_numbers(message: &mut Message, visit: &mut dyn FnMut(&mut u64)) -> Opti
     } else {
         return None;
     };
+
     let PeerState { freshness, age, reading, echo, outlook, .. } = state;
-    freshness.iter_mut().for_each(&mut *visit);
+    if let Some(freshness) = freshness {
+        visit(freshness);
+    }
     if let Some(echo) = echo {
         visit_span(&mut echo.held, visit);
         visit(&mut echo.reading.boot_ns);
@@ -78,6 +115,7 @@ fn visit_numbers(message: &mut Message, visit: &mut dyn FnMut(&mut u64)) -> Opti
     visit(&mut reading.boot_ns);
     visit(&mut reading.raw_ns);
     visit_span(age, visit);
+
     if let Some(outlook) = outlook.as_mut().map(Arc::make_mut) {
         let moved = outlook.moved.as_mut().map(|moved| &mut moved.age);
         let failback = outlook.failback.as_mut().map(|failback| &mut failback.left);
@@ -88,15 +126,19 @@ fn visit_numbers(message: &mut Message, visit: &mut dyn FnMut(&mut u64)) -> Opti
     Some(())
 }
 
+/// Calls `visit` for `span` as a number of nanoseconds, and stores the result in `span`.
 fn visit_span(span: &mut Duration, visit: &mut dyn FnMut(&mut u64)) {
     let mut nanoseconds = u64::try_from(span.as_nanos()).unwrap_or(u64::MAX);
     visit(&mut nanoseconds);
     *span = Duration::from_nanos(nanoseconds);
 }
 
-/// Writes a difference in two's complement.
+/// Appends `difference`, a signed number in two's complement, as a zigzag varint.
 fn write_varint(bytes: &mut Vec<u8>, difference: u64) {
-    let mut rest = difference << 1 ^ (difference >> 63).wrapping_neg();
+    // Zigzag encoding maps 0, -1, 1, -2 … to 0, 1, 2, 3 …, so small negative numbers stay short.
+    let mut rest = (difference << 1) ^ (difference >> 63).wrapping_neg();
+
+    // Each byte holds seven bits, the lowest first. Its top bit is set if another byte follows.
     while rest > 0x7f {
         bytes.push(rest.to_le_bytes()[0] | 0x80);
         rest >>= 7;
@@ -104,13 +146,15 @@ fn write_varint(bytes: &mut Vec<u8>, difference: u64) {
     bytes.push(rest.to_le_bytes()[0]);
 }
 
+/// Removes one zigzag varint from the start of `bytes`, and returns its value. Returns `None` if
+/// the varint is truncated or too long. This is the inverse of `write_varint`.
 fn read_varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut zigzag = 0;
     for shift in (0..u64::BITS).step_by(7) {
         let byte = bytes.split_off_first()?;
         zigzag |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            return Some(zigzag >> 1 ^ (zigzag & 1).wrapping_neg());
+            return Some((zigzag >> 1) ^ (zigzag & 1).wrapping_neg());
         }
     }
     None

@@ -1,6 +1,9 @@
-//! Archive of the documents that a node has seen: a directory with one file per revision, each a
-//! header line with format version and checksum, then `quorate show --json` on one line.
-//! Reads all intact files and counts the others. Only the daemon writes.
+//! Reads the archive of the revisions of cluster.yaml that a node has seen. Only the daemon writes
+//! the archive.
+//!
+//! The archive is a directory with one file for each revision. A file has a header line with the
+//! format version and a checksum, followed by the output of `quorate show --json` on one line.
+//! Damaged files are skipped and counted.
 
 use std::fs::{File, read_dir};
 use std::io::{self, Read};
@@ -13,49 +16,54 @@ use serde::{Deserialize, Serialize};
 use crate::wire::codec::hash_of;
 use crate::wire::control::{DocumentReport, PositionReport, SCHEMA};
 
-/// Name of the directory in the state directory.
+/// The name of the archive's directory inside the state directory.
 pub const DIRECTORY: &str = "documents";
-/// Most documents that are kept.
+/// The maximum number of revisions that are kept.
 pub const DOCUMENTS_MAX: usize = 100;
-/// Most bytes that they may take together.
+/// The maximum total size of the archive, in bytes.
 pub const BYTES_MAX: u64 = 8 << 20;
-/// A larger file is none of ours: a body has one MiB, and JSON takes up to six bytes for each.
+/// The maximum size of a valid file. cluster.yaml has at most 1 MiB, and JSON escaping turns one
+/// byte into at most six.
 const FILE_BYTES_MAX: u64 = 7 << 20;
 
-const FIRST_WORDS: &str = "quorate-document 1";
+/// The start of the header line: the name of the format and its version.
+const HEADER_PREFIX: &str = "quorate-document 1";
 
-/// The documents that a node has kept.
+/// The revisions of cluster.yaml that a node has archived.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Archive {
-    /// The documents, by revision.
+    /// The intact revisions, oldest first.
     pub documents: Vec<DocumentReport>,
     /// Number of damaged files.
     pub unreadable: u64,
 }
 
-/// One kept document, `quorate history --documents --json`: one object per line.
+/// One archived revision of cluster.yaml. `quorate history --documents --json` prints one such
+/// object per line.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RevisionReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
-    /// The content revision.
+    /// The number of the revision.
     pub revision: u64,
-    /// The position at which it was first seen committed.
+    /// The position (term and version) at which this node first saw the revision committed.
     pub position: PositionReport,
-    /// SHA-256 of the body, hexadecimal.
+    /// The SHA-256 hash of the text, in hexadecimal.
     pub hash: String,
-    /// USER@NODE, as in [`DocumentReport`].
+    /// The author of the change: `USER@NODE` for a user, or `quorate: NODE ACTION` for an automatic
+    /// edit. Null if unknown.
     pub author: Option<String>,
-    /// When, as in [`DocumentReport`].
+    /// The wall-clock time of the change, in the same format as in events; null if unknown.
     pub time: Option<String>,
-    /// Lines added; null if the previous revision is not kept.
+    /// The number of added lines, or null if the previous revision is not archived.
     pub added: Option<usize>,
-    /// Lines removed; null if the previous revision is not kept.
+    /// The number of removed lines, or null if the previous revision is not archived.
     pub removed: Option<usize>,
-    /// Summary of the change; null if there is none, or if it is unknown.
+    /// A summary of the change, or null if nothing changed or the change is unknown.
     pub change: Option<String>,
-    /// With `--patch`: the change as a diff; null if the previous revision is not kept.
+    /// The change as a diff. It is present only with `--patch`, and only if the previous revision
+    /// is archived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<String>,
 }
@@ -63,34 +71,39 @@ pub struct RevisionReport {
 /// Encodes `document` as a file of the archive.
 ///
 /// # Panics
-/// Never: a report has string keys only.
+/// Does not panic in practice, because all maps in a report have string keys.
 pub fn encode(document: &DocumentReport) -> Vec<u8> {
     let mut content = serde_json::to_vec(document).expect("a report has string keys only");
     content.push(b'\n');
-    let first = format!("{FIRST_WORDS} {}\n", hash_of(&content));
-    [first.as_bytes(), &content].concat()
+    let header = format!("{HEADER_PREFIX} {}\n", hash_of(&content));
+    [header.as_bytes(), &content].concat()
 }
 
-/// Decodes the output of [`encode`]; none if it is truncated, damaged, edited, or in a later
-/// format.
+/// Decodes the output of [`encode`]. Returns `None` if the file is truncated, damaged, edited, or
+/// in a later format.
 pub fn decode(bytes: &[u8]) -> Option<DocumentReport> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
-    let first = &bytes[..end];
+    let header = &bytes[..end];
     let content = &bytes[end + 1..];
-    let is_whole = first == format!("{FIRST_WORDS} {}", hash_of(content)).as_bytes();
-    let document: DocumentReport =
-        is_whole.then(|| serde_json::from_slice(content).ok()).flatten()?;
-    let is_its_own = document.hash == hash_of(document.body.as_bytes()).to_string();
-    (document.schema == SCHEMA && is_its_own).then_some(document)
+
+    let expected_header = format!("{HEADER_PREFIX} {}", hash_of(content));
+    if header != expected_header.as_bytes() {
+        return None;
+    }
+
+    let document: DocumentReport = serde_json::from_slice(content).ok()?;
+    let hash_matches = document.hash == hash_of(document.body.as_bytes()).to_string();
+    (document.schema == SCHEMA && hash_matches).then_some(document)
 }
 
-/// The revision that a file name stands for; none if it is not a revision.
+/// Parses the name of an archive file as a revision number. Returns `None` for any other name,
+/// including other spellings of a number, such as `07`.
 pub fn revision_of(name: &str) -> Option<u64> {
     name.parse().ok().filter(|revision: &u64| revision.to_string() == name)
 }
 
 impl Archive {
-    /// Reads the archive in the state directory; it is empty if there is none yet.
+    /// Reads the archive in `state_dir`. The result is empty if the archive does not exist yet.
     pub fn read(state_dir: &Path) -> io::Result<Self> {
         let directory = state_dir.join(DIRECTORY);
         let mut revisions = Vec::new();
@@ -104,8 +117,10 @@ impl Archive {
             Err(error) => return Err(error),
         }
         revisions.sort();
+
         let mut archive = Self::default();
-        for revision in &revisions[revisions.len().saturating_sub(DOCUMENTS_MAX)..] {
+        let newest = &revisions[revisions.len().saturating_sub(DOCUMENTS_MAX)..];
+        for revision in newest {
             match find(state_dir, *revision) {
                 Some(document) => archive.documents.push(document),
                 None => archive.unreadable += 1,
@@ -115,15 +130,17 @@ impl Archive {
     }
 }
 
-/// The document with that revision, if the state directory has it intact.
+/// Reads `revision` from the archive in `state_dir`. Returns `None` if its file is missing or
+/// damaged.
 pub fn find(state_dir: &Path, revision: u64) -> Option<DocumentReport> {
     let path = state_dir.join(DIRECTORY).join(revision.to_string());
     // Do not follow a symlink, or block on a FIFO.
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
     let file = File::options().read(true).custom_flags(flags).open(path).ok()?;
-    if !file.metadata().is_ok_and(|found| found.is_file()) {
+    if !file.metadata().is_ok_and(|metadata| metadata.is_file()) {
         return None;
     }
+
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
     decode(&bytes).filter(|document| document.revision == revision)

@@ -1,17 +1,17 @@
 //! Environment variables that quorate sets for hooks and for programs under `quorate run`.
 
-/// Search path of hooks.
+/// The value of `PATH` for hooks.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// Locale of hooks.
+/// The value of `LANG` for hooks.
 pub(crate) const LANG: &str = "C.UTF-8";
-/// Home directory of hooks.
+/// The value of `HOME` for hooks.
 pub(crate) const HOME: &str = "/";
 
-/// Why it was started: `master`, `backup`, `no_quorum`, or an event code.
+/// The reason why the hook was started: `master`, `backup`, `no_quorum`, or an event code.
 pub const EVENT: &str = "QUORATE_EVENT";
 /// This node's role: `master`, `backup` or `no_quorum`.
 pub const ROLE: &str = "QUORATE_ROLE";
-/// The previous role.
+/// This node's previous role.
 pub(crate) const PREV_ROLE: &str = "QUORATE_PREV_ROLE";
 /// This node's name.
 pub const NODE: &str = "QUORATE_NODE";
@@ -25,33 +25,35 @@ pub const MASTER: &str = "QUORATE_MASTER";
 pub const MASTER_ADDRESS: &str = "QUORATE_MASTER_ADDRESS";
 /// The previous master's name.
 pub(crate) const PREV_MASTER: &str = "QUORATE_PREV_MASTER";
-/// The fencing token (R35).
+/// The election term, which storage can use as a fencing token (R35).
 pub const TERM: &str = "QUORATE_TERM";
-/// Sequence number of hook calls, for each node.
+/// The sequence number of the hook call, counted separately on each node.
 pub(crate) const SEQ: &str = "QUORATE_SEQ";
-/// The reason code.
+/// The code of the reason for the event, as listed by `quorate explain`.
 pub(crate) const REASON: &str = "QUORATE_REASON";
 /// How many events the `event` hook missed before this one.
 pub const LOST: &str = "QUORATE_LOST";
-/// Rest of the lease, in milliseconds.
+/// The remaining time of the master's lease, in milliseconds.
 pub const LEASE_MS: &str = "QUORATE_LEASE_MS";
-/// Time of the event: RFC 3339, UTC.
+/// The time of the event, in RFC 3339 format and UTC.
 pub(crate) const TIMESTAMP: &str = "QUORATE_TIMESTAMP";
-/// Path of the control socket.
+/// The path of the daemon's control socket.
 pub const SOCKET: &str = "QUORATE_SOCKET";
 /// The daemon's version.
 pub const VERSION: &str = "QUORATE_VERSION";
-/// Only for `quorate run --once`: the name of the job.
+/// The name of the job. It is set only for `quorate run --once`.
 pub const JOB: &str = "QUORATE_JOB";
-/// Only for `quorate run --once`: the beginning of the slot, RFC 3339, UTC.
+/// The start of the period for which the job runs, in RFC 3339 format and UTC. It is set only for
+/// `quorate run --once`.
 pub const SLOT: &str = "QUORATE_SLOT";
 
-/// The name of the service, for its steps and probes.
+/// The name of the service. It is set for the service's steps and probes.
 pub const SERVICE: &str = "QUORATE_SERVICE";
-/// Why a step is stopped: `planned`, or `lost` with the lease.
+/// The reason why a step of a service is stopped: `planned`, or `lost` if the node has lost its
+/// lease as master.
 pub const STOP: &str = "QUORATE_STOP";
 
-/// The variables of hooks, in the order for display.
+/// The names of the variables that hooks get, in display order.
 pub const NAMES: [&str; 17] = [
     EVENT,
     ROLE,
@@ -72,12 +74,13 @@ pub const NAMES: [&str; 17] = [
     LOST,
 ];
 
-/// Environment of every program that is not started from a shell.
+/// Returns the base environment for programs that do not inherit one from a user's shell.
 pub fn plain() -> [(&'static str, String); 3] {
     [("PATH", PATH), ("LANG", LANG), ("HOME", HOME)].map(|(name, value)| (name, value.to_owned()))
 }
 
-/// The key that corresponds to one of our [`NAMES`] in the JSON that a hook reads.
+/// Converts one of [`NAMES`] to its key in the JSON that a hook reads. For example, `QUORATE_NODE`
+/// becomes `node`.
 pub fn key(name: &str) -> String {
     name.strip_prefix("QUORATE_").unwrap_or(name).to_ascii_lowercase()
 }

@@ -1,49 +1,59 @@
-//! Framing of the node protocol: one byte of class, four of length (big-endian), then the payload.
-//! A length is checked before anything is reserved for it (H14), and no more memory is used than
-//! what has arrived plus one chunk (H15).
+//! Framing of the protocol between nodes. A frame consists of one class byte, a four-byte
+//! big-endian length, and the payload.
+//!
+//! The length is checked before any memory is allocated for the payload (H14). The buffer is never
+//! more than one chunk larger than the data that has arrived (H15).
 
 use std::fmt;
 use std::io::{self, Read};
 
 use crate::wire::codec::BODY_MAX;
 
-/// Class and length, in bytes.
+/// The size of the frame header (class and length), in bytes.
 const HEADER: usize = 5;
-/// Memory is reserved in steps of this many bytes.
+/// The payload buffer grows in steps of this many bytes.
 const CHUNK: usize = 16 << 10;
 
-/// What a frame carries; it limits the length.
+/// The type of a frame's payload. Each class has its own length limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Class {
-    /// The first frame of a session, each way.
+    /// The first frame that each side sends in a session.
     Hello,
-    /// A message without a document.
+    /// A message that carries no cluster.yaml.
     Message,
-    /// A message with a document.
+    /// A message that carries a cluster.yaml.
     Document,
-    /// A request to join.
+    /// A request to join the cluster.
     Join,
-    /// The answer to a request to join, possibly with a document.
+    /// The answer to a join request, which may carry a cluster.yaml.
     Welcome,
-    /// How many writes of its state the sender has on disk; sent ahead of a message, to peers that
-    /// accept it (R54).
+    /// The number of times that the sender has written its state to disk, which lets peers detect a
+    /// rolled-back disk (R54). This frame is sent ahead of a message, to peers that support it.
     Progress,
-    /// A periodic message as its difference from the last one, to peers that accept it.
+    /// A periodic message, encoded as its difference from the previous one. It is sent only to
+    /// peers that support it.
     Delta,
-    /// The document that the sender has; sent ahead of a message, to peers that accept patches.
+    /// The hashes that identify the sender's version of cluster.yaml, so that the peer can send
+    /// patches against that version. This frame is sent ahead of a message, to peers that support
+    /// patches.
     Holdings,
-    /// A part of a patch. Other frames may come between the parts.
+    /// One part of a patch for cluster.yaml. Other frames may be sent between the parts.
     Part,
     /// The last part of a patch, or its only one.
     LastPart,
-    /// A request for a callback, with its ticket; sent against the direction of messages.
+    /// Asks the peer to open a connection to the sender of this frame. The payload is a ticket that
+    /// identifies the requested connection.
+    ///
+    /// A connection between nodes normally carries messages in only one direction. This frame is an
+    /// exception: it is sent by the receiving side.
     Callback,
-    /// The findings of the sender about itself, to peers that accept them.
+    /// The problems that the sender has found on its own node. This frame is sent only to peers
+    /// that support it.
     Findings,
 }
 
 impl Class {
-    /// Longest payload of this class, in bytes (H14).
+    /// Returns the maximum payload length of this class, in bytes (H14).
     pub fn limit(self) -> usize {
         match self {
             Self::Hello | Self::Join => 1 << 10,
@@ -58,6 +68,7 @@ impl Class {
         }
     }
 
+    /// Returns the byte that stands for this class in a frame header.
     fn byte(self) -> u8 {
         match self {
             Self::Hello => b'H',
@@ -75,6 +86,7 @@ impl Class {
         }
     }
 
+    /// Returns the class for which `byte` stands, or `None` if this release knows no such class.
     fn of(byte: u8) -> Option<Self> {
         let all = [
             Self::Hello,
@@ -97,13 +109,13 @@ impl Class {
 /// A complete frame.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Frame {
-    /// What it carries.
+    /// The type of the payload.
     pub class: Class,
-    /// Its payload, at least one byte.
+    /// The payload, which has at least one byte.
     pub payload: Vec<u8>,
 }
 
-/// Why there is no next frame. The session must end.
+/// The reason why no further frame can be read. The session must be closed.
 #[derive(Debug)]
 pub enum FrameError {
     /// The stream ended between two frames.
@@ -139,15 +151,17 @@ impl fmt::Display for FrameError {
 
 impl std::error::Error for FrameError {}
 
-/// The header for `payload`, to be sent ahead of it.
+/// Returns the header to send ahead of `payload`. Fails if the payload is empty or too long for
+/// `class`.
 pub fn header(class: Class, payload: &[u8]) -> Result<[u8; HEADER], FrameError> {
-    let length = checked(class, u64::try_from(payload.len()).unwrap_or(u64::MAX))?;
+    let length = checked_length(class, u64::try_from(payload.len()).unwrap_or(u64::MAX))?;
     let length = u32::try_from(length).expect("every class is limited far below 4 GiB");
     let [a, b, c, d] = length.to_be_bytes();
     Ok([class.byte(), a, b, c, d])
 }
 
-fn checked(class: Class, length: u64) -> Result<usize, FrameError> {
+/// Converts `length` to `usize`. Fails if it is zero or exceeds the limit of `class`.
+fn checked_length(class: Class, length: u64) -> Result<usize, FrameError> {
     match usize::try_from(length) {
         Ok(0) => Err(FrameError::Empty),
         Ok(size) if size <= class.limit() => Ok(size),
@@ -155,58 +169,68 @@ fn checked(class: Class, length: u64) -> Result<usize, FrameError> {
     }
 }
 
-/// Splits a stream into frames, over any number of reads.
+/// An incremental frame decoder, which keeps a partly received frame between reads.
 #[derive(Debug, Default)]
 pub struct Frames {
     header: [u8; HEADER],
-    have: usize,
+    /// The number of header bytes received so far.
+    header_len: usize,
+    /// The payload received so far. It is `None` until the header is complete.
     body: Option<Body>,
 }
 
-/// The frame that is arriving; its header has been checked.
+/// The payload of a partly received frame, whose header has been validated.
 #[derive(Debug)]
 struct Body {
     class: Class,
+    /// The payload length that the header announced.
     wanted: usize,
     bytes: Vec<u8>,
 }
 
 impl Frames {
-    /// Whether a frame is incomplete, so that its deadline applies.
+    /// Returns whether a frame has been partly received, so that the deadline for completing it
+    /// applies.
     pub fn is_inside(&self) -> bool {
-        self.have > 0
+        self.header_len > 0
     }
 
-    /// Class of the incomplete frame, once its header has arrived.
+    /// Returns the class of the partly received frame, once its header is complete.
     pub fn announced(&self) -> Option<Class> {
         self.body.as_ref().map(|body| body.class)
     }
 
-    /// Continues reading. `None` means that the source would block.
+    /// Reads from `source` until a frame is complete. Returns `None` if the source would block
+    /// first.
     pub fn read(&mut self, source: &mut impl Read) -> Result<Option<Frame>, FrameError> {
-        while self.have < HEADER {
-            let Some(count) = self.some(source)? else { return Ok(None) };
-            self.have += count;
-            if self.have == HEADER {
+        while self.header_len < HEADER {
+            let Some(count) = self.read_header_part(source)? else { return Ok(None) };
+            self.header_len += count;
+            if self.header_len == HEADER {
                 self.body = Some(Body::announced(self.header)?);
             }
         }
+
         while let Some(body) = &mut self.body {
             if body.bytes.len() == body.wanted {
                 break;
             }
-            if !body.read_some(source)? {
+            let has_progressed = body.read_some(source)?;
+            if !has_progressed {
                 return Ok(None);
             }
         }
-        self.have = 0;
+
+        // The frame is complete. Reset the decoder for the next one.
+        self.header_len = 0;
         Ok(self.body.take().map(|body| Frame { class: body.class, payload: body.bytes }))
     }
 
-    /// Reads a part of the header; `None` means that the source would block.
-    fn some(&mut self, source: &mut impl Read) -> Result<Option<usize>, FrameError> {
-        match attempt(source, &mut self.header[self.have..])? {
-            Some(0) if self.have == 0 => Err(FrameError::Ended),
+    /// Reads more of the header, and returns the number of bytes read, or `None` if the source
+    /// would block.
+    fn read_header_part(&mut self, source: &mut impl Read) -> Result<Option<usize>, FrameError> {
+        match try_read(source, &mut self.header[self.header_len..])? {
+            Some(0) if self.header_len == 0 => Err(FrameError::Ended),
             Some(0) => Err(FrameError::CutShort),
             count => Ok(count),
         }
@@ -214,22 +238,26 @@ impl Frames {
 }
 
 impl Body {
+    /// Validates `header`, and returns an empty body of the class and length that it announces.
     fn announced(header: [u8; HEADER]) -> Result<Self, FrameError> {
         let [class, a, b, c, d] = header;
         let class = Class::of(class).ok_or(FrameError::UnknownClass(class))?;
-        let wanted = checked(class, u64::from(u32::from_be_bytes([a, b, c, d])))?;
+        let wanted = checked_length(class, u64::from(u32::from_be_bytes([a, b, c, d])))?;
         Ok(Self { class, wanted, bytes: Vec::new() })
     }
 
-    /// Reads at most one chunk; false means that the source would block.
+    /// Reads at most one chunk of the payload. Returns `false` if the source would block.
     fn read_some(&mut self, source: &mut impl Read) -> Result<bool, FrameError> {
         let have = self.bytes.len();
         let room = CHUNK.min(self.wanted - have);
         self.bytes.reserve_exact(room);
         self.bytes.resize(have + room, 0);
-        let outcome = attempt(source, &mut self.bytes[have..]);
-        let count = outcome.as_ref().ok().copied().flatten().unwrap_or(0);
+
+        // Shrink the buffer to the bytes that have arrived, even if the read has failed.
+        let outcome = try_read(source, &mut self.bytes[have..]);
+        let count = if let Ok(Some(count)) = outcome { count } else { 0 };
         self.bytes.truncate(have + count);
+
         match outcome? {
             Some(0) => Err(FrameError::CutShort),
             Some(_) => Ok(true),
@@ -238,8 +266,9 @@ impl Body {
     }
 }
 
-/// One read; `None` means that the source would block.
-fn attempt(source: &mut impl Read, into: &mut [u8]) -> Result<Option<usize>, FrameError> {
+/// Reads once from `source`, and retries if interrupted. Returns `None` if the source would block,
+/// and `Some(0)` at the end of the stream.
+fn try_read(source: &mut impl Read, into: &mut [u8]) -> Result<Option<usize>, FrameError> {
     loop {
         match source.read(into) {
             Ok(count) => return Ok(Some(count)),

@@ -1,11 +1,12 @@
-//! Hello: the first frame of a session, each way, with the sender's name, cluster and protocol
-//! versions.
-//! It proves nothing. The key was verified before, and a name that does not belong to that key is
-//! refused.
+//! The hello, which is the first frame that each side sends in a session. It contains the sender's
+//! name, cluster and protocol versions.
+//!
+//! A hello does not authenticate anything. The TLS handshake has already verified the peer's key,
+//! and a hello whose name does not belong to that key is rejected.
 //!
 //! Both sides state the oldest and the newest protocol version that they support, and use the
-//! newest common one. Later releases may add fields to any message, and this one ignores them; a
-//! change that must not be ignored needs a new version.
+//! newest common version. Later releases may add fields to any message, and this release ignores
+//! them. A change that must not be ignored needs a new protocol version.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,33 +24,41 @@ use crate::wire::state_metadata::DiskProgress;
 /// The versions of the node protocol that this release supports.
 pub const SPOKEN: Versions = Versions { oldest: 1, newest: 1 };
 
-/// What a release supports within one version of the protocol. Each level includes the lower ones.
-/// Anything that an older voter would drop or misread waits until all voters have its level.
+/// A number that says which optional features a release supports, within one protocol version. Each
+/// level includes the lower ones.
+///
+/// Some features write data that an older voter would drop or misread. They are used only once all
+/// voters run a release of the required level.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct FeatureLevel(u32);
 
 impl FeatureLevel {
-    /// The level of 0.7: replicated records beside the incident record, and incidents about nodes.
+    /// The level of release 0.7. It adds incidents about nodes, and named records that are
+    /// replicated with cluster.yaml.
     pub const RECORDS: Self = Self(1);
-    /// The level of 0.8: checks of the kinds `process` and `unit`.
+    /// The level of release 0.8. It adds checks of the kinds `process` and `unit`.
     pub const SERVICES: Self = Self(2);
-    /// The level of 0.9: warnings, further keys of checks and contacts, and the web interface.
+    /// The level of release 0.9. It adds warnings, more configuration keys for checks and contacts,
+    /// and the web interface.
     pub const WARNINGS: Self = Self(3);
-    /// The level of 0.10: the uplink, public pages of groups, and Argon2id hashes of passwords.
+    /// The level of release 0.10. It adds the `uplink` key, public status pages for groups, and
+    /// Argon2id password hashes.
     pub const UPLINK: Self = Self(4);
-    /// The level of this release.
+    /// The feature level of this release.
     pub const CURRENT: Self = Self::UPLINK;
 
+    /// Whether this is the lowest level, that of releases before 0.7.
     fn is_base(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// Longest release name that is accepted, in bytes.
+/// The maximum length of a release name, in bytes.
 const RELEASE_MAX: usize = 32;
-/// Longest address: a host name of 253 characters and a port.
+/// The maximum length of an address: a host name of 253 characters and a port.
 const ADDRESS_MAX: usize = 260;
-/// Longest address of a status page, for which the frame always has room.
+/// The maximum length of the address of a status page. An address of this length always fits into
+/// the hello frame.
 pub const HTTP_ADDRESS_MAX: usize = 80;
 
 /// A range of versions of the node protocol.
@@ -60,7 +69,7 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The newest version in both ranges; none if they do not overlap.
+    /// Returns the newest version that is in both ranges, or `None` if they do not overlap.
     pub fn common(self, other: Self) -> Option<u32> {
         let newest = self.newest.min(other.newest);
         (newest >= self.oldest.max(other.oldest)).then_some(newest)
@@ -76,18 +85,19 @@ impl fmt::Display for Versions {
     }
 }
 
-/// What each side sends first.
+/// The first message that each side of a session sends.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hello {
-    /// The oldest version that the sender supports; the first release checks nothing else.
+    /// The oldest protocol version that the sender supports. The first release of quorate checks
+    /// only this field, and ignores `newest`.
     pub version: u32,
-    /// The newest one, if it differs.
+    /// The newest protocol version that the sender supports, if that differs from `version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest: Option<u32>,
-    /// The sender's release, for people only.
+    /// The sender's release. It is informational only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
-    /// What the sender supports. Releases before 0.7 send none.
+    /// The features that the sender supports. Releases before 0.7 do not send this field.
     #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
     pub level: FeatureLevel,
     /// Whether the sender is the small build, which neither probes nor sends alerts.
@@ -96,35 +106,38 @@ pub struct Hello {
     /// An address at which the sender can be reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The address at which it serves HTTP, for links between status pages.
+    /// The address of the sender's HTTP server, for links between status pages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
     /// The sender's cluster.
     pub cluster: ClusterId,
-    /// Its generation, as the sender knows it.
+    /// The cluster's generation, as the sender knows it.
     pub generation: u64,
     /// The sender's name.
     pub node: NodeId,
-    /// The sender's storage id.
+    /// The random id of the sender's state file. It changes if the sender's disk is wiped.
     pub storage: StorageId,
-    /// Random number of the process: distinguishes a restarted node from the previous process.
+    /// A random number that the sender's process chose at start. It distinguishes a restarted
+    /// daemon from the previous process.
     pub instance: u64,
-    /// How many writes of the state the sender has on disk. Fewer than were seen before mean that
-    /// the disk was rolled back (R54).
+    /// The number of times that the sender has written its state to disk. A lower number than the
+    /// receiver has seen before means that the sender's disk was rolled back (R54).
     pub sequence: u64,
-    /// Identifies the machine's boot, for people only.
+    /// An identifier of the current boot of the sender's machine. It is informational only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<String>,
-    /// Progress of the receiver's disk, as the sender has seen it.
+    /// The highest count of state writes that the receiver has ever reported to the sender. If the
+    /// receiver's count is now lower than this, the receiver's disk was rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<DiskProgress>,
-    /// Whether the sender sees two processes with the receiver's key (R55).
+    /// Whether the sender has seen two different processes use the receiver's key (R55).
     #[serde(default, skip_serializing_if = "is_false")]
     pub doubled: bool,
-    /// The cluster from which the sender's was created by a forced recovery (R62).
+    /// The cluster that the sender's cluster replaced through a forced recovery, if any (R62).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<ClusterId>,
-    /// The clusters from which earlier recoveries created that one, if the receiver was a member.
+    /// The clusters that came before `former`, if there were several forced recoveries. Only those
+    /// in which the receiver was a member are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<ClusterId>,
     /// Whether the sender accepts `Progress` frames.
@@ -142,17 +155,18 @@ pub struct Hello {
     /// Whether the sender sends and accepts `Findings` frames.
     #[serde(default, skip_serializing_if = "is_false")]
     pub findings: bool,
-    /// The local address of this connection, from a caller that announces no `address`. The
-    /// receiver sees another one if there is a NAT between them.
+    /// The sender's local IP address on this connection. If the receiver sees a different source
+    /// address, there is a NAT between the two. The field is set only by the side that opens the
+    /// connection, and only if its hello has no `address`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<IpAddr>,
-    /// Where the sender reaches voters at another address than cluster.yaml has; this includes the
-    /// receiver if it was reached at such an address.
+    /// The addresses at which the sender reaches voters, where these differ from the addresses in
+    /// cluster.yaml. This may include an entry for the receiver.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<NodeId, String>,
 }
 
-/// Longest name of a boot, in bytes.
+/// The maximum length of a boot identifier, in bytes.
 const BOOT_MAX: usize = 32;
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out references")]
@@ -160,10 +174,10 @@ fn is_false(value: &bool) -> bool {
     !*value
 }
 
-/// Why a session ends after the hello.
+/// The reason why a peer's hello is rejected, which ends the session.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum HelloError {
-    /// It is not a hello.
+    /// The frame cannot be decoded as a hello.
     Malformed(String),
     /// There is no common protocol version.
     NoCommonVersion(Versions),
@@ -173,11 +187,11 @@ pub enum HelloError {
     OtherGeneration { theirs: u64, ours: u64 },
     /// The sender's cluster was created from ours by a forced recovery.
     Recovered { theirs: ClusterId, generation: u64 },
-    /// The name does not belong to the key.
+    /// The name in the hello does not belong to the key that the peer authenticated with.
     OtherName {
         /// The name in the hello.
         claimed: NodeId,
-        /// The owner of the key.
+        /// The name of the node whose key the peer used in the TLS handshake.
         proved: NodeId,
     },
 }
@@ -216,7 +230,8 @@ impl fmt::Display for HelloError {
 impl std::error::Error for HelloError {}
 
 impl Hello {
-    /// The hello of this process, without an address.
+    /// Creates the hello of this process. It contains no addresses yet, and announces support for
+    /// none of the optional frame classes.
     pub fn of(identity: &Identity, instance: u64, sequence: u64) -> Self {
         let Versions { oldest, newest } = SPOKEN;
         Self {
@@ -248,13 +263,16 @@ impl Hello {
         }
     }
 
-    /// Adds as many of the former clusters `formers` as fit into the frame.
+    /// Adds `formers`, the earlier clusters that this cluster replaced through forced recoveries.
+    /// The first one goes into the field `former`. The others go into `earlier`, for as long as the
+    /// hello still fits into its frame.
     pub fn with_formers(mut self, formers: impl IntoIterator<Item = ClusterId>) -> Self {
         for cluster in formers {
             if self.former.is_none() {
                 self.former = Some(cluster);
                 continue;
             }
+
             self.earlier.push(cluster);
             if self.encode().len() > Class::Hello.limit() {
                 self.earlier.pop();
@@ -263,7 +281,8 @@ impl Hello {
         self
     }
 
-    /// Adds as many of `places` as fit into the frame.
+    /// Adds entries from `places` for as long as the hello fits into its frame. Each entry is a
+    /// voter and the address at which this node has reached it.
     pub fn with_places(mut self, places: impl IntoIterator<Item = (NodeId, String)>) -> Self {
         for (node, place) in places {
             self.places.insert(node.clone(), place);
@@ -274,75 +293,92 @@ impl Hello {
         self
     }
 
-    /// Encodes the hello.
     pub fn encode(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a hello always serializes")
     }
 
-    /// The versions that the sender supports.
+    /// Returns the range of protocol versions that the sender supports.
     pub fn versions(&self) -> Versions {
         Versions { oldest: self.version, newest: self.newest.unwrap_or(self.version) }
     }
 
-    /// Whether the sender supports a version that this release does not know.
+    /// Returns whether the sender supports a protocol version that this release does not know.
     pub fn is_newer(&self) -> bool {
         self.versions().newest > SPOKEN.newest
     }
 
-    /// Decodes a hello that has a protocol version in common with us; of any other, only the
-    /// versions are read. Text that is unsafe to show is dropped.
+    /// Decodes a hello. The versions are checked first, and the rest is decoded only if there is a
+    /// common protocol version. Optional strings that are too long or unsafe to display are
+    /// dropped.
     pub fn decode(bytes: &[u8]) -> Result<Self, HelloError> {
         #[derive(Deserialize)]
-        struct Spoken {
+        struct VersionFields {
             version: u64,
             #[serde(default)]
             newest: Option<u64>,
         }
-        let malformed = |e: serde_json::Error| HelloError::Malformed(quoted(&e));
-        let Spoken { version, newest } = serde_json::from_slice(bytes).map_err(malformed)?;
-        let number = |version: u64| u32::try_from(version).unwrap_or(u32::MAX);
-        let oldest = number(version);
-        let newest = number(newest.unwrap_or(version));
+
+        let malformed = |error: serde_json::Error| HelloError::Malformed(quoted(&error));
+
+        // Decode only the versions at first, because the rest may differ between versions.
+        let VersionFields { version, newest } = serde_json::from_slice(bytes).map_err(malformed)?;
+        let oldest = u32::try_from(version).unwrap_or(u32::MAX);
+        let newest = u32::try_from(newest.unwrap_or(version)).unwrap_or(u32::MAX);
         let theirs = Versions { oldest, newest };
         if SPOKEN.common(theirs).is_none() {
             return Err(HelloError::NoCommonVersion(theirs));
         }
+
         let hello: Self = serde_json::from_slice(bytes).map_err(malformed)?;
-        let release = hello.release.filter(|word| is_printable(word, RELEASE_MAX));
-        let address = hello.address.filter(|word| is_printable(word, ADDRESS_MAX));
-        let http = hello.http.filter(|word| is_printable(word, HTTP_ADDRESS_MAX));
-        let is_name = |name: &String| {
-            name.len() <= BOOT_MAX && name.bytes().all(|byte| byte.is_ascii_hexdigit())
-        };
-        let boot = hello.boot.filter(is_name);
+
+        // Drop the optional strings that are too long or unsafe to display.
+        let release = hello.release.filter(|release| is_printable(release, RELEASE_MAX));
+        let address = hello.address.filter(|address| is_printable(address, ADDRESS_MAX));
+        let http = hello.http.filter(|address| is_printable(address, HTTP_ADDRESS_MAX));
+        let boot = hello.boot.filter(|boot| is_boot_id(boot));
         let mut places = hello.places;
         places.retain(|_, place| is_printable(place, ADDRESS_MAX));
+
         Ok(Self { release, address, http, boot, places, ..hello })
     }
 
-    /// Checks whether a session with `proved`, the owner of the verified key, may start.
+    /// Checks whether a session may start with the peer that sent this hello. `ours` is our own
+    /// hello, and `proved` is the node whose key the peer authenticated with.
     pub fn fits(&self, ours: &Self, proved: &NodeId) -> Result<(), HelloError> {
-        let was_ours = self.former == Some(ours.cluster) || self.earlier.contains(&ours.cluster);
-        if self.cluster != ours.cluster && was_ours {
+        let has_replaced_ours =
+            self.former == Some(ours.cluster) || self.earlier.contains(&ours.cluster);
+        if self.cluster != ours.cluster && has_replaced_ours {
             let Self { cluster: theirs, generation, .. } = *self;
             return Err(HelloError::Recovered { theirs, generation });
         }
+
         if self.cluster != ours.cluster {
             return Err(HelloError::OtherCluster { theirs: self.cluster, ours: ours.cluster });
         }
+
         if self.generation != ours.generation {
-            let [theirs, ours] = [self.generation, ours.generation];
-            return Err(HelloError::OtherGeneration { theirs, ours });
+            return Err(HelloError::OtherGeneration {
+                theirs: self.generation,
+                ours: ours.generation,
+            });
         }
+
         if self.node != *proved {
-            let [claimed, proved] = [self.node.clone(), proved.clone()];
-            return Err(HelloError::OtherName { claimed, proved });
+            return Err(HelloError::OtherName {
+                claimed: self.node.clone(),
+                proved: proved.clone(),
+            });
         }
         Ok(())
     }
 }
 
-/// Whether `word` is a single printable word.
+/// Returns whether `text` consists of at most `BOOT_MAX` hexadecimal digits.
+fn is_boot_id(text: &str) -> bool {
+    text.len() <= BOOT_MAX && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Returns whether `word` consists of 1 to `bytes_max` printable ASCII characters, without spaces.
 fn is_printable(word: &str, bytes_max: usize) -> bool {
     (1..=bytes_max).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_graphic())
 }

@@ -1,6 +1,7 @@
-//! Event history on disk: two files with one event of `quorate events --json` per line, the older
-//! file first.
-//! Reads all intact lines and counts the others. Only the daemon writes.
+//! Reads a node's event history from disk. Only the daemon writes the history.
+//!
+//! The history consists of a current file and an older, rotated file. Each line is one event in the
+//! format of `quorate events --json`. Damaged lines are skipped and counted.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -12,37 +13,43 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::control::{EventReport, SCHEMA};
 
-/// The current file, in the state directory.
+/// The name of the current history file in the state directory.
 pub const FILE: &str = "history.log";
-/// The previous file: the current one is renamed to it when full.
+/// The name to which the current file is renamed when it is full.
 pub const OLDER_FILE: &str = "history.log.1";
-/// Largest size of each file, in bytes.
+/// The maximum size of each file, in bytes.
 pub const FILE_BYTES_MAX: u64 = 256 << 10;
-/// Most that is read of a file which something else has enlarged, in bytes.
+/// The maximum number of bytes that are read from one file, in case another program has enlarged
+/// it.
 const READ_BYTES_MAX: u64 = FILE_BYTES_MAX * 2;
 
-/// The events in the files.
+/// The events that were read from the history files.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct EventLog {
     /// Every event, oldest first.
     pub events: Vec<EventReport>,
-    /// Number of damaged lines: truncated by a crash, or not ours.
+    /// The number of lines that could not be decoded, because a crash truncated them or another
+    /// program wrote them.
     pub unreadable: u64,
 }
 
 impl EventLog {
-    /// Reads the files in `directory`.
+    /// Reads both history files in `directory`. Fails with `NotFound` if neither exists.
     pub fn read(directory: &Path) -> io::Result<Self> {
-        // Open the newer one first: if it is renamed meanwhile, it is still read once.
+        // The daemon may rotate the files between the two `open` calls, by renaming the newer file
+        // to the older one. Open the newer file first, so that its events are not missed if that
+        // happens. After such a rotation both handles refer to the same file, which must be read
+        // only once.
         let newer = open(&directory.join(FILE))?;
         let older = open(&directory.join(OLDER_FILE))?;
-        let same = match (&newer, &older) {
-            (Some(newer), Some(older)) => identity(newer)? == identity(older)?,
+        let is_same_file = match (&newer, &older) {
+            (Some(newer), Some(older)) => device_and_inode(newer)? == device_and_inode(older)?,
             (None, None) => return Err(io::ErrorKind::NotFound.into()),
             (Some(_), None) | (None, Some(_)) => false,
         };
+
         let mut log = Self::default();
-        let older = if same { None } else { older };
+        let older = if is_same_file { None } else { older };
         for file in [older, newer].into_iter().flatten() {
             let mut bytes = Vec::new();
             file.take(READ_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -51,8 +58,8 @@ impl EventLog {
         Ok(log)
     }
 
-    /// Adds the lines of one file. An incomplete last line may still be in the process of being
-    /// written.
+    /// Adds the events in `bytes`, the contents of one file. An incomplete last line does not count
+    /// as damaged, because the daemon may still be writing it.
     pub fn add(&mut self, bytes: &[u8]) {
         let mut lines = bytes.split(|byte| *byte == b'\n').peekable();
         while let Some(line) = lines.next() {
@@ -65,26 +72,31 @@ impl EventLog {
     }
 }
 
-/// The event on a line; none if it has a later schema or contains control characters.
+/// Decodes one line as an event. Returns `None` if the line is invalid, has another schema version,
+/// or contains control characters.
 fn event_of(line: &[u8]) -> Option<EventReport> {
     let event: EventReport = serde_json::from_slice(line).ok()?;
-    let words = [&event.time, &event.node, &event.code, &event.level.to_string(), &event.message];
-    let is_plain = words.into_iter().chain(&event.reason).all(is_plain)
-        && event.refusals.iter().all(|(node, why)| is_plain(node) && is_plain(why))
-        && event
-            .change
-            .iter()
-            .flat_map(|change| [&change.from, &change.to])
-            .flatten()
-            .all(is_plain);
-    (event.schema == SCHEMA && is_plain).then_some(event)
+    (event.schema == SCHEMA && is_plain_event(&event)).then_some(event)
 }
 
-fn is_plain(text: &impl AsRef<str>) -> bool {
-    !text.as_ref().chars().any(char::is_control)
+/// Whether the texts of `event` that are displayed are free of control characters.
+fn is_plain_event(event: &EventReport) -> bool {
+    let level = event.level.to_string();
+    let mut texts = vec![&event.time, &event.node, &event.code, &level, &event.message];
+    texts.extend(&event.reason);
+    for (node, why) in &event.refusals {
+        texts.extend([node, why]);
+    }
+    if let Some(change) = &event.change {
+        texts.extend(&change.from);
+        texts.extend(&change.to);
+    }
+
+    !texts.iter().any(|text| text.chars().any(char::is_control))
 }
 
-/// None if there is no such file. Does not follow a symlink, or block on a FIFO.
+/// Opens the regular file at `path`, or returns `None` if it does not exist. Does not follow a
+/// symlink, and does not block on a FIFO.
 fn open(path: &Path) -> io::Result<Option<File>> {
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
     match File::options().read(true).custom_flags(flags).open(path) {
@@ -95,37 +107,37 @@ fn open(path: &Path) -> io::Result<Option<File>> {
     }
 }
 
-fn identity(file: &File) -> io::Result<(u64, u64)> {
+fn device_and_inode(file: &File) -> io::Result<(u64, u64)> {
     use std::os::unix::fs::MetadataExt;
-    let found = file.metadata()?;
-    Ok((found.dev(), found.ino()))
+    let metadata = file.metadata()?;
+    Ok((metadata.dev(), metadata.ino()))
 }
 
-/// A period with one master, or with none, `quorate history --json`: one object per line, the
-/// newest last.
+/// A period during which the cluster had one particular master, or none. `quorate history --json`
+/// prints one such object per line, oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReignReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
-    /// `master`: that node was master, as far as this one knew; `no-master`: this node knew of
-    /// none; `not-watched`: its daemon was not running.
+    /// The kind of period. `master` means that this node knew of a master, `no-master` that it knew
+    /// of none, and `not-watched` that its daemon was not running.
     pub kind: String,
-    /// For `master`: its name.
+    /// The name of the master, if `kind` is `master`.
     pub master: Option<String>,
-    /// For `master`: its term.
+    /// The term of the master, if `kind` is `master`.
     pub term: Option<u64>,
-    /// Start, wall-clock time.
+    /// The wall-clock time at which the period started.
     pub from: String,
-    /// End, wall-clock time; null if it has not ended.
+    /// The wall-clock time at which the period ended, or null if it has not ended.
     pub until: Option<String>,
-    /// Duration, up to now if it has not ended.
+    /// The length of the period in milliseconds, up to the present if it has not ended.
     pub lasted_ms: u64,
-    /// False if this node did not see its start or its end: the master fell silent or crashed, or
-    /// this daemon was killed.
+    /// Whether this node knows exactly when the period started and ended. It is false if the master
+    /// stopped responding or crashed, or if this node's daemon was killed.
     pub exact: bool,
-    /// The reason code for its start.
+    /// The code of the reason why the period started.
     pub began: String,
-    /// The reason code for its end; null if it has not ended.
+    /// The code of the reason why the period ended, or null if it has not ended.
     pub ended: Option<String>,
 }

@@ -1,19 +1,24 @@
-//! HTTP/1 requests and responses: one request per connection, without keep-alive. Only a beat and a
-//! call of the web interface may have a body. It has no clock: the caller provides the date.
+//! Parser for HTTP/1 requests and encoder for responses. Each connection carries one request; there
+//! is no keep-alive.
+//!
+//! Only two kinds of request may have a body: a call to the web interface's API, and a beat (the
+//! request with which a monitored job reports that it has run). This module reads no clock, so the
+//! caller provides the date of a response.
 
 use std::borrow::Cow;
 
-/// Longest head of a request, in bytes (H49). nginx passes on as much, and the cookies of a
-/// sign-on proxy can need it.
+/// The maximum size of a request head, in bytes (H49). nginx forwards heads of this size, and the
+/// cookies of a single sign-on proxy can make a head that large.
 pub const HEAD_BYTES_MAX: usize = 32 << 10;
-/// Most header fields in a request.
+/// The maximum number of header fields in a request.
 pub(crate) const HEADERS_MAX: usize = 64;
 
-/// The paths that take beats, and with them POST and PUT.
+/// The prefix of the paths at which monitored jobs report that they have run (a "beat"). These
+/// paths also accept POST and PUT.
 pub const BEAT_PREFIX: &str = "/beat/";
-/// The paths of the web interface's API, which take POST too.
+/// The prefix of the web interface's API paths. These paths also accept POST.
 pub const API_PREFIX: &str = "/api/";
-/// Longest body of a call of that API, in bytes.
+/// The maximum size of the body of an API request, in bytes.
 pub(crate) const API_BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Supported methods, for the `Allow` header.
@@ -22,13 +27,13 @@ const ALLOWED: &str = "GET, HEAD, OPTIONS";
 /// Method of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Method {
-    /// The whole response.
+    /// Requests the whole response.
     Get,
-    /// The response without its body.
+    /// Requests the response without its body.
     Head,
-    /// The status only, as some load balancers request it.
+    /// Requests only the status code. Some load balancers use this method for health checks.
     Options,
-    /// A beat, or a call of the API.
+    /// A POST to the web API, or a POST or PUT by which a monitored job reports that it has run.
     Post,
 }
 
@@ -36,78 +41,91 @@ pub enum Method {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HttpRequest<'a> {
     pub method: Method,
-    /// Its path, without the query. Characters that need no encoding are decoded.
+    /// The path, without the query. Only unreserved characters, such as letters and digits, are
+    /// percent-decoded.
     pub path: Cow<'a, str>,
-    /// The host without the port, from the target or else from the `Host` header; missing in
-    /// HTTP/1.0 only.
+    /// The host without the port. It is taken from the request target if that is an absolute URL,
+    /// and otherwise from the `Host` header. Only an HTTP/1.0 request may have no host.
     pub host: Option<&'a str>,
-    /// Its query, still encoded.
+    /// The query string, still percent-encoded.
     pub query: &'a str,
     /// The length of the body that follows the head.
     pub body_bytes: usize,
-    /// Whether the body of a beat follows in chunks instead.
+    /// Whether the body uses chunked transfer encoding, in which case `body_bytes` is 0. Only
+    /// requests below `BEAT_PREFIX` may be chunked.
     pub is_chunked: bool,
     headers: Vec<httparse::Header<'a>>,
 }
 
 impl<'a> HttpRequest<'a> {
-    /// The value of the first header field of that name; empty if it is not UTF-8.
+    /// Returns the value of the first header field called `name`. A value that is not UTF-8 is
+    /// returned as an empty string.
     pub fn header(&self, name: &str) -> Option<&'a str> {
         self.headers(name).next()
     }
 
-    /// The same for all fields of that name.
+    /// Returns the values of all header fields called `name`. A value that is not UTF-8 is returned
+    /// as an empty string.
     pub fn headers(&self, name: &str) -> impl DoubleEndedIterator<Item = &'a str> {
-        let fields = self.headers.iter().filter(move |it| it.name.eq_ignore_ascii_case(name));
-        fields.map(|it| core::str::from_utf8(it.value).unwrap_or_default())
+        let fields = self.headers.iter().filter(move |field| field.name.eq_ignore_ascii_case(name));
+        fields.map(|field| core::str::from_utf8(field.value).unwrap_or_default())
     }
 
-    /// The decoded value of the first parameter of that name in the query.
+    /// Returns the decoded value of the first query parameter called `name`.
     pub fn parameter(&self, name: &str) -> Option<String> {
         self.raw_parameter(name).map(|value| percent_decoded(&value.replace('+', " ")))
     }
 
-    /// The same, still encoded.
+    /// Returns the value of the first query parameter called `name`, without decoding it.
     pub fn raw_parameter(&self, name: &str) -> Option<&'a str> {
         self.query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
     }
 
-    /// Whether it may come from a client other than the connection's peer: through a proxy that
-    /// says so, or from a page in a browser.
+    /// Whether the request may have been sent on behalf of a third party: by a proxy, or by a
+    /// browser at the prompting of a web page.
     ///
-    /// `Sec-Fetch-Site: none` means that the user asked for the address. Browsers send that header
-    /// only to HTTPS and localhost (W3C Fetch Metadata); elsewhere their `User-Agent` shows them.
+    /// A request from a browser counts as direct only if it has `Sec-Fetch-Site: none`, which means
+    /// that the user opened the address directly. Browsers send that header only to HTTPS sites and
+    /// localhost (W3C Fetch Metadata), so elsewhere all their requests count as indirect.
     pub fn is_indirect(&self) -> bool {
-        let marks = ["origin", "referer", "forwarded", "via", "x-forwarded-for", "x-real-ip"];
-        let is_browser = self.header("user-agent").is_some_and(|it| it.starts_with("Mozilla/"));
-        marks.iter().any(|name| self.header(name).is_some())
-            || self.header("sec-fetch-site").map_or(is_browser, |site| site != "none")
+        let indirect_headers =
+            ["origin", "referer", "forwarded", "via", "x-forwarded-for", "x-real-ip"];
+        if indirect_headers.iter().any(|name| self.header(name).is_some()) {
+            return true;
+        }
+
+        match self.header("sec-fetch-site") {
+            Some(site) => site != "none",
+            None => self.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/")),
+        }
     }
 }
 
-/// `text` with all its percent-encoding decoded. Invalid sequences stay as they are.
+/// Decodes all percent-encoded bytes in `text`. Invalid sequences are left unchanged.
 pub fn percent_decoded(text: &str) -> String {
     decoded(text, |_| true)
 }
 
-/// Why a request is refused. The connection is closed, because the next request cannot be located.
+/// The reason why a request is rejected. The connection is then closed, because the start of the
+/// next request cannot be located.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HttpError {
-    /// It is not strictly valid HTTP.
+    /// The request is not strictly valid HTTP.
     Malformed,
-    /// It announces a body, or its length is ambiguous (H50).
+    /// The request announces a body where none is allowed, or the length of the body is ambiguous
+    /// (H50).
     Body,
-    /// The length of a beat's body is ambiguous.
+    /// A request to a path below `BEAT_PREFIX` has a body whose length is ambiguous.
     BeatBody,
-    /// The body of a call of the API is too long, or its length is not announced.
+    /// The body of an API request is too long, or its length is not announced.
     ApiBody,
-    /// It is plain HTTP on a port for HTTPS.
+    /// The client sent plain HTTP to an HTTPS port.
     NoTls,
     /// Unsupported version of HTTP.
     Version,
     /// The head is too long, or has too many fields.
     TooLarge,
-    /// It did not arrive in time (H48).
+    /// The request did not arrive within the timeout (H48).
     TooSlow,
     /// Unsupported method (H52).
     Method,
@@ -116,8 +134,8 @@ pub enum HttpError {
 }
 
 impl HttpError {
-    /// Status and message.
-    fn words(self) -> (u16, &'static str) {
+    /// Returns the HTTP status code and the error message.
+    fn status_and_message(self) -> (u16, &'static str) {
         match self {
             Self::Malformed => (400, "malformed HTTP/1.1 request (RFC 9112)"),
             Self::Body => (400, "a request must not have a body"),
@@ -138,40 +156,46 @@ impl HttpError {
         }
     }
 
-    /// The response for this error. It reveals nothing about the node.
+    /// Returns the response for this error. The response reveals nothing about the node.
     pub fn answer(self) -> HttpResponse {
-        let (status, words) = self.words();
-        HttpResponse::line(status, words)
+        let (status, message) = self.status_and_message();
+        HttpResponse::line(status, message)
     }
 }
 
-/// End of the head in `bytes`, if it is complete. The first `known` bytes were checked before, so
-/// that a request in single bytes costs no more than one in a single piece.
-pub fn head_end(bytes: &[u8], known: usize) -> Result<Option<usize>, HttpError> {
-    if !starts_well(bytes) {
+/// Returns the offset just past the request head in `bytes`, or `None` if the head is incomplete.
+///
+/// The first `scanned` bytes were checked by an earlier call and are skipped. A request that
+/// arrives byte by byte therefore costs no more than one that arrives at once.
+pub fn head_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, HttpError> {
+    if !may_start_with_method(bytes) {
         return Err(HttpError::Malformed);
     }
-    for at in known..bytes.len() {
-        let line_end = at.checked_sub(1).is_some_and(|before| bytes[before] == b'\r');
+
+    for at in scanned..bytes.len() {
+        let follows_cr = at.checked_sub(1).is_some_and(|before| bytes[before] == b'\r');
         match bytes[at] {
-            // Other parsers treat a lone CR or LF as a line end, which allows request smuggling.
-            b'\n' if !line_end => return Err(HttpError::Malformed),
+            // Reject a lone CR or LF. Other parsers treat it as a line end, and such a disagreement
+            // allows request smuggling.
+            b'\n' if !follows_cr => return Err(HttpError::Malformed),
             b'\n' if bytes[..=at].ends_with(b"\r\n\r\n") => return Ok(Some(at + 1)),
             b'\n' => {}
-            _ if line_end => return Err(HttpError::Malformed),
+            _ if follows_cr => return Err(HttpError::Malformed),
             _ => {}
         }
     }
+
     if bytes.len() >= HEAD_BYTES_MAX { Err(HttpError::TooLarge) } else { Ok(None) }
 }
 
-/// Whether a method begins. One empty line before it is ignored (RFC 9112, 2.2).
-fn starts_well(bytes: &[u8]) -> bool {
+/// Whether `bytes` could be the start of a request method. One empty line (CRLF) before the method
+/// is ignored (RFC 9112, 2.2). A lone CR is accepted too, because its LF may not have arrived yet.
+fn may_start_with_method(bytes: &[u8]) -> bool {
     let line = bytes.strip_prefix(b"\r\n").unwrap_or(bytes);
     bytes == b"\r" || line.first().is_none_or(u8::is_ascii_uppercase)
 }
 
-/// Parses a complete head.
+/// Parses a complete request head.
 pub fn request(head: &[u8]) -> Result<HttpRequest<'_>, HttpError> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Request::new(&mut headers);
@@ -182,31 +206,42 @@ pub fn request(head: &[u8]) -> Result<HttpRequest<'_>, HttpError> {
         Err(httparse::Error::Version) => return Err(HttpError::Version),
         Err(_) => return Err(HttpError::Malformed),
     }
+
+    // Only HTTP/1.0 may omit the `Host` header. `parsed.version` is the minor version.
     let host = host_of(parsed.headers)?;
     if host.is_none() && parsed.version != Some(0) {
         return Err(HttpError::Malformed);
     }
+
     let (authority, target) = split_target(parsed.path.unwrap_or_default())?;
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    // An absolute URL without a path, such as `http://host`, refers to the root.
     let path = normalized(if authority.is_some() && path.is_empty() { "/" } else { path });
+    let is_beat = path.starts_with(BEAT_PREFIX);
+
     let method = match parsed.method {
         Some("GET") => Method::Get,
         Some("HEAD") => Method::Head,
         Some("OPTIONS") => Method::Options,
-        Some("POST") if path.starts_with(BEAT_PREFIX) || path.starts_with(API_PREFIX) => {
-            Method::Post
-        }
-        Some("PUT") if path.starts_with(BEAT_PREFIX) => Method::Post,
+        Some("POST") if is_beat || path.starts_with(API_PREFIX) => Method::Post,
+        Some("PUT") if is_beat => Method::Post,
         Some(_) | None => return Err(HttpError::Method),
     };
-    let is_chunked = path.starts_with(BEAT_PREFIX) && is_chunked(parsed.headers);
-    let body_bytes = match body_length(parsed.headers) {
-        Some(0) => 0,
-        _ if is_chunked => 0,
-        length if path.starts_with(BEAT_PREFIX) => length.ok_or(HttpError::BeatBody)?,
-        _ if method != Method::Post => return Err(HttpError::Body),
-        length => length.filter(|it| *it <= API_BODY_BYTES_MAX).ok_or(HttpError::ApiBody)?,
+
+    // A beat (a monitored job's report that it has run) may have a body of any length. A POST to
+    // the API may have a body of limited length. No other request may have a body.
+    let is_chunked = is_beat && is_chunked(parsed.headers);
+    let length = body_length(parsed.headers);
+    let body_bytes = if is_chunked || length == Some(0) {
+        0
+    } else if is_beat {
+        length.ok_or(HttpError::BeatBody)?
+    } else if method == Method::Post {
+        length.filter(|bytes| *bytes <= API_BODY_BYTES_MAX).ok_or(HttpError::ApiBody)?
+    } else {
+        return Err(HttpError::Body);
     };
+
     let headers = parsed.headers.to_vec();
     Ok(HttpRequest {
         method,
@@ -219,44 +254,67 @@ pub fn request(head: &[u8]) -> Result<HttpRequest<'_>, HttpError> {
     })
 }
 
-/// The host and the path of a target. Proxies send both, and the host in it takes precedence over
-/// the `Host` header (RFC 9112, 3.2.2). So it is the one that is checked.
+/// Splits a request target into its host, if it has one, and its path with the query.
+///
+/// Proxies send an absolute URL as the target. The host in that URL takes precedence over the
+/// `Host` header (RFC 9112, 3.2.2), so it is the host that must be checked.
 fn split_target(target: &str) -> Result<(Option<&str>, &str), HttpError> {
     const SCHEME: &str = "http://";
     let scheme = target.get(..SCHEME.len());
     if !scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case(SCHEME)) {
         return Ok((None, target));
     }
+
     let rest = &target[SCHEME.len()..];
     let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
     Ok((Some(without_port(authority).ok_or(HttpError::Malformed)?), path))
 }
 
-/// `path` with the characters decoded that need no encoding: both forms mean the same (RFC 3986,
-/// 6.2.2.2).
+/// Decodes the percent-encoded characters in `path` that do not need encoding, such as `%41` for
+/// `A`. Both spellings denote the same path (RFC 3986, 6.2.2.2).
 fn normalized(path: &str) -> Cow<'_, str> {
     if !path.contains('%') {
         return Cow::Borrowed(path);
     }
-    // The unreserved characters (RFC 3986, 2.3).
+    // Decode only the unreserved characters (RFC 3986, 2.3).
     Cow::Owned(decoded(path, |byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)))
 }
 
-/// `text` with those percent-encoded bytes decoded that `is_wanted`.
+/// Decodes the percent-encoded bytes in `text` for which `is_wanted` returns true, and leaves the
+/// others encoded.
 fn decoded(text: &str, is_wanted: fn(u8) -> bool) -> String {
     let mut parts = text.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+
+    // Each remaining part came directly after a `%` in `text`.
     for part in parts {
-        let digits = part.get(..2).filter(|it| it.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        let byte =
-            digits.and_then(|it| u8::from_str_radix(it, 16).ok()).filter(|it| is_wanted(*it));
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend_from_slice(&part.as_bytes()[if byte.is_some() { 2 } else { 0 }..]);
+        if let Some(byte) = leading_hex_byte(part)
+            && is_wanted(byte)
+        {
+            bytes.push(byte);
+            bytes.extend_from_slice(&part.as_bytes()[2..]);
+        } else {
+            bytes.push(b'%');
+            bytes.extend_from_slice(part.as_bytes());
+        }
     }
+
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// The length of the body; none unless it is unambiguous.
+/// Parses the first two characters of `text` as a hexadecimal number.
+fn leading_hex_byte(text: &str) -> Option<u8> {
+    let digits = text.get(..2)?;
+    // `from_str_radix` alone would also accept a sign, as in `+1`.
+    if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return None;
+    }
+    u8::from_str_radix(digits, 16).ok()
+}
+
+/// Returns the length of the body according to `Content-Length`, or 0 without that header. Returns
+/// `None` if the header is repeated or is not a canonical number, or if the request has a
+/// `Transfer-Encoding`.
 fn body_length(headers: &[httparse::Header<'_>]) -> Option<usize> {
     let mut length = None;
     for header in headers {
@@ -265,24 +323,34 @@ fn body_length(headers: &[httparse::Header<'_>]) -> Option<usize> {
         }
         if header.name.eq_ignore_ascii_case("content-length") {
             let number: u64 = core::str::from_utf8(header.value).ok()?.parse().ok()?;
-            if length.replace(number).is_some() || number.to_string().as_bytes() != header.value {
+            // This rejects spellings such as `+5` and `05`, which `parse` accepts.
+            let is_canonical = number.to_string().as_bytes() == header.value;
+            if length.is_some() || !is_canonical {
                 return None;
             }
+            length = Some(number);
         }
     }
+
     Some(usize::try_from(length.unwrap_or(0)).unwrap_or(usize::MAX))
 }
 
-/// Whether chunks, and nothing else, delimit the body (H50).
+/// Whether `Transfer-Encoding: chunked` is the only header that determines the length of the body
+/// (H50).
 fn is_chunked(headers: &[httparse::Header<'_>]) -> bool {
-    let is = |header: &httparse::Header<'_>, name| header.name.eq_ignore_ascii_case(name);
-    let mut all =
-        headers.iter().filter(|it| is(it, "transfer-encoding") || is(it, "content-length"));
-    let first = all.next().filter(|it| is(it, "transfer-encoding"));
-    first.is_some_and(|it| it.value.eq_ignore_ascii_case(b"chunked")) && all.next().is_none()
+    let mut length_headers = headers.iter().filter(|header| {
+        header.name.eq_ignore_ascii_case("transfer-encoding")
+            || header.name.eq_ignore_ascii_case("content-length")
+    });
+    let Some(first) = length_headers.next() else { return false };
+
+    first.name.eq_ignore_ascii_case("transfer-encoding")
+        && first.value.eq_ignore_ascii_case(b"chunked")
+        && length_headers.next().is_none()
 }
 
-/// The `Host` header, if there is one.
+/// Returns the host in the `Host` header, if there is one. A repeated or invalid header is an
+/// error.
 fn host_of<'a>(headers: &[httparse::Header<'a>]) -> Result<Option<&'a str>, HttpError> {
     let mut host = None;
     for header in headers {
@@ -294,39 +362,45 @@ fn host_of<'a>(headers: &[httparse::Header<'a>]) -> Result<Option<&'a str>, Http
             host = name;
         }
     }
+
     Ok(host)
 }
 
-/// The host without the port, and without the brackets of an IPv6 address.
+/// Strips the port, and the brackets of an IPv6 address, from `host`. Returns `None` if `host` is
+/// malformed.
 fn without_port(host: &str) -> Option<&str> {
     let (name, port) = match host.strip_prefix('[') {
         Some(rest) => {
-            let (name, port) = rest.split_once(']')?;
-            (name, port.strip_prefix(':').or(port.is_empty().then_some(""))?)
+            let (name, suffix) = rest.split_once(']')?;
+            let port = if suffix.is_empty() { "" } else { suffix.strip_prefix(':')? };
+            (name, port)
         }
         None => host.split_once(':').unwrap_or((host, "")),
     };
+
     let is_port = port.len() <= 5 && port.bytes().all(|byte| byte.is_ascii_digit());
-    let is_named = name
+    let is_valid_name = name
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b':'));
-    (is_port && is_named && !name.is_empty()).then_some(name)
+    (is_port && is_valid_name && !name.is_empty()).then_some(name)
 }
 
+/// A response that has not been encoded yet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HttpResponse {
     pub status: u16,
     /// Content type of the body.
     pub kind: &'static str,
-    /// Further header lines, each with its line end.
+    /// Additional header lines, each terminated by CRLF.
     pub lines: String,
-    /// Whether caches may keep it for a few seconds, and other sites may read it.
+    /// Whether caches may store the response for a few seconds, and pages of other origins may read
+    /// it.
     pub is_public: bool,
     pub body: std::sync::Arc<str>,
 }
 
 impl HttpResponse {
-    /// A response in plain text.
+    /// Creates a plain-text response with status 200.
     pub fn text(body: &str) -> Self {
         Self {
             status: 200,
@@ -337,55 +411,66 @@ impl HttpResponse {
         }
     }
 
-    /// A response of one line of plain text.
-    pub fn line(status: u16, words: &str) -> Self {
-        Self { status, ..Self::text(&format!("{words}\n")) }
+    /// Creates a response that consists of one line of plain text.
+    pub fn line(status: u16, message: &str) -> Self {
+        Self { status, ..Self::text(&format!("{message}\n")) }
     }
 
-    /// A response in JSON.
+    /// Creates a JSON response.
     pub fn json(status: u16, body: impl Into<std::sync::Arc<str>>) -> Self {
         Self { status, kind: "application/json", body: body.into(), ..Self::text("") }
     }
 
-    /// Encodes the response to `method`; without one, to a request that could not be parsed. `date`
-    /// is the time now, as HTTP writes it.
+    /// Encodes the response for sending. `method` is the method of the request, or `None` if the
+    /// request could not be parsed. `date` is the current time in the format of the `Date` header.
     pub fn bytes(&self, method: Option<Method>, date: &str) -> Vec<u8> {
         let (head, body) = self.parts(method, date);
         (head + &body).into_bytes()
     }
 
-    /// The same as head and body, without a copy of the body.
+    /// Like `bytes`, but returns the head and the body separately, which avoids copying the body.
     pub fn parts(&self, method: Option<Method>, date: &str) -> (String, std::sync::Arc<str>) {
         let Self { status, kind, lines, is_public, body } = self;
+
+        // A response to HEAD announces the length of the body but omits the body. A response to
+        // OPTIONS has no body at all.
         let is_options = method == Some(Method::Options);
         let length = if is_options { 0 } else { body.len() };
         let body =
             if is_options || method == Some(Method::Head) { "".into() } else { body.clone() };
-        let (cache, readers) = if *is_public {
+
+        // The values of the headers `Cache-Control` and `Cross-Origin-Resource-Policy`. For a
+        // public response, the second string ends with an extra header line that allows CORS.
+        let (cache, resource_policy) = if *is_public {
             ("public, max-age=5", "cross-origin\r\nAccess-Control-Allow-Origin: *")
         } else {
             ("no-store", "same-origin")
         };
+        // A `Cache-Control` header in `lines` replaces the default one.
         let has_own_cache = lines.contains("Cache-Control:");
         let cache =
             if has_own_cache { String::new() } else { format!("Cache-Control: {cache}\r\n") };
+
         let mut text = String::with_capacity(512);
         let phrase = phrase(*status);
         text.push_str(&format!(
             "HTTP/1.1 {status} {phrase}\r\nDate: {date}\r\nContent-Type: {kind}\r\n\
              Content-Length: {length}\r\n\
              Connection: close\r\n{cache}X-Content-Type-Options: nosniff\r\n\
-             Referrer-Policy: no-referrer\r\nCross-Origin-Resource-Policy: {readers}\r\n"
+             Referrer-Policy: no-referrer\r\nCross-Origin-Resource-Policy: {resource_policy}\r\n"
         ));
         if is_options || *status == 405 {
             text.push_str(&format!("Allow: {ALLOWED}\r\n"));
         }
+
         text.push_str(lines);
         text.push_str("\r\n");
         (text, body)
     }
 }
 
+/// Returns the reason phrase for an HTTP status code. The fallback for all other codes is "Service
+/// Unavailable", the phrase of 503.
 fn phrase(status: u16) -> &'static str {
     match status {
         200 => "OK",

@@ -1,8 +1,8 @@
-//! Request to join a cluster with a token, and its answer: one frame each. The daemon of the member
-//! that receives it decides.
+//! The request with which a new node joins a cluster using a token, and the answer to it. Each is
+//! one frame. The daemon of the member that receives the request decides whether to admit the node.
 //!
-//! An answer is a line of JSON; if the node is admitted, the body of the committed document
-//! follows.
+//! An answer is a line of JSON. If the node is admitted, the text of the committed cluster.yaml
+//! follows that line.
 
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{ClusterId, NodeId, StorageId};
@@ -13,29 +13,31 @@ use crate::wire::codec::{ConfigParser, Header, WireError, quoted};
 use crate::wire::proof::Proof;
 use crate::wire::token::InviteId;
 
-/// ALPN protocol id of such a request, with its version.
+/// The ALPN protocol id of a join session. It includes the version of the protocol.
 pub const PROTOCOL: &[u8] = b"quorate-join/1";
-/// Longest address of a joining node: a DNS name and a port.
+/// The maximum length of a joining node's address, in bytes. It is enough for a DNS name and a
+/// port.
 pub(crate) const ADDRESS_MAX: usize = 262;
 
-/// A request to join. The node's key is the one that the TLS session verified.
+/// A request to join a cluster. It contains no key, because the node's key is the one that was
+/// verified in the TLS handshake.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct JoinRequest {
-    /// The cluster of its token.
+    /// The cluster id from the join token.
     pub cluster: ClusterId,
-    /// The invitation of its token, as printed by [`InviteId`].
+    /// The invitation id from the join token, as printed by [`InviteId`].
     invite: String,
     /// The name that the node wants.
     pub node: NodeId,
-    /// The address for the other nodes, as `host:port`.
+    /// The address at which the other nodes can reach the joining node, as `host:port`.
     pub address: String,
+    /// The id of the joining node's state directory.
     pub storage: StorageId,
-    /// Proof that it has the token.
+    /// Proof that the joining node has the token.
     pub proof: Proof,
 }
 
 impl JoinRequest {
-    /// The request of `node`, with that disk and address.
     pub fn new(
         cluster: ClusterId,
         invite: InviteId,
@@ -47,7 +49,7 @@ impl JoinRequest {
         Self { cluster, invite: invite.to_string(), node, address, storage, proof }
     }
 
-    /// The invitation; none if its id is malformed.
+    /// Returns the id of the invitation, or `None` if it is malformed.
     pub fn invite(&self) -> Option<InviteId> {
         InviteId::from_hex(&self.invite)
     }
@@ -61,6 +63,7 @@ impl JoinRequest {
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let malformed = |error: &dyn std::fmt::Display| WireError::Malformed(quoted(error));
         let request: Self = serde_json::from_slice(bytes).map_err(|error| malformed(&error))?;
+
         let is_plain = request.address.bytes().all(|byte| byte.is_ascii_graphic());
         if request.address.len() > ADDRESS_MAX || !is_plain {
             return Err(malformed(&"invalid address"));
@@ -68,6 +71,7 @@ impl JoinRequest {
         if request.invite().is_none() {
             return Err(malformed(&"invalid invitation id"));
         }
+
         Ok(request)
     }
 }
@@ -75,14 +79,19 @@ impl JoinRequest {
 /// Answer to a request to join.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JoinAnswer {
-    /// The node is a member now, by this committed document.
+    /// The node is admitted. The value is the committed cluster configuration, which lists the node
+    /// as a member.
     Welcome(Document),
-    /// Not now: nothing was changed, or the outcome is unknown. The node may try again.
+    /// A temporary failure: either nothing was changed, or the outcome is unknown. The node may
+    /// retry.
     Later(String),
-    /// Refused. The reason is given only to a node that proved that it has a token.
+    /// The request is rejected. The string is the error message. It reveals the real reason only to
+    /// a node that has proved that it has a join token.
     No(String),
 }
 
+/// The JSON line with which an encoded `JoinAnswer` begins. For `Welcome`, the line holds only the
+/// metadata of cluster.yaml, and the file's text follows the line.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Line {
@@ -101,6 +110,7 @@ impl JoinAnswer {
             Self::Later(why) => (Line::Later { why: why.clone() }, None),
             Self::No(why) => (Line::No { why: why.clone() }, None),
         };
+
         let mut bytes = serde_json::to_vec(&line).expect("names and text always serialize");
         if let Some(body) = body {
             bytes.push(b'\n');
@@ -117,6 +127,7 @@ impl JoinAnswer {
         };
         let line: Line =
             serde_json::from_slice(line).map_err(|error| WireError::Malformed(quoted(&error)))?;
+
         match (line, body) {
             (Line::Welcome { document }, Some(body)) => {
                 document.with_body(body, parse_config).map(Self::Welcome)

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
+/// Serializes `value` as JSON.
 pub fn of(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("reports have string keys only")
 }
 
-/// The JSON of `value`, and a line feed.
+/// Serializes `value` as JSON, followed by a line feed.
 pub fn line(value: &impl Serialize) -> String {
     of(value) + "\n"
 }
@@ -19,7 +20,7 @@ pub fn lossy_path<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S:
     serializer.collect_str(&path.display())
 }
 
-/// Whole milliseconds.
+/// Converts `span` to whole milliseconds, saturating at `u64::MAX`.
 pub fn milliseconds(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }

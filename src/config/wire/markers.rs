@@ -1,12 +1,15 @@
-//! Values of text fields that the receiver compares in order to decide.
+//! Fixed strings that have a meaning in the protocol: the receiver of a message compares a text
+//! field with them to decide what to do.
 //!
-//! They read as sentences because earlier releases send them so. They belong to the wire protocol
-//! and must never be reworded. The messages for people are written where they are shown.
+//! They look like sentences because earlier releases send exactly these texts. They are part of the
+//! wire protocol and must never be reworded. Messages for users are defined in the code that
+//! displays them.
 
-/// The `obstacle` of a service whose file no service runner has read. It distinguishes an unread
-/// file from a deleted one.
+/// The `obstacle` that a node reports for a service whose file exists but has not been read,
+/// because no service runner is running. This exact text tells the receiver that the file has not
+/// been deleted.
 pub const FILE_UNREAD: &str = "the service runner is not running";
 
-/// The master's refusal to record a slot as missed, because a master has started that slot. It
-/// decides the exit code of the job on the node that asked.
+/// The master's error message if a node reports that a job has missed its time slot, although the
+/// job was in fact started. That node checks for this text when it chooses the job's exit code.
 pub const SLOT_STARTED: &str = "a master has started this slot";

@@ -1,4 +1,5 @@
-//! Formats of everything that nodes, local programs and files exchange. No module opens a socket.
+//! The formats of all data that is exchanged between nodes and local programs, or stored in files.
+//! These modules only encode and decode; none of them opens a socket.
 
 pub mod document_archive;
 pub mod attachment;

@@ -1,4 +1,5 @@
-//! What the status of a node says about monitoring. The monitor has its other reports.
+//! The part of a node's status report that is about monitoring. All other monitoring reports are
+//! defined in the monitor crate.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,32 +7,37 @@ use crate::wire::codes::Code;
 use crate::wire::findings::Effect;
 use crate::wire::words::Word;
 
-/// Section of a status report on monitoring.
+/// The monitoring section of a status report.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MonitoringReport {
-    /// The number of checks in each state, in words, such as `1 down, 12 up`.
+    /// The number of checks in each state, as text, such as `1 down, 12 up`.
     pub states: String,
     /// The number of checks that have a warning.
     #[serde(default)]
     pub warnings: usize,
-    /// The number of checks that are down, failing contacts and silent voters; 0 without a master.
+    /// The total number of checks that are down, contacts that fail, and voters that are
+    /// unreachable. It is 0 if there is no master.
     pub down: usize,
-    /// The first five of them: `CHECK`, `CHECK on NODE`, `contact CONTACT` or `node NODE`.
+    /// The names of the first five entries counted in `down`, each as `CHECK`, `CHECK on NODE`,
+    /// `contact CONTACT` or `node NODE`.
     pub down_names: Vec<String>,
-    /// The number of checks that some nodes with a vote find down, although most do not; missing if 0.
+    /// The number of checks that are partly down. A check is partly down if only a minority of the
+    /// nodes that vote on it see it as down. Missing if 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub partly: usize,
-    /// The first five of them; missing if there is none.
+    /// The names of the first five checks counted in `partly`; missing if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub partly_names: Vec<String>,
     /// The first five checks that have a warning; missing if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warning_names: Vec<String>,
-    /// Why an outage could go unnoticed or unreported now, if it could.
+    /// The reason why an outage could currently go unnoticed or unreported; missing if there is
+    /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blind_spot: Option<String>,
-    /// The node that judges the checks and sends the alerts, also while nothing runs as master.
+    /// The node that decides the states of the checks and sends the alerts. There can be such a
+    /// node even while the cluster's services are not running anywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sender: Option<String>,
 }
@@ -40,18 +46,18 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-/// Something that keeps a node from probing or alerting.
+/// A problem that prevents a node from probing or from sending alerts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ObstacleReport {
-    /// The code of its finding; see `quorate explain`.
+    /// The code that identifies the problem; see `quorate explain`.
     pub code: Word<Code>,
-    /// The problem.
+    /// A description of the problem.
     pub message: String,
-    /// The title of its finding; missing if that has none.
+    /// A short title for the problem; missing if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
-    /// What it means for the cluster.
+    /// The effect of the problem on the cluster.
     #[serde(default)]
     pub effect: Effect,
 }
@@ -61,8 +67,8 @@ impl ObstacleReport {
         Self { code: code.into(), message, title: None, effect }
     }
 
-    /// Appends `detail`, which begins with its punctuation, to the message. The message so far
-    /// becomes the title, unless the obstacle already has one.
+    /// Appends `detail` to the message. `detail` must begin with its own separator, such as `: `.
+    /// The original message becomes the title, unless the obstacle already has a title.
     pub fn with_detail(mut self, detail: &str) -> Self {
         self.title.get_or_insert_with(|| self.message.clone());
         self.message.push_str(detail);
@@ -74,11 +80,18 @@ impl ObstacleReport {
 pub const STATES: [&str; 7] =
     ["down", "unreachable", "partly", "warning", "unknown", "up", "paused"];
 
-/// How often each state occurs, such as `1 down, 12 up`.
+/// Returns a summary of how often each state occurs in `states`, such as `1 down, 12 up`.
 pub fn count_states(states: &[&str]) -> String {
-    let counted = STATES.iter().filter_map(|state| {
-        let count = states.iter().filter(|it| *it == state).count();
-        (count > 0).then(|| format!("{count} {state}"))
-    });
-    if states.is_empty() { "no checks".to_owned() } else { counted.collect::<Vec<_>>().join(", ") }
+    if states.is_empty() {
+        return "no checks".to_owned();
+    }
+
+    let mut parts = Vec::new();
+    for state in STATES {
+        let count = states.iter().filter(|other| **other == state).count();
+        if count > 0 {
+            parts.push(format!("{count} {state}"));
+        }
+    }
+    parts.join(", ")
 }

@@ -1,26 +1,28 @@
-//! The entries of `objections` in the status, which have the form `SOURCE: REASON`.
+//! The entries of `objections` in the status report. An objection is a reason why this node should
+//! not be master. Each entry has the form `SOURCE: REASON`.
 
-/// A source of objections to this node as master.
+/// The component that reports a reason why this node should not be master.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ObjectionSource {
-    /// The health command.
+    /// The health command fails.
     Health,
-    /// The hooks: what ran as master earlier has not been undone.
+    /// The hooks have not cleaned up after this node's last term as master.
     Hooks,
-    /// The hardware watchdog: it cannot be armed.
+    /// The hardware watchdog cannot be armed.
     Watchdog,
-    /// Processes of an earlier mastership that are still alive.
+    /// Processes from this node's last term as master are still alive.
     Processes,
-    /// The service runner: it is missing, starting, or has not undone a mastership.
+    /// The service runner is not running, is still starting, or has not cleaned up after this
+    /// node's last term as master.
     ServiceRunner,
-    /// Services that this node could not run.
+    /// This node would be unable to run some services.
     Services,
-    /// Services of the master that this node lacks.
+    /// This node lacks some of the master's services.
     MissingServices,
 }
 
 impl ObjectionSource {
-    /// The name in `status`.
+    /// Returns the name of this source, as `quorate status` shows it.
     pub fn word(self) -> &'static str {
         match self {
             Self::Health => "health",
@@ -31,12 +33,12 @@ impl ObjectionSource {
         }
     }
 
-    /// The entry of `objections` for `reason`.
+    /// Formats `reason` as an entry of `objections`: `SOURCE: REASON`.
     pub fn entry(self, reason: &str) -> String {
         format!("{}: {reason}", self.word())
     }
 
-    /// Whether `entry` has the name of this source.
+    /// Whether `entry` begins with the name of this source.
     pub fn is_source_of(self, entry: &str) -> bool {
         entry.split_once(": ").is_some_and(|(source, _)| source == self.word())
     }

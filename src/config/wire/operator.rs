@@ -1,7 +1,8 @@
-//! Formats of remote administration: the start of an operator's session, and the key file.
+//! Formats for remote administration: the start of an operator's session, and the operator's key
+//! file.
 //!
-//! After the TLS handshake the node sends one [`Greeting`]. If that admits the operator, the rest
-//! of the session is the protocol of the control socket.
+//! After the TLS handshake, the node sends one [`Greeting`]. If the greeting admits the operator,
+//! the rest of the session uses the protocol of the control socket.
 
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::{Hash, NodeId};
@@ -10,30 +11,34 @@ use serde::{Deserialize, Serialize};
 /// ALPN protocol id of an operator's session, with its version.
 pub const PROTOCOL: &[u8] = b"quorate-operator/1";
 
-/// A node's decision about a session: one byte in a frame of the class `Welcome`.
+/// A node's decision whether to accept an operator's session. It is sent as one byte in a frame of
+/// the class `Welcome`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Greeting {
-    /// Requests may follow.
+    /// The operator is accepted, and may send requests.
     Admitted = b'+',
-    /// The document lists no operator with this key.
+    /// cluster.yaml lists no operator with the client's key.
     Unknown = b'-',
     /// The node is starting, or has too many sessions.
     Busy = b'~',
 }
 
 impl Greeting {
-    /// Decodes the payload of the frame. What a later release appends is ignored.
+    /// Decodes the payload of the frame. Bytes after the first are ignored, so that later releases
+    /// can append data.
     pub fn decode(payload: &[u8]) -> Option<Self> {
         let first = *payload.first()?;
-        [Self::Admitted, Self::Unknown, Self::Busy].into_iter().find(|it| *it as u8 == first)
+        [Self::Admitted, Self::Unknown, Self::Busy]
+            .into_iter()
+            .find(|greeting| *greeting as u8 == first)
     }
 }
 
 /// An operator's key file, as JSON.
 #[derive(Serialize, Deserialize)]
 pub struct KeyFile {
-    /// The operator's name, for people. Nodes go by the key.
+    /// The operator's name, for display only. Nodes identify an operator by the key.
     pub operator: NodeId,
     /// The private key, as PEM.
     pub private_key: String,
@@ -44,16 +49,16 @@ pub struct KeyFile {
 /// A node in a key file.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct KnownNode {
-    /// Its name.
+    /// The node's name.
     pub id: NodeId,
-    /// Its address.
+    /// The node's address.
     pub address: String,
-    /// The fingerprints of its key and, during a rotation, of its next one.
+    /// The fingerprint of the node's key and, during a key rotation, that of its next key.
     pub keys: Vec<Hash>,
 }
 
 impl KeyFile {
-    /// The key file that trusts the members in `config`.
+    /// Creates a key file that trusts all members in `config`.
     pub fn new(operator: NodeId, private_key: String, config: &ClusterConfig) -> Self {
         let nodes = config.members.all().map(|member| KnownNode {
             id: member.id.clone(),
@@ -63,24 +68,24 @@ impl KeyFile {
         Self { operator, private_key, nodes: nodes.collect() }
     }
 
-    /// The text of the file.
+    /// Returns the contents of the key file.
     pub fn encode(&self) -> String {
         serde_json::to_string(self).expect("names and text always serialize") + "\n"
     }
 }
 
-/// One operator, `quorate operator list --json`: one object per line.
+/// An operator, as listed by `quorate operator list --json`, which prints one object per line.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OperatorReport {
     /// Always 1.
     pub schema: u32,
-    /// Its name.
+    /// The operator's name.
     pub name: String,
     /// `read`, `operate` or `admin`.
     pub permission: String,
-    /// The fingerprint of its key; a placeholder if it has none.
+    /// The fingerprint of the operator's key, or a placeholder if the operator has no key.
     pub key: String,
-    /// Whether it has a password for the web interface.
+    /// Whether the operator has a password for the web interface.
     pub password: bool,
 }

@@ -1,4 +1,5 @@
-//! The JSON that only HTTP serves. The comments are the descriptions in the JSON Schema.
+//! The JSON reports that are available only over HTTP. The doc comments in this file become the
+//! descriptions in the JSON Schema.
 
 use serde::Serialize;
 
@@ -6,7 +7,7 @@ use crate::wire::control::{
     EventReport, MasterReport, OverrideReport, PositionReport, QuorumReport,
 };
 
-/// `/cluster` over HTTP: all members, as the queried node sees them.
+/// The response of the HTTP path `/cluster`: all members, as the queried node sees them.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterReport {
@@ -18,64 +19,70 @@ pub struct ClusterReport {
     pub cluster: String,
     /// The cluster's id, hexadecimal.
     pub cluster_id: String,
-    /// Raised by forced recovery only.
+    /// The cluster's generation, which increases only with a forced recovery.
     pub generation: u64,
     /// The queried node's term.
     pub term: u64,
-    /// The current master, as far as it knows; null if there is none.
+    /// The current master, as far as the queried node knows; null if there is none.
     pub master: Option<MasterReport>,
-    /// The quorum, as it sees it.
+    /// The quorum, as the queried node sees it.
     pub quorum: QuorumReport,
-    /// The committed document's content revision.
+    /// The revision of the committed cluster.yaml.
     pub revision: u64,
-    /// The committed document's position.
+    /// The position of the committed cluster.yaml in the replicated history.
     pub position: PositionReport,
-    /// Temporary overrides in the document.
+    /// The temporary overrides (standby and maintenance) in cluster.yaml.
     pub overrides: Vec<OverrideReport>,
-    /// All nodes, in the order of the document.
+    /// All nodes, in the order of cluster.yaml.
     pub members: Vec<MemberReport>,
 }
 
-/// One node in `/cluster`. The queried node itself has no fields about the link. A node that
-/// it does not connect to has only `id`, `address`, `role` and `is_master`.
+/// One member in the response of `/cluster`. The queried node's own entry omits the fields that
+/// describe a connection. For a member to which the queried node does not connect, only `id`,
+/// `address`, `role` and `is_master` are present.
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberReport {
-    /// Its name.
+    /// The member's name.
     pub id: String,
     /// The address that the other nodes connect to.
     pub address: String,
     /// `voter`, `witness` or `observer`.
     pub role: String,
-    /// Whether it is the master, as far as the queried node knows.
+    /// Whether the member is the master, as far as the queried node knows.
     pub is_master: bool,
-    /// Whether the queried node receives messages from it.
+    // Below, some fields have the type `Option<Option<_>>`. There, `None` omits the field from the
+    // JSON, and `Some(None)` gives null.
+    /// Whether the queried node receives messages from the member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heard: Option<bool>,
-    /// Whether it receives messages from the queried node; null if it does not report that.
+    /// Whether the member receives messages from the queried node; null if the member does not
+    /// report that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hears_us: Option<Option<bool>>,
-    /// Whether it reports itself fit to be master; null while it is silent.
+    /// Whether the member reports that it is fit to be master; null while it is unreachable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub healthy: Option<Option<bool>>,
-    /// Age of the last message from it; null if there was none.
+    /// The age of the last message from the member; null if there was none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_heard_ms: Option<Option<u64>>,
-    /// The last measured round trip; null if there is none.
+    /// The last measured round-trip time; null if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round_trip_us: Option<Option<u64>>,
-    /// The position of its document; null if unknown.
+    /// The position of the member's cluster.yaml in the replicated history; null if unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<Option<PositionReport>>,
-    /// The master that it follows; null if none.
+    /// The master that the member follows; null if none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follows: Option<Option<String>>,
-    /// State of the queried node's connection to it, in words: `connected`, or why not.
+    /// The state of the queried node's connection to the member: `connected`, or a description of
+    /// the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
 }
 
-/// `/history` over HTTP: the newest 256 of the events that `quorate history --all` shows.
+/// The response of the HTTP path `/history`: the newest 256 of the events that `quorate history
+/// --all` shows.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PastReport {
@@ -83,11 +90,11 @@ pub struct PastReport {
     pub schema: u32,
     /// The queried node.
     pub node: String,
-    /// Wall-clock time, as in events.
+    /// The current wall-clock time, in the same format as in events.
     pub time: String,
     /// Time since the daemon started.
     pub uptime_ms: u64,
-    /// Number of damaged lines, which are missing.
+    /// The number of lines of the history that were skipped because they are damaged.
     pub unreadable: u64,
     /// Why the history cannot be read; null if it can.
     pub error: Option<String>,
@@ -98,7 +105,8 @@ pub struct PastReport {
     pub link_events: Vec<EventReport>,
 }
 
-/// `/config` over HTTP: the committed document, without keys and storage ids.
+/// The response of the HTTP path `/config`: the committed cluster.yaml, without keys and storage
+/// ids.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigReport {
@@ -108,29 +116,29 @@ pub struct ConfigReport {
     pub cluster: String,
     /// The cluster's id, hexadecimal.
     pub id: String,
-    /// Raised by forced recovery only.
+    /// The cluster's generation, which increases only with a forced recovery.
     pub generation: u64,
-    /// The content revision.
+    /// The revision of cluster.yaml.
     pub revision: u64,
-    /// The committed position.
+    /// The position of the committed cluster.yaml in the replicated history.
     pub position: PositionReport,
-    /// SHA-256 of the document, hexadecimal.
+    /// The SHA-256 hash of the committed configuration, hexadecimal.
     pub hash: String,
-    /// Whether this release knows everything that the document uses.
+    /// Whether this release supports every setting that cluster.yaml uses.
     pub understood: bool,
-    /// Whether mastership moves only on request.
+    /// Whether maintenance mode is on, in which the master changes only on request.
     pub maintenance: bool,
-    /// Whether maintenance stops everything that runs as master.
+    /// Whether maintenance mode also stops everything that runs on the master.
     pub suspended: bool,
-    /// The times in force.
+    /// The timing settings that are in effect.
     pub timing: ConfigTiming,
-    /// Which of the eligible nodes should be master.
+    /// The settings that decide which of the eligible nodes should be master.
     pub election: ConfigElection,
-    /// All nodes, in the order of the document.
+    /// All nodes, in the order of cluster.yaml.
     pub nodes: Vec<ConfigNode>,
 }
 
-/// The times in `/config`.
+/// The timing settings in `/config`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigTiming {
@@ -146,15 +154,16 @@ pub struct ConfigTiming {
     pub drift_ppm: u64,
 }
 
-/// The election in `/config`.
+/// The election settings in `/config`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigElection {
     /// `lowest-id`, `priority`, `seniority`, `freshest` or `sticky`.
     pub policy: String,
-    /// How long a better node must have been up before the master hands over to it; null is never.
+    /// How long a preferred node must have been up before the master hands over to it; null if the
+    /// master never does so.
     pub failback_ms: Option<u64>,
-    /// Whether mastership moves without a request.
+    /// Whether automatic failover is enabled.
     pub auto_failover: bool,
 }
 
@@ -162,21 +171,22 @@ pub struct ConfigElection {
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigNode {
-    /// Its name.
+    /// The node's name.
     pub id: String,
     /// The address that the other nodes connect to.
     pub address: String,
     /// `voter`, `witness` or `observer`.
     pub role: String,
-    /// Its priority.
+    /// The node's priority in elections.
     pub priority: u32,
-    /// Whether its data is complete.
+    /// Whether the node's data is complete.
     pub in_sync: bool,
-    /// Whether it is on standby.
+    /// Whether the node is on standby.
     pub standby: bool,
 }
 
-/// The answer to a yes-or-no question over HTTP, such as `/master`: 200 is yes, 503 is no.
+/// The response of an HTTP path that answers a yes-or-no question, such as `/master`. Status 200
+/// means yes, and 503 means no.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VerdictReport {
@@ -186,21 +196,22 @@ pub struct VerdictReport {
     pub node: String,
     /// Whether the answer is yes.
     pub ok: bool,
-    /// The reason, in words.
+    /// A human-readable reason for the answer.
     pub reason: String,
-    /// `master`, `winner`, `stopping`, `candidate` or `follower`, by the live lease.
+    /// The node's role at the time of the request: `master`, `winner` (elected, but without a lease
+    /// yet), `stopping`, `candidate` or `follower`.
     pub role: String,
-    /// The node's term; of the acting master, the fencing token.
+    /// The node's election term. On the active master, the term is the fencing token.
     pub term: u64,
-    /// The current master, as far as it knows; null if there is none.
+    /// The current master, as far as the queried node knows; null if there is none.
     pub master: Option<String>,
-    /// While master: how long it may still act; else 0.
+    /// How much longer the node may act as master; 0 if it is not master.
     pub lease_ms: u64,
     /// Time since the last iteration of the election loop.
     pub core_age_ms: u64,
 }
 
-/// Sent with status 503 in place of an HTTP page that is not available now.
+/// The body that is sent with status 503 when an HTTP page is temporarily unavailable.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LaterReport {
@@ -208,6 +219,6 @@ pub struct LaterReport {
     pub schema: u32,
     /// Always false.
     pub ok: bool,
-    /// The reason, in words.
+    /// A human-readable reason why the page is unavailable.
     pub reason: String,
 }

@@ -1,16 +1,16 @@
-//! Prometheus text format, version 0.0.4.
+//! A writer for the Prometheus text exposition format, version 0.0.4.
 
 use core::time::Duration;
 
-/// Content type of the text.
+/// The HTTP content type of the exposition format.
 pub const KIND: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Type of a metric family.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// Only grows, and restarts from zero with the process.
+    /// A value that only increases, and restarts from zero when the process restarts.
     Counter,
-    /// Rises and falls.
+    /// A value that can increase and decrease.
     Gauge,
     /// Buckets, a sum and a count.
     Histogram,
@@ -29,10 +29,11 @@ impl Kind {
     }
 }
 
-/// Metrics under construction.
+/// A builder for a page of metrics.
 #[derive(Debug, Default)]
 pub struct PrometheusText {
     text: String,
+    /// The name of the metric family to which samples are currently added.
     family: &'static str,
 }
 
@@ -44,22 +45,24 @@ impl PrometheusText {
         self.text.push_str(&format!("# HELP {family} {help}\n# TYPE {family} {kind}\n"));
     }
 
-    /// Adds a sample.
+    /// Adds a sample to the current metric family.
     pub fn sample(&mut self, labels: &[(&str, &str)], value: &str) {
         self.part("", labels, value);
     }
 
-    /// Adds a sample with a suffix, such as `_sum`.
-    pub fn part(&mut self, part: &str, labels: &[(&str, &str)], value: &str) {
+    /// Adds a sample whose name is that of the current family followed by `suffix`, such as `_sum`.
+    pub fn part(&mut self, suffix: &str, labels: &[(&str, &str)], value: &str) {
         self.text.push_str(self.family);
-        self.text.push_str(part);
+        self.text.push_str(suffix);
+
         for (index, (name, text)) in labels.iter().enumerate() {
             self.text.push(if index == 0 { '{' } else { ',' });
             self.text.push_str(name);
             self.text.push_str("=\"");
-            self.text.extend(text.chars().flat_map(escaped).flatten());
+            push_escaped(&mut self.text, text);
             self.text.push('"');
         }
+
         self.text.push_str(if labels.is_empty() { " " } else { "} " });
         self.text.push_str(value);
         self.text.push('\n');
@@ -71,28 +74,30 @@ impl PrometheusText {
         self.sample(&[], value);
     }
 
-    /// Completes the text.
+    /// Returns the finished text.
     pub fn end(self) -> String {
         self.text
     }
 }
 
-/// Escapes the three characters that have a meaning in a label's value.
-fn escaped(c: char) -> [Option<char>; 2] {
-    match c {
-        '\\' | '"' => [Some('\\'), Some(c)],
-        '\n' => [Some('\\'), Some('n')],
-        _ => [Some(c), None],
+/// Appends the value of a label to `output`, with backslash, double quote and line feed escaped.
+fn push_escaped(output: &mut String, value: &str) {
+    for c in value.chars() {
+        match c {
+            '\\' | '"' => output.extend(['\\', c]),
+            '\n' => output.extend(['\\', 'n']),
+            _ => output.push(c),
+        }
     }
 }
 
-/// Seconds, to the microsecond.
+/// Formats `span` in seconds, with microsecond precision and without trailing zeros.
 pub fn seconds(span: Duration) -> String {
     let text = format!("{}.{:06}", span.as_secs(), span.subsec_micros());
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-/// A boolean as a value.
-pub fn bool_value(is_so: bool) -> &'static str {
-    if is_so { "1" } else { "0" }
+/// Formats a boolean as the sample value `1` or `0`.
+pub fn bool_value(is_true: bool) -> &'static str {
+    if is_true { "1" } else { "0" }
 }

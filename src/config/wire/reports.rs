@@ -1,5 +1,6 @@
-//! The documented JSON of `--json` (`"schema": 1`): the status with its sections first, then the
-//! outputs of other commands. The comments are the descriptions in the JSON Schema.
+//! The documented JSON reports that commands print with `--json` (`"schema": 1`). The status report
+//! and its sections come first, followed by the reports of other commands. The doc comments in this
+//! file become the descriptions in the JSON Schema.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +20,12 @@ use crate::wire::words::{
 /// Schema version of every JSON object that programs read.
 pub const SCHEMA: u32 = 1;
 
-/// A link between two voters that ends when a third one fails.
+/// A connection between two voters that is routed through the machine of a third voter, and so
+/// fails when that machine fails.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RelayReport {
-    /// The voter that has the route.
+    /// The voter at which the route starts.
     pub from: String,
     /// The voter to which the route leads.
     pub to: String,
@@ -31,7 +33,8 @@ pub struct RelayReport {
     pub through: String,
 }
 
-/// `quorate status --json`. Durations are whole milliseconds, instants are ages.
+/// The output of `quorate status --json`. Durations are in whole milliseconds. Points in time are
+/// given as the time that has passed since then.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StatusReport {
@@ -39,94 +42,105 @@ pub struct StatusReport {
     pub schema: u32,
     /// This node's name.
     pub node: String,
-    /// Its storage id, hexadecimal.
+    /// The id of this node's state directory, hexadecimal.
     pub storage: String,
     /// The daemon's version.
     pub version: String,
-    /// What matters most now, in one sentence; null from daemons up to release 0.3.
+    /// A one-sentence summary of the cluster's state; null from daemons up to release 0.3.
     pub summary: Option<SummaryReport>,
-    /// What is not known to be well, causes first; `quorate doctor` prints these.
+    /// The known and possible problems, with causes listed before their effects. `quorate doctor`
+    /// prints these.
     #[serde(default)]
     pub findings: Vec<Finding>,
-    /// This node's role in the document: `voter`, `witness` or `observer`; null if it is not a
+    /// This node's role in cluster.yaml: `voter`, `witness` or `observer`; null if it is not a
     /// member.
     pub member: Option<Word<MemberRole>>,
     /// Whether this node could vote now; null from daemons before release 0.10.
     pub vote_ready: Option<bool>,
-    /// The groups of voters that run on one machine.
+    /// Groups of voters that share a machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<Vec<String>>,
-    /// The links between voters that lead through the machine of a third one.
+    /// The connections between voters that are routed through the machine of a third voter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub relays: Vec<RelayReport>,
     /// The cluster's name.
     pub cluster: String,
     /// The cluster's id, hexadecimal.
     pub cluster_id: String,
-    /// Raised by forced recovery only.
+    /// The cluster's generation, which increases only with a forced recovery.
     pub generation: u64,
-    /// `master`, `winner`, `stopping`, `candidate` or `follower`. `master` means that this node
-    /// held the lease when the answer was made, with enough of it left to stop in time.
+    /// `master`, `winner` (elected, but without a lease yet), `stopping`, `candidate` or
+    /// `follower`. A node reports `master` only if it holds the lease, and has enough time left to
+    /// stop its work before the lease expires.
     pub role: Word<CurrentRole>,
-    /// This node's term; for the acting master, the fencing token.
+    /// This node's election term. On the active master, the term is the fencing token.
     pub term: u64,
     /// The current master, as far as this node knows.
     pub master: Option<MasterReport>,
-    /// How long that has been so.
+    /// The time since `master` last changed.
     pub since_ms: u64,
-    /// Why: the reason for the last change, in words.
+    /// A human-readable reason for the last change of `master`.
     pub reason: String,
-    /// Changes of master that this node has seen since it started, from and to no master included.
+    /// How often the master has changed since this daemon started. Losing the master counts as one
+    /// change, and getting one again as another.
     pub changes: u64,
-    /// While master: how long it may still act if the lease is not renewed.
+    /// On the master: how much longer it may act as master if the lease is not renewed.
     pub acting_left_ms: Option<u64>,
-    /// While master: rest of the lease.
+    /// On the master: the remaining time of the lease.
     pub lease_left_ms: Option<u64>,
-    /// While a promise is in force: the master that it was given to.
+    /// The master that this node has promised to support, by not voting for any other node; null if
+    /// no such promise is in effect.
     pub promised_to: Option<String>,
-    /// While a promise is in force: rest of it.
+    /// The time until this node's promise to the master expires; null if no promise is in effect.
     pub promise_left_ms: Option<u64>,
-    /// Rest of the quiet period after a start.
+    /// The remaining time of the quiet period after the daemon's start, during which the node does
+    /// not vote.
     pub quiet_left_ms: Option<u64>,
-    /// Rest of the hold-off after a step-down.
+    /// The remaining time for which this node avoids running for election after a step-down.
     pub hold_off_left_ms: Option<u64>,
-    /// Whether the node takes no part: because its disk failed, unless `withdrawn` says otherwise.
+    /// Whether the node has stopped taking part in the cluster, because of a disk failure or for
+    /// another reason. In the second case, `withdrawn` gives the reason.
     pub storage_failed: bool,
-    /// Why the node takes no part although its disk works, and what to do.
+    /// Why the node has stopped taking part in the cluster, and what to do about it. Missing if the
+    /// node is taking part, or if it has stopped because of a disk failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withdrawn: Option<String>,
-    /// Free space for the state; null until the daemon has checked.
+    /// The free space in the state directory; null until the daemon has checked it.
     pub room: Option<RoomReport>,
     /// The quorum, as this node sees it.
     pub quorum: QuorumReport,
-    /// The accepted document's position.
+    /// The position, in the replicated history, of the newest cluster.yaml that this node has
+    /// stored. That version may not be committed yet.
     pub accepted: PositionReport,
-    /// The committed document's position.
+    /// The position of the committed cluster.yaml in the replicated history.
     pub committed: PositionReport,
-    /// The committed document's content revision.
+    /// The revision of the committed cluster.yaml.
     pub revision: u64,
-    /// dead_after in force.
+    /// The effective value of `timing.dead_after`.
     pub dead_after_ms: u64,
-    /// heartbeat in force.
+    /// The effective value of `timing.heartbeat`.
     pub heartbeat_ms: u64,
-    /// The promise that this node asks for, or would ask for as master.
+    /// How long a voter must promise not to vote for another master. The master chooses this
+    /// duration. A follower reports the duration that it would choose as master.
     #[serde(default)]
     pub promise_ms: u64,
-    /// Why it is that long, for people; null if the timing is fixed.
+    /// A human-readable reason for the value of `promise_ms`; null if the timing is fixed.
     pub promise_reason: Option<String>,
-    /// All other members; on an observer, the voters only.
+    /// All other members. An observer lists only the voters.
     pub peers: Vec<PeerReport>,
-    /// What would keep the other nodes from electing a master if the current one failed now.
+    /// The problems that would prevent the other nodes from electing a master if the current master
+    /// failed now.
     pub blockers: Vec<String>,
-    /// Who would lead in whose place; `quorate explain who` shows it.
+    /// The order in which the nodes would become master, as `quorate explain who` shows it.
     #[serde(default)]
     pub ranking: RankingReport,
-    /// Reasons against this node as master, each as `SOURCE: REASON`; with any, it ranks last.
+    /// The reasons why this node should not be master, each as `SOURCE: REASON`. A node with any
+    /// such reason ranks last.
     #[serde(default)]
     pub objections: Vec<String>,
     /// Result of the health command in node.yaml; null without one.
     pub health: Option<HealthReport>,
-    /// How fresh this node's data is; null if nothing reports it.
+    /// The freshness of this node's application data; null if nothing reports it.
     pub freshness: Option<FreshnessReport>,
     /// State of the hardware watchdog in node.yaml, starting with `armed` or `not armed`; null
     /// without one.
@@ -134,43 +148,45 @@ pub struct StatusReport {
     /// Whether a hardware watchdog would reset this machine.
     #[serde(default)]
     pub watchdog_armed: bool,
-    /// Temporary overrides in the document, maintenance first.
+    /// The temporary overrides in cluster.yaml: first maintenance, then nodes on standby.
     #[serde(default)]
     pub overrides: Vec<OverrideReport>,
-    /// While `quorate maintenance on --stop` is in force: `stopping`, then `stopped` once nothing
-    /// runs as master on any node; else null.
+    /// The progress of `quorate maintenance on --stop`: first `stopping`, then `stopped` once no
+    /// node runs anything as master. Null outside such maintenance.
     pub suspended: Option<Word<Suspension>>,
-    /// While the master is stopping before a handover: what it waits for, for people.
+    /// While the master is stopping for a handover: a description of what it is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopping: Option<String>,
     /// Former masters whose `backup` hook has not succeeded: they may still hold a resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_undone: Vec<String>,
-    /// Former masters that are reachable and have not cleaned up. The winner of the election waits
-    /// for them, and starts nothing.
+    /// Former masters that are reachable but have not cleaned up. The newly elected master starts
+    /// nothing until they have done so.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited: Vec<String>,
-    /// Observers that wait for their promotion.
+    /// Observers that are waiting to be promoted to voter or witness.
     #[serde(default)]
     pub newcomers: Vec<NewcomerReport>,
-    /// Problems with the identity of this node or of others: rolled-back disks, two processes with
-    /// one key. The nodes concerned do not count.
+    /// Problems with the identity of this or another node, such as a rolled-back disk or two
+    /// processes with the same key. The affected nodes do not count towards a majority.
     #[serde(default, rename = "doubts")]
     pub identity_problems: Vec<String>,
     /// Keys of node.yaml that were changed and take effect when the daemon is restarted.
     #[serde(default)]
     pub needs_restart: Vec<String>,
-    /// The note that `quorate recover` left in the document, until an edit removes it; else null.
+    /// The note that `quorate recover` left in cluster.yaml; null if there is none, or an edit has
+    /// removed it.
     pub forced: Option<String>,
-    /// Former masters, and nodes that may have been one, for which the `fence` hook has not
-    /// succeeded yet.
+    /// Nodes that were or may have been master, and for which the `fence` hook has not succeeded
+    /// yet.
     #[serde(default)]
     pub unfenced: Vec<String>,
-    /// Number of programs under this node's mastership that have no control group; `quorate doctor`
-    /// names them.
+    /// The number of programs that run on this node because it is master, and are not confined to a
+    /// cgroup. `quorate doctor` lists them.
     #[serde(default)]
     pub uncontained: usize,
-    /// Programs of `quorate run --restart` that the master usually runs, and lacks now.
+    /// Programs of `quorate run --restart` that usually run on the master, but are currently
+    /// missing there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_programs: Vec<String>,
     /// The services of all nodes.
@@ -201,32 +217,37 @@ impl StatusReport {
         self.master.as_ref().is_some_and(|master| master.id == id)
     }
 
-    /// Whether `id` may be the master that is stopping. That master does not name itself any more.
+    /// Whether the node `id` may be a master that is currently stopping.
+    ///
+    /// The report of a stopping master does not name a master. So if a stop is under way and the
+    /// report names no master, any `id` could be the one that is stopping.
     pub fn may_be_stopping(&self, id: &str) -> bool {
         self.stopping.is_some() && self.master.as_ref().is_none_or(|master| master.id == id)
     }
 
+    /// Whether maintenance mode is on. Maintenance is the only override that names no node.
     pub fn has_maintenance(&self) -> bool {
         self.overrides.iter().any(|entry| entry.node.is_none())
     }
 }
 
-/// The master, as a node knows it.
+/// The current master, as far as the reporting node knows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MasterReport {
-    /// Its name.
+    /// The master's name.
     pub id: String,
-    /// The address of its daemon.
+    /// The address of the master's daemon.
     pub address: String,
-    /// Its term: the fencing token.
+    /// The master's election term, which is the fencing token.
     pub term: u64,
-    /// How it is known: `own`, `direct`, or `told-by NAME`.
+    /// How the reporting node knows who is master: `own` if it is the master itself, `direct` if it
+    /// receives the master's messages, or `told-by NAME` if the peer NAME has told it.
     pub known: String,
 }
 
 impl MasterReport {
-    /// The text of `known` for `source`.
+    /// Formats `source` as a value of the field `known`.
     pub fn spell(source: &MasterSource) -> String {
         match source {
             MasterSource::Own => "own".to_owned(),
@@ -235,31 +256,33 @@ impl MasterReport {
         }
     }
 
-    /// How the master is known; none if a later release knows it in another way.
+    /// Parses the field `known`. Returns `None` for a value that only a later release understands.
     pub fn source(&self) -> Option<MasterSource> {
-        let peer = self.known.rsplit(' ').next().and_then(NodeId::new).map(MasterSource::ToldBy);
-        let mut all = [MasterSource::Own, MasterSource::Direct].into_iter().chain(peer);
-        all.find(|source| Self::spell(source) == self.known)
+        // `self.known` is the text form of a `MasterSource`. To parse it, format each possible
+        // value and compare the texts. For `told-by NAME`, the peer's name is the last word.
+        let told_by = self.known.rsplit(' ').next().and_then(NodeId::new).map(MasterSource::ToldBy);
+        let mut candidates = [MasterSource::Own, MasterSource::Direct].into_iter().chain(told_by);
+        candidates.find(|source| Self::spell(source) == self.known)
     }
 }
 
-/// Voters connected and needed.
+/// The number of reachable voters, and the number that a quorum requires.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumReport {
     /// Whether there is a quorum.
     pub ok: bool,
-    /// Voters that this node receives messages from, itself included.
+    /// The number of voters from which this node receives messages, including itself.
     pub have: usize,
-    /// Voters needed: half of all, rounded down, plus one.
+    /// The number of voters in a majority: half of all voters, rounded down, plus one.
     pub need: usize,
 }
 
-/// Position of a document in the replicated history.
+/// The position of a version of the cluster configuration in the replicated history.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PositionReport {
-    /// The term of the master that wrote it.
+    /// The term of the master that wrote this version.
     pub term: u64,
     /// The version counter.
     pub version: u64,
@@ -269,62 +292,67 @@ pub struct PositionReport {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerReport {
-    /// Its name.
+    /// The peer's name.
     pub id: String,
-    /// Its address.
+    /// The peer's address.
     pub address: String,
     /// `voter`, `witness` or `observer`.
     pub role: Word<MemberRole>,
-    /// Whether this node received a message from it within dead_after.
+    /// Whether this node has received a message from the peer within `dead_after`.
     pub heard: bool,
-    /// Whether it receives messages from this node; null while it is silent, and on a node that
-    /// does not vote, since peers report this for voters only.
+    /// Whether the peer receives messages from this node. Null if the peer is unreachable. Also
+    /// null if this node is not a voter, because a peer reports only which voters it hears.
     pub hears_us: Option<bool>,
-    /// Age of the last message from it; null if there was none.
+    /// The age of the last message from the peer; null if there was none.
     pub last_heard_ms: Option<u64>,
-    /// How long it has been reachable without a gap.
+    /// How long the peer has been reachable without interruption.
     pub streak_ms: Option<u64>,
-    /// The last measured round trip.
+    /// The last measured round-trip time.
     pub round_trip_us: Option<u64>,
-    /// The position of its document.
+    /// The position of the peer's cluster.yaml in the replicated history.
     pub position: Option<PositionReport>,
-    /// Its term.
+    /// The peer's election term.
     pub term: Option<u64>,
-    /// Whether it can vote now.
+    /// Whether the peer can currently vote.
     pub vote_ready: Option<bool>,
-    /// Rest of its hold-off after a step-down; null if there is none.
+    /// The remaining time for which the peer avoids running for election after a step-down; null if
+    /// there is none.
     pub hold_off_left_ms: Option<u64>,
-    /// The master that it follows.
+    /// The master that the peer follows.
     pub follows: Option<String>,
-    /// The nodes that it receives messages from.
+    /// The nodes from which the peer receives messages.
     pub hears: Vec<String>,
-    /// Whether its clock rate deviates too much for it to count towards a lease.
+    /// Whether the peer's clock rate deviates so much that the peer does not count towards the
+    /// master's lease.
     pub clock_deviant: bool,
-    /// Rate of its clock relative to this node's, measured over 30 s or more.
+    /// The rate of the peer's clock relative to this node's, measured over at least 30 s.
     pub clock: Option<ClockReport>,
-    /// Whether it reports itself fit to be master; null while it is silent.
+    /// Whether the peer reports that it is fit to be master; null while it is unreachable.
     pub healthy: Option<bool>,
-    /// Freshness of its data, as it reports it; null if it does not, or while it is silent.
+    /// The freshness that the peer reports for its application data; null if it reports none or is
+    /// unreachable.
     pub freshness: Option<u64>,
-    /// State of this node's connection to it, in words: `connected`, or why not.
+    /// The state of this node's connection to the peer: `connected`, or a description of the
+    /// failure.
     pub link: String,
-    /// The same for programs.
+    /// The state of the connection as a machine-readable value.
     #[serde(default)]
     pub link_state: LinkState,
-    /// Which side opens the connections: `both`, `this-node` or `peer`; missing unless both
-    /// directions are connected.
+    /// Which side opens the connections between this node and the peer: `both`, `this-node` or
+    /// `peer`. Present only if there is a connection for each direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dials: Option<Word<Dialing>>,
-    /// Why this node cannot dial it; missing unless it was last reached by its callback.
+    /// Why this node cannot open a connection to the peer. Present only if this node had to ask the
+    /// peer to open the last connection instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dial_failure: Option<String>,
-    /// What it reported when the last session with it began.
+    /// What the peer reported about itself at the start of the last session.
     #[serde(default)]
     pub said: SaidReport,
 }
 
 impl PeerReport {
-    /// Whether it is a voter or a witness.
+    /// Whether the peer is a voter or a witness.
     pub fn votes(&self) -> bool {
         self.role != MemberRole::Observer
     }
@@ -335,7 +363,7 @@ impl PeerReport {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkState {
-    /// It works.
+    /// The connection works.
     Connected,
     /// The machine answers, but nothing listens at the address.
     Refused,
@@ -347,11 +375,12 @@ pub enum LinkState {
     Unresolved,
     /// One side does not accept the key of the other.
     WrongKey,
-    /// The node there has the key, but another cluster, generation or disk.
+    /// The node at the address has the expected key, but a different cluster id, generation or
+    /// storage id.
     OtherNode,
-    /// The two releases share no version of the protocol.
+    /// The two nodes have no protocol version in common.
     OtherProtocol,
-    /// It is being opened, or has failed for another reason.
+    /// The connection is being opened, or has failed for another reason.
     #[default]
     #[serde(other)]
     Other,
@@ -361,37 +390,42 @@ pub enum LinkState {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClockReport {
-    /// The difference; positive if the peer's clock is faster.
+    /// The difference between the two clock rates, in parts per million; positive if the peer's
+    /// clock is faster.
     pub off_ppm: i64,
-    /// The uncertainty of the measurement.
+    /// The uncertainty of `off_ppm`, in parts per million.
     pub within_ppm: u64,
 }
 
-/// What a peer reported about itself when a session with it began, and the state of its own
-/// connection.
+/// What a peer reported about itself when it last connected, and the state of the peer's connection
+/// to this node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SaidReport {
-    /// Its release; null before the first session, or if it is too old to report it.
+    /// The peer's release; null before the first session, or if the peer is too old to report it.
     pub release: Option<String>,
-    /// The version of the node protocol in use with it; null before the first session.
+    /// The version of the node protocol that is used with the peer; null before the first session.
     pub protocol: Option<u32>,
-    /// The address that it reports, if the document has another one; both are used.
+    /// The address that the peer reports, if it differs from the address in cluster.yaml. This node
+    /// uses both addresses.
     pub address: Option<String>,
-    /// The address at which it serves HTTP; missing unless its node.yaml names one.
+    /// The address at which the peer serves HTTP; missing unless its node.yaml sets one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
-    /// State of its own connection to this node, in words; null if it never connected.
+    /// A description of the state of the peer's connection to this node; null if the peer has never
+    /// connected.
     pub call: Option<String>,
-    /// Whether that connection is open.
+    /// Whether the peer's connection to this node is open.
     #[serde(default)]
     pub is_calling: bool,
-    /// Whether its release reports findings about itself.
+    /// Whether the peer runs a release that shares its findings (problems on that node) with other
+    /// nodes.
     #[serde(default)]
     pub shares_findings: bool,
-    /// How many of its messages this release does not know; they are ignored.
+    /// The number of messages from the peer that were ignored, because this release does not know
+    /// their type.
     pub passed_over: u64,
-    /// The name of the last such message.
+    /// The type of the last message that was ignored as unknown.
     pub unknown: Option<String>,
 }
 
@@ -401,51 +435,56 @@ pub struct SaidReport {
 pub struct RankingReport {
     /// `lowest-id`, `priority`, `seniority`, `freshest` or `sticky`.
     pub policy: String,
-    /// Whether mastership moves without a request: not during maintenance, and not with
+    /// Whether the master can change automatically. False during maintenance, and with
     /// `auto_failover: false`.
     pub automatic: bool,
-    /// All members, eligible ones first, best first.
+    /// All members in order of preference, with the eligible ones first.
     pub nodes: Vec<RankReport>,
-    /// The preferred node to which the master will hand over without a request; null if none.
+    /// The pending automatic handover to a preferred node; null if there is none.
     pub failback: Option<FailbackReport>,
-    /// What the master will do about a service that is down; missing if none is.
+    /// What the master will do about a service that is down; missing if no service is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_step: Option<NextStepReport>,
-    /// Whether a successor is known to be within `max_lag` and `max_lag_on_failover` of the master;
-    /// null if neither is set.
+    /// Whether at least one possible successor of the master is known to be within the lag limits,
+    /// `max_lag` and `max_lag_on_failover`. Null if neither limit is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor_within_lag: Option<bool>,
-    /// The one of the `blockers` that says that `max_lag_on_failover` excludes every successor.
+    /// A warning that is present only if every possible successor of the master lags by more than
+    /// `max_lag_on_failover`. It also appears in `blockers` of the status report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_blocker: Option<String>,
-    /// Those of the `blockers` that would not prevent an election, but spoil its result.
+    /// The entries of the status report's `blockers` that are only risks: an election would still
+    /// succeed, but could make a lagging or unhealthy node master.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<String>,
 }
 
-/// The next step of a master on which a service is down.
+/// What the master will do next about a service that is down.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NextStepReport {
-    /// The step, without its time.
+    /// A description of the master's next step. It does not say when the step is taken; see
+    /// `left_ms`.
     pub message: String,
-    /// The node that gets mastership; null if none does.
+    /// The node that will become master; null if the master does not change.
     pub to: Option<String>,
-    /// Time until then; null if the step waits for something else than time.
+    /// The time until the step is taken; null if the step waits for a condition instead of a timer.
     pub left_ms: Option<u64>,
 }
 
-/// A handover to the preferred node, without a request.
+/// A pending failback: an automatic handover to the preferred node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailbackReport {
-    /// Its name.
+    /// The name of the preferred node.
     pub to: String,
-    /// Time until then, at least; 0 while it waits only until that node is ready.
+    /// The minimum time until the handover; 0 if the master is only waiting for the preferred node
+    /// to be ready.
     pub left_ms: u64,
-    /// The delay in force: `failback` in the document, doubled as often as `doublings` says.
+    /// The effective failback delay: `failback` in cluster.yaml, doubled `doublings` times.
     pub delay_ms: u64,
-    /// How often the delay was doubled, because terms of that node ended early.
+    /// How many times the failback delay has been doubled. It is doubled when the preferred node
+    /// loses mastership soon after getting it.
     pub doublings: u32,
 }
 
@@ -453,51 +492,53 @@ pub struct FailbackReport {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RankReport {
-    /// Its name.
+    /// The member's name.
     pub id: String,
-    /// Its rank, from 1; null if it could not be master now, and for all nodes without a majority.
+    /// The member's rank, starting at 1. Null if the member could not be master now. Without a
+    /// majority, it is null for all members.
     pub rank: Option<u32>,
-    /// Whether the node itself is fit to be master.
+    /// Whether the member is eligible to be master.
     #[serde(default)]
     pub able: bool,
-    /// Whether it becomes master only if no other node can: on standby, unhealthy or held off.
+    /// Whether the member becomes master only if no other node can, because it is on standby, is
+    /// unhealthy, or has recently stepped down.
     #[serde(default)]
     pub last_resort: bool,
-    /// Whether its data is behind the master's by more than `max_lag`.
+    /// Whether the member's data is behind the master's by more than `max_lag`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lagging: bool,
-    /// Why it has that rank, or none.
+    /// Why the member has this rank, or has no rank.
     pub reason: String,
-    /// Its priority in the document.
+    /// The member's priority in cluster.yaml.
     pub priority: u32,
-    /// Freshness of its data, as it reports it.
+    /// The freshness that the member reports for its application data.
     pub freshness: Option<u64>,
-    /// Uptime of its daemon, as far as this node knows.
+    /// The uptime of the member's daemon, as far as this node knows.
     pub age_ms: u64,
 }
 
-/// The state of the cluster in one sentence, for people.
+/// A human-readable, one-sentence summary of the cluster's state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SummaryReport {
     /// `good`, `notice`, `warning` or `alarm`.
     pub level: Word<SummaryLevel>,
-    /// The state of the services, the gravest problem that the node knows of, and the first thing
-    /// to do about it; without a problem, that all is well.
+    /// The state of the services, the most severe problem that the node knows of, and the first
+    /// step to fix it. If there is no problem, the text says that all is well.
     pub text: String,
-    /// The same in a few words, without details and advice. Releases up to 0.10 send none.
+    /// A short form of `text`, without details or advice. Releases up to 0.10 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<String>,
 }
 
 impl SummaryReport {
-    /// The summary of a cluster in which nothing is wrong.
+    /// Returns the summary of a cluster without problems.
     pub fn all_is_well() -> Self {
         Self { level: SummaryLevel::Good.into(), text: "All is well".into(), headline: None }
     }
 }
 
-/// A temporary override in the document.
+/// A temporary override in cluster.yaml: maintenance mode, or a node on standby.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OverrideReport {
@@ -505,11 +546,11 @@ pub struct OverrideReport {
     pub what: String,
     /// For `standby`: the node.
     pub node: Option<String>,
-    /// Who set it, if recorded.
+    /// The user who set the override, if recorded.
     pub by: Option<String>,
-    /// Since when, RFC 3339, UTC, if recorded.
+    /// When the override was set, if recorded: RFC 3339, UTC.
     pub since: Option<String>,
-    /// When it expires; null if it does not.
+    /// When the override expires; null if it does not.
     pub until: Option<String>,
 }
 
@@ -517,17 +558,17 @@ pub struct OverrideReport {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NewcomerReport {
-    /// Its name.
+    /// The node's name.
     pub id: String,
-    /// The role it will get: `voter` or `witness`.
+    /// The role that the node will get: `voter` or `witness`.
     pub becomes: Word<MemberRole>,
-    /// Whether it is promoted automatically once it is up to date; if not, `quorate approve` is
-    /// needed.
+    /// Whether the node is promoted automatically once it is up to date. If false, an operator has
+    /// to run `quorate approve`.
     pub approved: bool,
-    /// Fingerprint of its key.
+    /// The fingerprint of the node's key.
     pub key: String,
-    /// The missing connection that prevents its promotion, as far as the queried node can tell, and
-    /// what to do about it; else null.
+    /// Describes a missing connection that prevents this observer's promotion, and what to do about
+    /// it; null if the queried node knows of none.
     pub obstacle: Option<String>,
 }
 
@@ -539,27 +580,29 @@ pub struct HealthReport {
     pub command: String,
     /// `unknown`, `healthy` or `unhealthy`.
     pub state: Word<Health>,
-    /// How long it has been in this state.
+    /// How long the node has been in this state.
     pub since_ms: u64,
-    /// Consecutive runs that contradict this state.
+    /// How many of the latest runs of the health command in a row have contradicted `state`. For
+    /// example, it is 2 if the last two runs have failed, but the node still counts as healthy.
     pub against: u32,
-    /// How many such runs change the state.
+    /// How many runs in a row must contradict `state` before it changes.
     pub need: u32,
     /// Why the last run failed; null if it succeeded.
     pub reason: Option<String>,
 }
 
-/// How fresh a node's data is.
+/// The freshness of a node's application data, which elections can take into account.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FreshnessReport {
-    /// Higher is fresher; null if unknown, which ranks last.
+    /// The data position, where a higher number means newer data. Null if unknown, in which case
+    /// the node ranks last.
     pub value: Option<u64>,
     /// Source of the value: the command in node.yaml, or `set-position`.
     pub from: String,
     /// Age of the value.
     pub age_ms: u64,
-    /// Why it is unknown.
+    /// Why `value` is unknown.
     pub reason: Option<String>,
 }
 
@@ -571,32 +614,34 @@ pub struct RoomReport {
     pub free_bytes: u64,
     /// Free inodes; null if the file system has no such limit.
     pub free_files: Option<u64>,
-    /// What is scarce; null if there is enough.
+    /// A message that says whether disk space or inodes are running low; null if there is enough of
+    /// both.
     pub scarcity: Option<String>,
-    /// Why the disk refuses writes; null if it accepts them. The node does not vote meanwhile, and
-    /// recovers without a restart.
+    /// Why the disk rejects writes; null if it accepts them. While writes fail, the node does not
+    /// vote. It recovers without a restart.
     pub refusal: Option<String>,
 }
 
-/// `quorate show --json`.
+/// The output of `quorate show --json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DocumentReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
-    /// The committed position.
+    /// The position of the committed cluster.yaml in the replicated history.
     pub position: PositionReport,
-    /// The content revision.
+    /// The revision of cluster.yaml.
     pub revision: u64,
     /// SHA-256 of the body, hexadecimal.
     pub hash: String,
-    /// USER@NODE: the user who made the edit, and on which node; `quorate: NODE ACTION` for an
-    /// automatic edit; null if unknown, as for the first document.
+    /// The author of the last edit: `USER@NODE` for a user, or `quorate: NODE ACTION` for an
+    /// automatic edit. Null if unknown, as for the first revision.
     pub author: Option<String>,
-    /// Wall-clock time of the edit, as in events; null if unknown.
+    /// The wall-clock time of the edit, in the same format as in events; null if unknown.
     pub time: Option<String>,
-    /// Credentials that the cluster has revoked: the start of a key's fingerprint, and a
-    /// permission, or `node` with the start of its storage id.
+    /// The credentials that the cluster has revoked. An operator's entry has the form `KEY
+    /// PERMISSION`, and a node's entry has the form `KEY node STORAGE`. `KEY` is the start of the
+    /// key's fingerprint, and `STORAGE` is the start of the node's storage id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revoked: Vec<String>,
     /// The text of cluster.yaml.
@@ -609,37 +654,38 @@ pub struct DocumentReport {
 pub struct HandoverReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
-    /// `handed-over`, `stepped-down`, `refused`, `unknown`, or `unchanged` if the target is master
-    /// already.
+    /// `handed-over`, `stepped-down`, `refused`, `unknown` or `unchanged`. The outcome is
+    /// `unchanged` if the target is already master.
     pub outcome: Word<HandoverOutcome>,
     /// For `handed-over` and `unchanged`: the master.
     pub master: Option<String>,
-    /// For `handed-over`: its term.
+    /// For `handed-over`: the new master's term.
     pub term: Option<u64>,
     /// For `refused`: the reason code; see `quorate explain`.
     pub reason: Option<Word<Code>>,
-    /// For `handed-over`: the node that gets mastership next without a request, and when; null if
-    /// none.
+    /// For `handed-over`: the automatic handover to a preferred node that will follow; null if
+    /// there is none.
     pub failback: Option<FailbackReport>,
-    /// For `handed-over`: each service when it had come up or failed, or when the wait for that
-    /// ended. Absent without services.
+    /// For `handed-over`: the state of each service after waiting for it to start or fail. Missing
+    /// if there are no services.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<ServiceReport>,
     /// What happened, and what to do about it.
     pub message: String,
 }
 
-/// Outcome of an edit: `quorate apply --json`.
+/// The outcome of an edit of cluster.yaml, as `quorate apply --json` prints it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EditReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
-    /// `committed`, `rejected`, `unknown`, or `unchanged` if nothing had to change.
+    /// `committed`, `rejected`, `unknown` or `unchanged`. The outcome is `unchanged` if nothing had
+    /// to change.
     pub outcome: Word<EditVerdict>,
-    /// For `committed` and `unchanged`: the content revision.
+    /// For `committed` and `unchanged`: the revision of cluster.yaml.
     pub revision: Option<u64>,
-    /// For `committed`: its position.
+    /// For `committed`: the position of the new revision in the replicated history.
     pub position: Option<PositionReport>,
     /// For `rejected`: the reason code; see `quorate explain`.
     pub reason: Option<Word<Code>>,
@@ -648,7 +694,7 @@ pub struct EditReport {
 }
 
 impl EditReport {
-    /// The report on an edit of `revision` that changes nothing.
+    /// Returns the report for an edit that changes nothing. `revision` is the current revision.
     pub fn unchanged(revision: u64) -> Self {
         Self {
             schema: SCHEMA,
@@ -660,8 +706,8 @@ impl EditReport {
         }
     }
 
-    /// Whether it is a rejection that may be temporary: there is no master yet, another edit is
-    /// pending, or a new member is not up to date yet.
+    /// Whether the edit was rejected for a reason that may be temporary: there is no master yet,
+    /// another edit is pending, or a new member is not up to date yet.
     pub fn is_temporary(&self) -> bool {
         let temporary = [
             Code::RejectedNotMaster,
@@ -677,45 +723,48 @@ impl EditReport {
     }
 }
 
-/// One open invitation, `quorate invite --list --json`: one object per line.
+/// An open invitation, as listed by `quorate invite --list --json`, which prints one object per
+/// line.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct InviteReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
-    /// Its id, eight hexadecimal digits.
+    /// The invitation's id, eight hexadecimal digits.
     pub id: String,
     /// The role that the node gets: `voter`, `witness` or `observer`.
     pub role: Word<MemberRole>,
-    /// When it expires, RFC 3339 in UTC.
+    /// When the invitation expires, RFC 3339 in UTC.
     pub until: String,
     /// The name that the node must use; null if it may choose.
     pub name: Option<String>,
-    /// The address at which the members dial the node; missing if it dials them.
+    /// The address at which the members connect to the new node; missing if the new node connects
+    /// to them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// Whether a person must approve the node before it votes.
     pub manual: bool,
-    /// Whether it has expired, by this machine's clock.
+    /// Whether the invitation has expired, according to this machine's clock.
     pub over: bool,
 }
 
-/// One event, `quorate events --json`: one object per line.
+/// An event, as listed by `quorate events --json`, which prints one object per line.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EventReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
-    /// Sequence number: counts the daemon's events from 1.
+    /// The sequence number. Each daemon process numbers its events from 1.
     pub seq: u64,
-    /// Wall-clock time, RFC 3339 with milliseconds, UTC; for people only.
+    /// The wall-clock time, RFC 3339 with milliseconds, UTC. It is meant for display only.
     pub time: String,
-    /// Time since the daemon started, suspend included; setting the clock does not affect it.
+    /// Time since the daemon started, including any time for which the machine was suspended.
+    /// Setting the clock does not affect it.
     #[serde(default)]
     pub uptime_ms: u64,
     /// This node.
     pub node: String,
-    /// This node's term at that time.
+    /// This node's election term at the time of the event.
     pub term: u64,
     /// Code of the event, such as `elected` or `alarm-stall`: see `quorate explain`.
     pub code: String,
@@ -731,27 +780,31 @@ pub struct EventReport {
     /// For `positions-compared`: the data position of each node that could have become master.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub positions: Vec<ComparedReport>,
-    /// For `daemon-started`: when this node's state was last written before, wall-clock time. A
-    /// master writes at least every ten seconds, so one that was killed ran until about then.
+    /// For `daemon-started`: the wall-clock time at which the previous daemon process last wrote
+    /// the state file. If that process was killed while it was master, this is roughly when it
+    /// died, because a master writes the file at least every ten seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_write: Option<String>,
-    /// For `events-lost`: how many events the client was too slow for, with the `seq` of the last
-    /// one; in the history, how many could not be written.
+    /// For `events-lost`: the number of lost events. A live stream loses events if the client is
+    /// too slow, and `seq` is then the sequence number of the last lost event. The history loses
+    /// events if they cannot be written to disk.
     #[serde(default)]
     pub lost: u64,
     /// The event as one sentence.
     pub message: String,
 }
 
-/// The data position of a node in an election or a handover.
+/// How up to date one node's application data was when the nodes were compared for an election or a
+/// handover.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ComparedReport {
-    /// Its name.
+    /// The node's name.
     pub node: String,
-    /// Its position; null if unknown.
+    /// The position of the node's data; null if unknown.
     pub value: Option<u64>,
-    /// Whether it was sampled after the previous master ended; if not, it is the last known value.
+    /// Whether `value` was measured after the previous master had stopped. If not, that master may
+    /// have changed the data since, and `value` may be out of date.
     pub current: bool,
 }
 
@@ -763,26 +816,27 @@ pub struct ChangeReport {
     pub from: Option<String>,
     /// The new master; null if there is none.
     pub to: Option<String>,
-    /// The new master's term; without one, this node's.
+    /// The new master's term, or this node's term if there is no new master.
     pub term: u64,
-    /// If the previous master fell silent or crashed: how long before this event it was last seen
-    /// acting.
+    /// How long before this event the previous master was last seen acting as master. Present only
+    /// if that master became unreachable or crashed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_ms: Option<u64>,
 }
 
-/// When a history was read, and whether it is complete.
+/// The trailer of an event history. It says when the history was read, and whether it is complete.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HistoryEnd {
-    /// Wall-clock time, as in events.
+    /// The current wall-clock time, in the same format as in events.
     pub time: String,
     /// Time since the daemon started.
     pub uptime_ms: u64,
-    /// Number of damaged lines, which are missing.
+    /// The number of lines of the history that were skipped because they are damaged.
     pub unreadable: u64,
 }
 
-/// One code, `quorate explain --json`: one object per line.
+/// The explanation of a code, as listed by `quorate explain --json`, which prints one object per
+/// line.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CodeReport {
@@ -790,16 +844,16 @@ pub struct CodeReport {
     pub schema: u32,
     /// The code.
     pub code: String,
-    /// Its kind: `event`, `alarm`, `end`, `change`, `refusal`, `handover-refusal`, `rejection`,
-    /// `finding` or `exit`.
+    /// The kind of the code: `event`, `alarm`, `end`, `change`, `refusal`, `handover-refusal`,
+    /// `rejection`, `finding` or `exit`.
     pub kind: String,
-    /// What it means.
+    /// What the code means.
     pub means: String,
-    /// What to do about it.
+    /// What the operator should do when the code occurs.
     pub advice: String,
 }
 
-/// `quorate key show --json`.
+/// The output of `quorate key show --json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyReport {
@@ -809,15 +863,17 @@ pub struct KeyReport {
     pub node: String,
     /// Fingerprint of the key in use: `SHA256:` and 64 digits.
     pub key: String,
-    /// When the key's file was created, by this machine's clock, as in events; null if unknown.
+    /// When the key file was created according to this machine's clock, in the same time format as
+    /// in events; null if unknown.
     pub made: Option<String>,
-    /// During a rotation: the next key, until it is in use.
+    /// The node's next key during a key rotation; null once that key is in use.
     pub next: Option<String>,
-    /// State of the rotation: `settled`, `making-known` or `taking-out-old`.
+    /// The phase of the key rotation: `settled` if none is under way, `making-known` while the next
+    /// key is being announced, or `taking-out-old` while the old key is being retired.
     pub state: Word<RotationState>,
     /// Voters that have not confirmed yet that they know the next key.
     pub waits_for: Vec<String>,
-    /// What the rotation waits for, in words; empty if it does not wait.
+    /// A description of what the rotation is waiting for; empty if it is not waiting.
     pub why: String,
 }
 
@@ -828,57 +884,59 @@ pub struct KeyReport {
 pub struct FactsReport {
     /// The status, as in `quorate status`.
     pub status: StatusReport,
-    /// This node's role in the document: `voter`, `witness` or `observer`; null if it is not a
+    /// This node's role in cluster.yaml: `voter`, `witness` or `observer`; null if it is not a
     /// member.
     pub member: Option<Word<MemberRole>>,
-    /// Its address in the document.
+    /// This node's address in cluster.yaml.
     pub address: Option<String>,
-    /// The address that it listens on.
+    /// The address on which the daemon listens.
     pub listens: String,
-    /// The versions of the node protocol that it supports, in words.
+    /// The versions of the node protocol that the daemon supports, as text.
     pub speaks: String,
-    /// Whether this release knows everything that the document uses.
+    /// Whether this release supports every setting that cluster.yaml uses.
     pub understands: bool,
-    /// The timing in force.
+    /// The timing settings that are in effect.
     pub timing: TimingReport,
-    /// Latency of its last writes.
+    /// The latency of recent writes of the state file.
     pub writes: WritesReport,
     /// Alarms among the recent events, by code.
     pub alarms: BTreeMap<String, AlarmReport>,
     /// Limit on open files; null if there is none.
     pub files_max: Option<u64>,
-    /// Limit on locked memory in bytes; null if there is none, or it does not apply.
+    /// The limit on locked memory, in bytes; null if there is no limit, or if it does not apply to
+    /// the daemon.
     pub locked_max: Option<u64>,
-    /// The user it runs as.
+    /// The id of the user as which the daemon runs.
     pub user: u32,
-    /// Whether a supervisor runs its hooks.
+    /// Whether the hook supervisor process runs this node's hooks.
     pub has_guard: bool,
-    /// Programs of `quorate run` under this node's mastership that have no control group.
+    /// Programs of `quorate run` that run on this node because it is master, and are not confined
+    /// to a cgroup.
     #[serde(default)]
     pub uncontained: Vec<String>,
-    /// Settings in the document that have no effect, and why.
+    /// The settings in cluster.yaml that have no effect, each with the reason.
     #[serde(default)]
     pub ignored: Vec<String>,
-    /// What keeps nodes from probing or alerting.
+    /// The problems that prevent nodes from probing or from sending alerts.
     #[serde(default)]
     pub obstacles: Vec<ObstacleReport>,
 }
 
-/// The timing of the committed document, in microseconds.
+/// The timing settings of the committed cluster.yaml. Durations are in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TimingReport {
-    /// heartbeat.
+    /// The value of `timing.heartbeat`.
     pub heartbeat_us: u64,
-    /// dead_after.
+    /// The value of `timing.dead_after`.
     pub dead_after_us: u64,
-    /// stop.
+    /// The value of `timing.stop`.
     pub stop_us: u64,
-    /// drift, in parts per million.
+    /// The value of `timing.drift`, in parts per million.
     pub drift_ppm: u64,
-    /// stagger.
+    /// The value of `timing.stagger`.
     pub stagger_us: u64,
-    /// adapt, if it is set.
+    /// The value of `timing.adapt`, if it is set.
     pub adapt_us: Option<u64>,
 }
 
@@ -888,22 +946,22 @@ pub struct TimingReport {
 pub struct WritesReport {
     /// Number of writes measured.
     pub count: usize,
-    /// The latest one.
+    /// The latency of the most recent write.
     pub last_us: u64,
-    /// The median.
+    /// The median latency.
     pub median_us: u64,
-    /// The slowest one.
+    /// The latency of the slowest write.
     pub worst_us: u64,
     /// Age of a write that has not finished; null if there is none.
     pub under_way_ms: Option<u64>,
 }
 
-/// The alarms with one code.
+/// Statistics about the recent alarms that have the same code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AlarmReport {
-    /// How many.
+    /// The number of alarms.
     pub count: u64,
-    /// Time since the last one.
+    /// The time since the last alarm.
     pub last_ms: u64,
 }

@@ -1,28 +1,34 @@
-//! Session of a program that runs only while this node has a given role: the daemon tells it when
-//! it may run, and until when.
-//! A grant permits the program to run; it does not start it.
+//! The session between the daemon and a program that may run only while this node has a given role.
+//! The daemon sends the program a grant, which says that it may run and until when. A grant is only
+//! a permission: the daemon does not start the program.
 //!
 //! ```text
 //! program                                daemon
 //!    │── hold ─────────────────────────────►│
-//!    │◄───────────────────────── not-master │  at once, if so; then the program waits
+//!    │◄───────────────────────── not-master │  if the node is not master; the program waits
 //!    │◄──── granted {term, until, kill, …} │  this node acts as master
 //!    │◄────── extended {term, until, kill} │  repeatedly; only the latest counts
 //!    │◄──────────────── stop {term, kill} │  stop now; what is left is killed at `kill`
-//!    │◄────── extended {term, until, kill} │  in a planned end, with `grace_ms`: a new `kill`
+//!    │◄────── extended {term, until, kill} │  a planned stop moves `kill` (see `grace_ms`)
 //!    │── gone {term} ─────────────────────►│  all its processes have ended
 //! ```
 //!
-//! After `gone` the program may wait for the next grant on the same stream. If a stream ends
-//! without `gone`, the program counts as alive until its last `kill` time has certainly passed. A
-//! program that sets `gathers` is a subreaper (prctl(2)) and stays one: if it does not send `gone`
-//! by `kill`, it gets a SIGCONT, and a second later it is killed with all its descendants. It sends
-//! `kept` whenever it has started a supervisor that kills them if the program itself dies.
+//! After `gone`, the program may wait for the next grant on the same stream. If the stream ends
+//! without `gone`, the daemon assumes that the program is alive until its last `kill` time has
+//! certainly passed.
+//!
+//! A program that sets `gathers` in its `hold` request is a child subreaper (prctl(2)), and must
+//! remain one. If such a program has not sent `gone` by the `kill` time, the daemon sends it
+//! SIGCONT, in case it is suspended. A second later, the daemon kills it with all its descendants.
+//!
+//! The program sends `kept` whenever it has started a supervisor process. The supervisor kills the
+//! descendants if the program itself dies.
 
 use quorate_protocol::types::Moment;
 use serde::{Deserialize, Serialize};
 
-/// A reading of both clocks of this machine (R20), in nanoseconds.
+/// A reading of this machine's two clocks, in nanoseconds: the boot clock and the raw monotonic
+/// clock (R20).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MomentReport {
     /// `CLOCK_BOOTTIME`.
@@ -43,14 +49,15 @@ impl From<MomentReport> for Moment {
     }
 }
 
-/// How long a program may run. The clock that reaches a limit first decides (R21).
+/// The deadlines of a program's permission to run. Each deadline is given for two clocks, and has
+/// passed as soon as either clock reaches it (R21).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SpanReport {
-    /// The fencing token (R35).
+    /// The master's election term, which serves as the fencing token (R35).
     pub term: u64,
-    /// When it must begin to stop, unless extended.
+    /// The time at which the program must begin to stop, unless the daemon extends the permission.
     pub until: MomentReport,
-    /// When whatever is left of it is killed.
+    /// The time at which any remaining processes of the program are killed.
     pub kill: MomentReport,
 }
 
@@ -58,20 +65,23 @@ pub struct SpanReport {
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunWhile {
-    /// This node acts as master. The lease is not released before the program has ended.
+    /// The program runs while this node acts as master. When the node gives up mastership, it keeps
+    /// its lease until the program has exited.
     #[default]
     Master,
-    /// This node follows a master and has a quorum. Nothing waits for the program.
+    /// The program runs while this node follows a master and has a quorum. The node may change its
+    /// role without waiting for the program to exit.
     Backup,
 }
 
-/// Permission for a program to run, and what it should know.
+/// The daemon's permission for a program to run, with information about the node and the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct GrantReport {
     /// The term and the time limits.
     pub span: SpanReport,
-    /// The daemon's clocks at that moment: a program whose clocks differ must not rely on the
-    /// limits.
+    /// The daemon's clock readings when it issued this permission. They let the program check that
+    /// its clocks match the daemon's. If they do not, for example because of a time namespace, the
+    /// program cannot use the deadlines in `span`.
     pub at: MomentReport,
     /// This node's name.
     pub node: String,
@@ -88,16 +98,18 @@ pub struct GrantReport {
     pub time_namespace: String,
 }
 
-/// What a client says about the program that it has started.
+/// The details that a client sends to the daemon after it has started a supervised program.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KeptRun {
-    /// The program's name, if it runs with `--restart`.
+    /// The program's name, if it was started with `quorate run --restart`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarted: Option<String>,
-    /// How long the program may take to stop in a planned end (R83).
+    /// How long the program may take to stop during a planned handover (R83).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
-    /// Whether the client is the service runner, whose addresses outlive its processes for a time.
+    /// Whether the client is the service runner. When any other program exits, its resources are
+    /// known to be released. That is not so for the runner, because the IP addresses that it has
+    /// added stay on the machine for some time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_service_runner: bool,
 }

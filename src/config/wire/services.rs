@@ -1,12 +1,16 @@
-//! What the daemon and the service runner exchange, the replicated record of services, and their
-//! report.
+//! Data formats for services: the messages between the daemon and the service runner, the
+//! replicated record of services, and the reports for users.
+//!
+//! Each node has its own copy of every service file. The content of a file is called a
+//! *definition*, and is identified by a digest. The replicated record says which definition all
+//! nodes should have: the *wanted* one.
 //!
 //! ```text
 //! runner                                     daemon
 //!   │── service: attach ──────────────────────►│  on the control socket
 //!   │◄──────────────────────────── situation … │  now, and after each change
 //!   │── report … position … ──────────────────►│
-//!   │── hold, on a second connection ─────────►│  once nothing of an earlier runner is left
+//!   │── hold, on a second connection ─────────►│  after cleaning up behind an earlier runner
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,55 +24,67 @@ pub use quorate_protocol::runner::messages::{
     RunnerReport, RunnerUndo, ServiceState, Situation,
 };
 
-/// How many addresses of a service the record keeps for each node.
+/// The maximum number of IP addresses that the replicated record stores for one service on one
+/// node.
 pub const RECORDED_ADDRESSES_MAX: usize = 4;
 
-/// The name of the replicated record.
+/// The name under which `ServiceRecord` is replicated.
 pub const SERVICE_RECORD: &str = "services";
-/// The obstacle of a node whose release has no services.
+/// The reason that is reported for a node whose release does not support services.
 pub const OLDER_RELEASE: &str = "its release cannot run services: upgrade it";
-/// Why a node is not ready while its `backup` steps are starting.
+/// The reason that is reported for a node that is not ready because it is still starting a
+/// service's `backup` steps.
 pub const AWAITS_BACKUP: &str = "its `backup` steps have not finished starting";
 
+/// A request about services that a local client sends to the daemon.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ServiceRequest {
-    /// The client is the runner. From now on the stream carries its messages and orders.
+    /// Registers the client as the service runner. The connection then carries `RunnerMessage` and
+    /// `RunnerOrder` values.
     Attach,
-    /// Read the service files again. Answered by `Response::Taken` once the runner has.
+    /// Reloads the service files. The daemon answers with `Response::Taken` once the runner has
+    /// read them.
     Reload,
-    /// Make this node's file of this service the wanted one; on the master, also its absence.
-    /// Answered by `Response::Taken` once that is committed.
+    /// Makes this node's copy of the named service's file the version that all nodes should have.
+    /// If this node is the master and has no such file, the service is removed from the cluster
+    /// instead. The daemon answers with `Response::Taken` once the change is committed.
     Choose(String),
-    /// Have the master restart this service. Answered by `Response::Taken` once it has begun.
+    /// Asks the master to restart the named service. The daemon answers with `Response::Taken` once
+    /// the restart has begun.
     Restart(String),
-    /// The steps of this definition have worked on this node, in `service test`. Answered by
-    /// `Response::Taken` once the runner holds no failure against it.
+    /// Reports that `quorate service test` has run the steps of the service `name` successfully on
+    /// this node. `digest` identifies the tested version of the service file. The daemon answers
+    /// with `Response::Taken` once the runner has cleared the service's last failure.
     Proven {
         name: String,
         digest: String,
-        /// For how long they have worked.
+        /// How long the steps ran without a failure.
         #[serde(default)]
         worked_ms: u64,
     },
-    /// A `stop` of this definition has failed on this node, in `service test`. Answered by
-    /// `Response::Taken` once the runner is told to repeat it (R253).
+    /// Reports that a `stop` command of the service `name` has failed on this node during `quorate
+    /// service test`. The daemon answers with `Response::Taken` once it has ordered the runner to
+    /// retry the stop (R253).
     StopFailed { name: String, digest: String },
-    /// The supervisor of one of [`Holdings::runs`] has stopped its step. Answered by `Response::Taken`.
+    /// Reports that a supervisor process has stopped the service step that it was running. `run`
+    /// identifies that step in [`Holdings::runs`]. The daemon answers with `Response::Taken`.
     Stopped { run: u64 },
-    /// Ask `node` about its service files. Answered by `Response::ServiceFiles`.
+    /// Queries the service files of `node`. The daemon answers with `Response::ServiceFiles`.
     Fetch { node: String, query: FileQuery },
 }
 
-/// What `quorate service pull` asks another node.
+/// A query that `quorate service pull` sends to another node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileQuery {
+    /// Asks which services the node has.
     Names,
-    /// The file of this service, as it was when it took effect.
+    /// Asks for the text of the named service's file, as it was when the node loaded it.
     Text(String),
 }
 
+/// The answer to a `FileQuery`. Each variant answers the query variant of the same name.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileAnswer {
@@ -76,152 +92,193 @@ pub enum FileAnswer {
     Text(String),
 }
 
-/// The services as a node knows them, without the delay of the record.
+/// A node's own list of services. It can be more current than the replicated record.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FileNames {
-    /// Its own services, apart from those that are outdated or removed.
+    /// The services for which the node has loaded an up-to-date file. A file is not up to date if
+    /// the cluster has removed the service, or has chosen a different version of the file.
     pub in_force: BTreeSet<String>,
-    /// [`ServiceRecord::required`].
+    /// The services that every node needs in order to be master; see [`ServiceRecord::required`].
     pub required: BTreeSet<String>,
-    /// A node of 0.10 sends none.
+    /// The digest of the definition that the cluster wants for each service. Release 0.10 does not
+    /// send this field.
     #[serde(default)]
     pub wanted: WantedDigests,
-    /// By service, the nodes that have the wanted definition.
+    /// For each service, the nodes that have the definition that the cluster wants.
     #[serde(default)]
     pub sources: BTreeMap<String, BTreeSet<String>>,
-    /// [`WantedService::tried_on`] of the services of which it has another definition in force.
+    /// The origin of each service file that is newer than the answering node's copy. Maps the
+    /// service's name to the follower on which a user created that file. See
+    /// [`WantedService::tried_on`].
     #[serde(default)]
     pub tried_on: BTreeMap<String, String>,
 }
 
-/// By service, the digest of the wanted definition; none if the service is removed.
+/// Maps the name of each service to the digest of the definition that all nodes should have, or to
+/// `None` if the service was removed.
 pub type WantedDigests = BTreeMap<String, Option<String>>;
 
-/// A message of the daemon to the runner.
+/// A message from the daemon to the service runner.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunnerOrder {
+    /// Informs the runner of this node's current role.
     Situation(Box<Situation>),
-    /// Run the `position` command now (R96).
+    /// Orders the runner to run the `position` command now, which measures the freshness of the
+    /// data (R96).
     Sample,
+    /// Orders the runner to restart the named service.
     Restart(String),
-    /// A runner of 0.10 disconnects at this order. It goes only to one that reports a
-    /// [`LocalService::last_failure`], which such a runner does not know either.
-    Proven {
-        name: String,
-        digest: String,
-    },
-    /// The same holds for this order, which goes only to a runner that reports its [`Holdings`].
+    /// Informs the runner that the service `name` has passed `quorate service test`. `digest`
+    /// identifies the tested version of the service file.
+    ///
+    /// A runner of release 0.10 would disconnect on receiving this order. So the daemon sends it
+    /// only to a runner that has reported a [`LocalService::last_failure`], which shows that the
+    /// runner is newer.
+    Proven { name: String, digest: String },
+    /// Orders the runner to stop the steps of the named service, after `quorate service test` has
+    /// failed to stop them.
+    ///
+    /// An older runner would disconnect on receiving this order. So the daemon sends it only to a
+    /// runner that has reported [`Holdings`], which shows that the runner is new enough.
     StopSteps(String),
-    /// Answered by `RunnerMessage::Text` with the same number.
-    SendText {
-        number: u64,
-        name: String,
-    },
+    /// Asks for the text of the service file `name`. The runner answers with a
+    /// `RunnerMessage::Text` that has the same `number`.
+    SendText { number: u64, name: String },
 }
 
-/// A message of the runner to the daemon.
+/// A message from the service runner to the daemon.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunnerMessage {
+    /// The current state of the runner and its services.
     Report(RunnerReport),
+    /// The output or the error of one run of the `position` command, which started at `began`.
     Position { began: MomentReport, value: Result<u64, String> },
+    /// The answer to the `RunnerOrder::SendText` that has the same `number`.
     Text { number: u64, text: Result<String, String> },
 }
 
-/// What one node has reported to the master.
+/// The state of the services on one node, as that node has reported it to the master. Some fields
+/// occur only in the report, and are not stored in the replicated record.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeServices {
-    /// The term in which it acts as master; zero on other nodes.
+    /// The term in which the node acts as master, or zero if it is not master.
     pub term: u64,
     pub services: BTreeMap<String, LocalService>,
-    /// Whether it has a `fence` hook or a hardware watchdog.
+    /// Whether the node has a `fence` hook or a hardware watchdog.
     pub is_fenced: bool,
-    /// Only in a report: the services whose definition was found at a start, not at a reload.
+    /// The services whose definition was loaded when the runner started, rather than by a reload.
+    /// This field is not stored in the replicated record.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub found_at_start: BTreeSet<String>,
-    /// Only in a report: whether its files were last read at a reload.
+    /// Whether the runner has reloaded the service files since it started. This field is not stored
+    /// in the replicated record.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_reloaded: bool,
-    /// Only in a report: the service of a [`ServiceRequest::Choose`].
+    /// The name of a service whose file on this node is to become the version for all nodes. An
+    /// operator requests that with [`ServiceRequest::Choose`]. This field is only reported to the
+    /// master, and is not stored in the replicated record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chosen: Option<String>,
-    /// Only in a report: the service that has a `position`.
+    /// The name of the service that has a `position` command, if any. That command measures how up
+    /// to date the node's data is. This field is only reported to the master, and is not stored in
+    /// the replicated record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<String>,
-    /// Only in a report: whether its position comes from node.yaml or `quorate set-position` instead.
+    /// Whether the freshness of the node's data is measured outside any service: by the `position`
+    /// command in node.yaml, or through `quorate set-position`. This field is not stored in the
+    /// replicated record.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_own_position: bool,
 }
 
 impl NodeServices {
+    /// Whether the node has the service `name`. A newly added file that is invalid does not count.
     pub fn has(&self, name: &str) -> bool {
         self.services.get(name).is_some_and(LocalService::counts)
     }
 }
 
-/// The replicated record. It contains no text of a service: nothing is run from it.
+/// The replicated record of the services on all nodes. It contains only digests of the service
+/// files, never their text, so it cannot be used to make a node run a command.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServiceRecord {
+    /// The last report of each node, by the node's name.
     pub nodes: BTreeMap<String, NodeServices>,
-    /// The services that a master has had, and that are not removed. A node that lacks one is unfit.
+    /// The services that a node must have to be eligible as master. A service is added to this set
+    /// when a master first has its file, and stays until the service is removed.
     pub required: BTreeSet<String>,
-    /// A master of 0.10 drops this field. The next master of a later release begins it anew.
+    /// For each service, the version of its file that all nodes should have.
+    ///
+    /// A master that runs release 0.10 does not know this field, and drops it from the record. The
+    /// next master with a newer release rebuilds it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub wanted: BTreeMap<String, WantedService>,
-    /// The service from which a master last had its position. A master of 0.12 drops this field.
+    /// The service whose `position` command last measured the freshness of the master's data.
+    /// Release 0.12 does not know this field, so a master of that release drops it when it rewrites
+    /// the record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<PositionSource>,
 }
 
-/// The service whose data the lag limits protect (R98).
+/// The service whose `position` command measures how up to date a node's data is. The lag limits in
+/// cluster.yaml apply to the data of this service (R98).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PositionSource {
     pub service: String,
-    /// Whether that service or its `position` was removed. A file that is only lost removes neither.
+    /// Whether the service, or its `position` key, was removed on purpose. A service file that is
+    /// merely missing does not count as removed.
     pub is_removed: bool,
 }
 
-/// The definition of a service that the cluster wants (R230).
+/// The definition of a service that all nodes should have, and its history (R230).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WantedService {
-    /// None if the service is removed.
+    /// The digest of the wanted definition, or `None` if the service was removed.
     pub digest: Option<String>,
-    /// The digests that were wanted before, the latest first.
+    /// The digests of the definitions that this one has replaced, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<String>,
-    /// By disk, the last valid definition of each voter that has had one; none once the service is
-    /// removed and the file is deleted.
+    /// For each voter, the digest of the last valid service file that it has reported. A voter is
+    /// identified by a prefix of its storage id. The digest is `None` if the service was removed
+    /// and the voter has deleted its file.
     pub seen: BTreeMap<String, Option<String>>,
-    /// The follower on which the wanted definition was made, until a master has it.
+    /// The follower on which a user created this version of the service file by editing it locally.
+    /// The field is cleared once a master has the same version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tried_on: Option<String>,
 }
 
 impl ServiceRecord {
     pub fn wanted_digests(&self) -> WantedDigests {
-        self.wanted.iter().map(|(name, it)| (name.clone(), it.digest.clone())).collect()
+        self.wanted.iter().map(|(name, wanted)| (name.clone(), wanted.digest.clone())).collect()
     }
 
+    /// Returns the names of the services that were removed.
     pub fn removed(&self) -> impl Iterator<Item = &String> {
-        self.wanted.iter().filter(|(_, it)| it.digest.is_none()).map(|(name, _)| name)
+        self.wanted.iter().filter(|(_, wanted)| wanted.digest.is_none()).map(|(name, _)| name)
     }
 
-    /// Whether the cluster wants another definition of the service `name` than that of `service`.
+    /// Whether `service`, a node's copy of the service `name`, differs from the version that all
+    /// nodes should have.
     pub fn is_outdated(&self, name: &str, service: &LocalService) -> bool {
-        let wanted = self.wanted.get(name).and_then(|it| it.digest.as_ref());
-        wanted.zip(service.digest.as_ref()).is_some_and(|(wanted, own)| wanted != own)
+        let Some(wanted) = self.wanted.get(name) else { return false };
+        let (Some(wanted), Some(own)) = (&wanted.digest, &service.digest) else { return false };
+        wanted != own
     }
 
-    /// Whether `service` has a definition that was never wanted, so that a pull would lose it.
+    /// Whether `quorate service pull` would overwrite a local change in `service`, a node's copy of
+    /// the service `name`. The copy counts as changed if its digest matches neither the cluster's
+    /// current version nor an earlier one.
     pub fn conflicts(&self, name: &str, service: &LocalService) -> bool {
-        self.wanted.get(name).zip(service.digest.as_ref()).is_some_and(|(wanted, own)| {
-            wanted.digest.as_ref() != Some(own) && !wanted.replaced.contains(own)
-        })
+        let Some(wanted) = self.wanted.get(name) else { return false };
+        let Some(own) = &service.digest else { return false };
+        wanted.digest.as_ref() != Some(own) && !wanted.replaced.contains(own)
     }
 }
 
@@ -229,29 +286,33 @@ impl ServiceRecord {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServiceReport {
-    /// The name of its file, without `.yaml`.
+    /// The service's name, which is the name of its file without `.yaml`.
     pub name: String,
-    /// Its state on the master; `idle` if it runs nowhere.
+    /// The state of the service on the master; `idle` if it runs nowhere.
     pub state: ServiceState,
-    /// The master, if that has the service.
+    /// The master's name, if the master has the service.
     pub node: Option<String>,
-    /// Since when it has this state there: RFC 3339, UTC.
+    /// When the service entered this state on the master: RFC 3339, UTC.
     pub since: Option<String>,
-    /// Its addresses; at most four on a node that does not have the service itself.
+    /// The service's IP addresses. If the queried node does not have the service itself, it knows
+    /// at most four of them.
     pub addresses: Vec<String>,
-    /// Why it has failed, or runs nowhere.
+    /// Why the service has failed, or why it runs nowhere.
     pub reason: Option<String>,
-    /// The digest of the definition that the cluster wants; none if it has recorded none.
+    /// The digest of the definition that all nodes should have; null if the cluster has not
+    /// recorded one.
     pub wanted: Option<String>,
-    /// Whether it was removed. It is `stopped`, and listed until no node has its file.
+    /// Whether the service was removed. A removed service has the state `stopped`, and is listed
+    /// until no node has its file.
     #[serde(default)]
     pub removed: bool,
-    /// Whether it was added on another node than the master, and no master has had it yet.
+    /// Whether the service was added on a follower, and no master has had it yet.
     #[serde(default)]
     pub pending: bool,
-    /// The nodes that may lead, and any other that has the service.
+    /// The state of the service on each node that can become master, and on any other node that has
+    /// the service.
     pub nodes: Vec<ServiceNodeReport>,
-    /// The cases in which it could be on two machines.
+    /// Warnings about situations in which the service could run on two machines at once.
     pub warnings: Vec<String>,
 }
 
@@ -261,35 +322,42 @@ pub struct ServiceReport {
 pub struct ServiceNodeReport {
     /// The node's name.
     pub node: String,
-    /// The state that it has last reported; none if it lacks the service.
+    /// The state that the node last reported; null if the node lacks the service.
     pub state: Option<ServiceState>,
-    /// Identifies its definition; none if it has no valid one.
+    /// The digest of the node's service definition; null if the node has no valid definition.
     pub digest: Option<String>,
-    /// Whether its definition is not the wanted one; without `wanted`, not the master's.
+    /// Whether the node's service file differs from the version that all nodes should have. If the
+    /// cluster has not recorded such a version, the file is compared with the master's.
     pub differs: bool,
-    /// Whether its definition was never the wanted one: the file was changed without the last change.
+    /// Whether the node has a conflicting local change: its service file was edited without first
+    /// pulling the latest definition.
     #[serde(default)]
     pub conflicts: bool,
-    /// How long the service has to work there to outlive its last failure; none if a start is enough.
+    /// How long the service must run on the node before its last failure there is forgotten; null
+    /// if a successful start is enough.
     pub trial_ms: Option<u64>,
-    /// Whether `obstacle` is only an earlier failure. It is known only within the daemon.
+    /// Whether the only `obstacle` is that an earlier run of the service failed on the node. This
+    /// field is not serialized, so it is set only within the daemon.
     #[serde(skip)]
     pub has_failed_run: bool,
-    /// Whether the service could move there.
+    /// Whether the service could move to the node.
     #[serde(default)]
     pub ready: bool,
-    /// Why it could not.
+    /// Why the service could not move to the node.
     pub obstacle: Option<String>,
-    /// The kind of that obstacle; null if it lies in the node, and `findings` explain it.
+    /// The kind of problem that `obstacle` describes. Null if the problem is with the node rather
+    /// than the service, in which case `findings` in the status report explain it.
     pub problem: Option<ServiceProblem>,
-    /// What is wrong with its file there.
+    /// The error in the node's service file.
     pub mistake: Option<String>,
-    /// The limit of quorate that keeps its `health` or `check` from a verdict there, or the failure
-    /// of a probe with `on_fail: alert`.
+    /// A problem with a probe that does not count as a failure of the service. There are two kinds:
+    /// quorate cannot run a `health` or `check` probe because of a limitation in quorate itself, or
+    /// a probe with `on_fail: alert` is failing.
     pub probe_limit: Option<String>,
-    /// Why its `backup` steps do not run there.
+    /// Why the service's `backup` steps are not running on the node.
     pub failure: Option<String>,
-    /// Why it failed when the node last ran it; missing if it has worked there since.
+    /// Why the service failed when the node last ran it; missing if it has run successfully there
+    /// since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<ServiceFailure>,
 }
@@ -303,62 +371,75 @@ pub enum ServiceProblem {
     NeverLeads,
     /// The node does not answer.
     Unreachable,
-    /// Its release has no services.
+    /// The node's release does not support services.
     OlderRelease,
-    /// It lacks the file of the service.
+    /// The node lacks the service file.
     Missing,
-    /// That file has a mistake.
+    /// The node's service file is invalid.
     Mistake,
-    /// Its definition is not the wanted one.
+    /// The node's service file differs from the definition that all nodes should have.
     Outdated,
     /// The service was removed, and the node still has its file.
     Removed,
-    /// A `stop` has failed there.
+    /// A `stop` command of the service has failed on the node.
     FailedStop,
-    /// Its runner, its network or the `health` of the service fails, or the service has failed there.
+    /// Any other problem: the service has failed on the node, its `health` probe is failing, or the
+    /// node's service runner or network is not working.
     #[serde(other)]
     CannotRun,
 }
 
 impl ServiceReport {
+    /// Returns the state of the service on `node`.
     pub fn on(&self, node: &str) -> Option<&ServiceNodeReport> {
-        self.nodes.iter().find(|it| it.node == node)
+        self.nodes.iter().find(|report| report.node == node)
     }
 
-    /// The failure that keeps a node from running the wanted definition, if no node runs that.
+    /// Returns a failure that a node has had with the wanted version of the service file, which is
+    /// the version that all nodes should have. Returns `None` if there is no such failure, or if
+    /// any node runs that version without problems.
     pub fn failure_of_wanted(&self) -> Option<&ServiceFailure> {
-        let sources = self.nodes.iter().filter(|it| it.digest == self.wanted);
-        let runs_it = |node: &ServiceNodeReport| {
+        let with_wanted = self.nodes.iter().filter(|node| node.digest == self.wanted);
+        let is_running = |node: &ServiceNodeReport| {
             node.state == Some(ServiceState::Running) && node.obstacle.is_none()
         };
-        if self.wanted.is_none() || sources.clone().any(runs_it) {
+        if self.wanted.is_none() || with_wanted.clone().any(is_running) {
             return None;
         }
 
-        let mut hindered = sources.filter(|node| node.obstacle.is_some());
+        let mut hindered = with_wanted.filter(|node| node.obstacle.is_some());
         hindered.find_map(|node| node.last_failure.as_ref())
     }
 
-    /// Why it has failed on the master.
+    /// Returns the failure of the service on the master, if it is in the state `Failed`.
     pub fn failure(&self) -> Option<ServiceFailure> {
         if self.state != ServiceState::Failed {
             return None;
         }
+
         let node = self.node.clone()?;
         let reason = self.reason.clone()?;
-        // The last run may have failed for an earlier reason.
+
+        // The node's `last_failure` has more detail than `reason`, but may be left over from an
+        // earlier failure. Use it only if its text equals `reason`.
         if let Some(last) = self.on(&node).and_then(|it| it.last_failure.as_ref())
             && last.detail() == reason
         {
             return Some(last.clone());
         }
+
         Some(ServiceFailure { node, service: self.name.clone(), step: None, reason })
     }
 
-    /// Why it is not available although it should be.
+    /// Returns a description of the outage, if the service should be available but is not.
     pub fn outage(&self) -> Option<String> {
+        // A pending service was added on a follower and has not reached a master yet, so it is not
+        // expected to run.
+        if self.pending {
+            return None;
+        }
+
         let what = match (self.state, &self.node) {
-            _ if self.pending => return None,
             (ServiceState::Failed, Some(node)) => format!("it has failed on {node}"),
             (ServiceState::Failed | ServiceState::Idle, _) => "it runs nowhere".to_owned(),
             (ServiceState::Starting | ServiceState::Running | ServiceState::Backup, _) => {
@@ -366,6 +447,10 @@ impl ServiceReport {
             }
             (ServiceState::Stopping | ServiceState::Stopped, _) => return None,
         };
-        Some(self.reason.iter().fold(what, |what, why| format!("{what}: {why}")))
+
+        match &self.reason {
+            Some(why) => Some(format!("{what}: {why}")),
+            None => Some(what),
+        }
     }
 }

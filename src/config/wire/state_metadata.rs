@@ -1,6 +1,6 @@
-//! Metadata in the state file, beside the protocol's record: which machine the disk belongs to, the
-//! progress of the other nodes' disks, and why this one may be suspended. The protocol does not use
-//! it.
+//! Metadata that the state file stores next to the state of the election protocol. The protocol
+//! itself does not use it. It includes the machine that the disk belongs to, the write counts of
+//! the other nodes' disks, and what the node knows about forced recoveries (`quorate recover`).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,78 +13,103 @@ use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, StorageId, Term};
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of former clusters.
+/// The maximum number of former clusters, replaced by forced recoveries, that a node remembers.
 const FORMERS_MAX: usize = 32;
 
+/// All metadata of a state file. Empty fields are not written.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct StateMetadata {
     /// The machine and directory that this state belongs to.
     #[serde(default, skip_serializing_if = "Binding::is_empty")]
     pub binding: Binding,
-    /// Progress of each other voter's disk (R54).
+    /// The highest write count that this node has seen from each other voter's disk. A lower count
+    /// reveals a disk that was rolled back (R54).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seen: BTreeMap<NodeId, DiskProgress>,
-    /// The voters that this node reaches only by callback. Their silence proves nothing to
-    /// `quorate recover`.
+    /// The voters that this node cannot connect to. It can talk to them only when they connect to
+    /// it. `quorate recover` must not conclude that such a voter is down just because it cannot be
+    /// reached from here.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undialable: BTreeSet<NodeId>,
-    /// The address at which each peer with a host name was last reached (R291).
+    /// For each peer whose address is a host name, the IP address at which it was last reached
+    /// (R291).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reached_at: BTreeMap<NodeId, SocketAddr>,
-    /// The host name in `listen` with its port, and the addresses at which this node last listened.
+    /// The value of the `listen` setting (`host:port`) and the socket addresses to which it
+    /// resolved, both as of the last time that this node started listening.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listened_at: Option<(String, Vec<SocketAddr>)>,
-    /// Why nothing that comes from this disk counts, until it gets a new storage id.
+    /// The reason why this node may never vote again with its stored state, or `None` if it may
+    /// vote. Such a node does not count as a member of the cluster until it starts afresh with a
+    /// new storage id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspended: Option<String>,
-    /// The cluster from which this one was created by a forced recovery (R62).
+    /// The previous cluster, if the current cluster was created from it by a forced recovery (R62).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Former>,
-    /// The clusters from which earlier recoveries created that one, the latest first.
+    /// The clusters that came before `former`, if there were several forced recoveries, newest
+    /// first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Former>,
-    /// The recovery to which this cluster has yielded (R102).
+    /// Set if an operator has replaced this cluster by a new one in a forced recovery, and this
+    /// cluster has stopped for good. The value is a hash that identifies the new cluster (R102).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yielded_to: Option<Tag>,
-    /// Other recoveries for which this node stays out (R160); null is one without a tag. Releases
-    /// before 0.10 ignore them. They are not in `yielded_to`, which a node passes on to the others.
+    /// The forced recoveries by other nodes that have made this node stop taking part in its
+    /// cluster (R160). Each recovery is identified by a hash, its tag. The entry is `None` for a
+    /// recovery without a tag.
+    ///
+    /// Unlike the tag in `yielded_to`, these tags are not passed on to peers. Releases before 0.10
+    /// ignore this field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub stays_out_for: BTreeSet<Option<Tag>>,
-    /// The id of the boot in which the daemon stopped in order while it stayed out for those.
+    /// The kernel's boot id at the daemon's last clean shutdown. It is recorded only while the node
+    /// is excluded from its cluster. If the daemon finds the same boot id when it starts, it knows
+    /// that it was restarted on purpose, and not by a crash or reboot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_in_boot: Option<String>,
-    /// The hold-off after a step-down.
+    /// The period after a step-down in which this node avoids running for election.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_off: Option<HoldOff>,
-    /// Whether a hook or a program kept failing when this node was last master (R41).
+    /// Whether this node last gave up mastership because a hook or a program kept failing (R41).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_given_up: bool,
-    /// With `max_lag_on_failover`: a recent position of the last master (R98).
+    /// A recent measurement of how up to date the data of the current or last master was. In a
+    /// failover, a candidate's data must not lag behind this value by more than
+    /// `max_lag_on_failover` (R98).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<MasterPosition>,
-    /// The highest term that this machine used in a cluster that was abandoned for this one, until
-    /// this one has passed it.
+    /// The highest election term that this machine reached in a previous cluster. Terms are used as
+    /// fencing tokens, so the current cluster must not repeat them. The field is cleared once the
+    /// current cluster is certain to use higher terms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_term: Option<Term>,
 }
 
-/// End of a hold-off, for the next process. Within the same boot the monotonic clock decides; after
-/// a reboot only the wall clock can.
+/// The time at which a hold-off ends. A hold-off is the period after a step-down in which a node
+/// avoids running for election.
+///
+/// The time is stored so that it survives a restart of the daemon. It is given on two clocks: the
+/// monotonic clock is used until the machine reboots, and the wall clock after that.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HoldOff {
-    /// The machine's boot at that time, if known.
+    /// The kernel's boot id when this value was written, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<String>,
-    /// The end by the clock of that boot.
+    /// The end of the hold-off, in nanoseconds on the monotonic clock. It is valid only during the
+    /// boot whose id is `boot`.
     pub until_boot_ns: u64,
-    /// The end by the wall clock, in milliseconds since 1970.
+    /// The end of the hold-off on the wall clock, in milliseconds since 1970.
     pub until_ms: u64,
-    /// Time left when this was written. It never grows, whatever the clocks say.
+    /// How much of the hold-off (the time in which the node avoids running for election) was left
+    /// when this record was written. The remaining time is capped at this value, so that setting
+    /// the wall clock back cannot extend it.
     pub left_ms: u64,
 }
 
 impl HoldOff {
-    /// Time left for a process that starts now in that boot; none once it is over.
+    /// Returns the remaining time of the hold-off, or `None` if it has ended. `boot` is the current
+    /// boot id.
     pub fn left(&self, boot: Option<&str>, now_boot_ns: u64, now_ms: u64) -> Option<Duration> {
         let is_same_boot = boot.is_some() && boot == self.boot.as_deref();
         let left = if is_same_boot {
@@ -92,7 +117,9 @@ impl HoldOff {
         } else {
             Duration::from_millis(self.until_ms.saturating_sub(now_ms))
         };
-        Some(left.min(Duration::from_millis(self.left_ms))).filter(|left| !left.is_zero())
+
+        let left = left.min(Duration::from_millis(self.left_ms));
+        if left.is_zero() { None } else { Some(left) }
     }
 }
 
@@ -102,13 +129,15 @@ impl StateMetadata {
         *self == Self::default()
     }
 
-    /// Why a daemon starts from this state in that boot. Without a boot id, a reboot is assumed.
+    /// Determines whether the daemon was restarted deliberately or was interrupted. `boot` is the
+    /// current boot id. The result is `Restart` if the daemon last shut down cleanly during this
+    /// boot. If `boot` is `None`, the result is `Interruption`.
     pub fn start_cause(&self, boot: Option<&str>) -> StartCause {
         let is_restart = boot.is_some() && boot == self.stopped_in_boot.as_deref();
         if is_restart { StartCause::Restart } else { StartCause::Interruption }
     }
 
-    /// All clusters from which forced recoveries created this one, the latest first.
+    /// Returns all predecessors of this cluster that forced recoveries have replaced, newest first.
     pub fn formers(&self) -> impl Iterator<Item = &Former> {
         self.former.iter().chain(&self.earlier)
     }
@@ -117,10 +146,13 @@ impl StateMetadata {
     pub fn with_formers(mut self, mut formers: Vec<Former>) -> Self {
         formers.sort_by_key(|former| Reverse(former.generation));
         while formers.len() > FORMERS_MAX {
-            // Clusters without members that could return are dropped first.
-            let alone = formers.iter().rposition(|former| former.keys.is_empty());
-            formers.remove(alone.unwrap_or(FORMERS_MAX));
+            // There are too many former clusters. Prefer to drop the oldest cluster whose members'
+            // keys are not stored, because its nodes cannot be recognized anyway. If every cluster
+            // has keys, drop the first cluster beyond the limit.
+            let without_members = formers.iter().rposition(|former| former.keys.is_empty());
+            formers.remove(without_members.unwrap_or(FORMERS_MAX));
         }
+
         let mut formers = formers.into_iter();
         self.former = formers.next();
         self.earlier = formers.collect();
@@ -128,8 +160,8 @@ impl StateMetadata {
     }
 }
 
-/// Identifies a machine and a directory on it. The ids are hashed, because a machine id is
-/// confidential. What cannot be read is missing.
+/// Identifies a machine and a directory on it. A machine id is confidential, so only hashes of ids
+/// are stored. A field is `None` if its value could not be read.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Binding {
     /// Hash of /etc/machine-id.
@@ -144,62 +176,69 @@ pub struct Binding {
 }
 
 impl Binding {
-    /// Whether nothing could be read.
+    /// Whether none of the identifiers could be read.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
+/// The write counter of a voter's disk. It reveals a disk that was rolled back to an earlier state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DiskProgress {
     pub storage: StorageId,
-    /// Number of writes of its state that are known.
+    /// The highest known number of writes of the state file on this disk.
     pub sequence: u64,
 }
 
-/// A cluster that was given up, and whose members must still be notified.
+/// A cluster that an operator has replaced by a new one in a forced recovery. The new cluster's
+/// nodes remember the old cluster. If one of its members comes back, they can tell it about the
+/// recovery.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Former {
     pub cluster: ClusterId,
     pub generation: u64,
-    /// The keys of its members.
+    /// The key fingerprints of the former cluster's members.
     pub keys: BTreeMap<NodeId, Pin>,
-    /// The last known addresses of its voters.
+    /// The last known addresses of the former cluster's voters.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub addresses: BTreeMap<NodeId, String>,
-    /// The storage ids of its voters, including this node's: only the cluster's document has them.
+    /// The storage ids of the former cluster's voters, including this node. They are saved here
+    /// because the cluster.yaml that listed them has been replaced.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disks: BTreeMap<NodeId, StorageId>,
-    /// Its voters that a survivor reached only by callback.
+    /// The voters of the former cluster to which one of its surviving nodes could not connect.
+    /// Messages were exchanged only if those voters opened the connection.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undialable: BTreeSet<NodeId>,
 }
 
 impl Former {
-    /// Its voters whose addresses are known.
+    /// Returns the former cluster's voters whose addresses are known.
     pub fn voters(&self) -> impl Iterator<Item = Member> {
         self.members().filter(|member| self.addresses.contains_key(&member.id))
     }
 
-    /// Adds what `other` knows about the same cluster. Known values are kept.
+    /// Adds the entries of `other`, which describes the same cluster. Existing entries take
+    /// precedence.
     pub fn merge(&mut self, other: Self) {
-        fn add<T>(known: &mut BTreeMap<NodeId, T>, more: BTreeMap<NodeId, T>) {
-            for (id, one) in more {
-                known.entry(id).or_insert(one);
+        fn add<T>(existing: &mut BTreeMap<NodeId, T>, additional: BTreeMap<NodeId, T>) {
+            for (id, value) in additional {
+                existing.entry(id).or_insert(value);
             }
         }
+
         add(&mut self.keys, other.keys);
         add(&mut self.addresses, other.addresses);
         add(&mut self.disks, other.disks);
         self.undialable.extend(other.undialable);
     }
 
-    /// Its members, only for checking their keys: they have no role here.
+    /// Returns the former cluster's members, so that their keys can be verified. Their roles and
+    /// priorities are not stored, so these fields get dummy values.
     pub fn members(&self) -> impl Iterator<Item = Member> {
-        let address = |id| self.addresses.get(id).map_or("", String::as_str);
         self.keys.iter().map(move |(id, pin)| Member {
             id: id.clone(),
-            address: address(id).into(),
+            address: self.addresses.get(id).map_or("", String::as_str).into(),
             role: MemberRole::Observer,
             priority: 0,
             pin: *pin,

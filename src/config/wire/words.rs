@@ -1,5 +1,5 @@
-//! Enums that JSON spells as words. A later release may send a word that this one does not know,
-//! which passes through unchanged.
+//! Enums that are serialized as strings in JSON. A later release may send a string that this
+//! release does not know. Such a string is preserved and passed on unchanged.
 
 use std::fmt;
 use std::ops::Deref;
@@ -12,15 +12,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::settings::names;
 use crate::wire::codes::Code;
 
-/// An enum with one word for each variant.
+/// An enum that has a fixed string, its "word", for each variant.
 pub trait Vocabulary: Copy + PartialEq {
     fn word(self) -> &'static str;
 
-    /// `None` if this release does not know the word.
+    /// Returns the variant for `word`, or `None` if this release does not know the word.
     fn from_word(word: &str) -> Option<Self>;
 }
 
-/// A field of a report that holds a `T`.
+/// A report field that holds either a variant of the enum `T`, or a string that this release does
+/// not know.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Word<T> {
     Known(T),
@@ -40,7 +41,7 @@ impl<T: Vocabulary> Word<T> {
     }
 }
 
-/// The empty word, for a field that an earlier release does not send.
+/// The default is the empty string. It is used for a field that an earlier release does not send.
 impl<T> Default for Word<T> {
     fn default() -> Self {
         Self::Unknown(String::new())
@@ -91,7 +92,8 @@ impl<'de, T: Vocabulary> Deserialize<'de> for Word<T> {
     }
 }
 
-/// The schema allows any string, so that a new word breaks no reader.
+/// The schema allows any string, so that adding a variant does not break clients that validate
+/// reports.
 #[cfg(feature = "schema")]
 impl<T> schemars::JsonSchema for Word<T> {
     fn inline_schema() -> bool {
@@ -107,7 +109,8 @@ impl<T> schemars::JsonSchema for Word<T> {
     }
 }
 
-/// Declares an enum with its words, or the words of an enum that exists.
+/// Implements `Vocabulary` from a list of `Variant = "word"` pairs. The form with `enum` also
+/// declares the enum.
 #[macro_export]
 macro_rules! vocabulary {
     ($(#[$doc:meta])* enum $name:ident { $($variant:ident = $word:literal),+ $(,)? }) => {
@@ -144,12 +147,12 @@ vocabulary!(CurrentRole {
 vocabulary!(Suspension { Stopping = "stopping", Complete = "stopped" });
 
 vocabulary! {
-    /// How grave the state of a cluster is.
+    /// The severity of a cluster's state.
     enum SummaryLevel { Good = "good", Notice = "notice", Warning = "warning", Alarm = "alarm" }
 }
 
 vocabulary! {
-    /// How grave an event is.
+    /// The severity of an event.
     enum EventLevel { Info = "info", Warning = "warning", Alarm = "alarm" }
 }
 
@@ -165,7 +168,7 @@ vocabulary! {
 }
 
 vocabulary! {
-    /// How an edit has ended for its client.
+    /// The outcome of an edit of cluster.yaml, as it is reported to the client.
     enum EditVerdict {
         Committed = "committed",
         Rejected = "rejected",
@@ -175,17 +178,19 @@ vocabulary! {
 }
 
 vocabulary! {
-    /// The verdict of a node's health command. It is unknown until enough runs agree.
+    /// The result of a node's health command. It is `Unknown` until enough consecutive runs agree.
     enum Health { Unknown = "unknown", Healthy = "healthy", Unhealthy = "unhealthy" }
 }
 
 vocabulary! {
-    /// Which side opens the connections between this node and a peer.
+    /// Says who opened the connections between this node and a peer. There are two connections, one
+    /// for each direction. With `Both`, each side opened one. With `ThisNode` or `Peer`, that side
+    /// opened both.
     enum Dialing { Both = "both", ThisNode = "this-node", Peer = "peer" }
 }
 
 vocabulary! {
-    /// How far the rotation of a node's key has come.
+    /// The current phase of the rotation of a node's key.
     enum RotationState {
         Settled = "settled",
         MakingKnown = "making-known",
@@ -205,6 +210,8 @@ impl Vocabulary for MemberRole {
 
 impl Vocabulary for JobOutcome {
     fn word(self) -> &'static str {
+        // Rust prefers the inherent method `word` to this trait method, so this call is not
+        // recursive.
         Self::word(self)
     }
 

@@ -1,363 +1,323 @@
-//! Converts the conditions of a gatus endpoint, such as `[STATUS] < 300`, as its
-//! config/endpoint/condition.go and placeholder.go evaluate them.
+//! Converts the conditions of a gatus endpoint, such as `[STATUS] < 300`, into the expectations of
+//! a check. The semantics follow config/endpoint/condition.go and placeholder.go in gatus.
+//!
+//! 1. `convert` parses each condition into a `Comparison`. If one of them expects the request to
+//!    fail, it sets `is_inverted`. This comes first, because it changes how every condition is
+//!    translated.
+//! 2. `Conditions::add` translates each condition, and collects the result in the fields of
+//!    `Conditions`. `add_to_normal` and `add_to_inverted` list the conditions that are supported.
+//! 3. `Conditions::write_settings` turns these fields into keys of the check.
+//!
+//! If no check can express a condition, the methods that return `Option<()>` return `None`. The
+//! user then gets a note, and the check is imported as paused.
+//!
+//! The parameter `scheme` is the scheme of the endpoint's URL; see `is_http` and `is_dns`.
+
+mod comparison;
 
 use std::time::Duration;
 
 use quorate_config::settings::duration;
 use quorate_config::settings::yaml_edit::YamlValue;
-use regex_lite::{Regex, escape};
+use regex_lite::escape;
 
+use self::comparison::{Comparison, OPERATORS, argument, glob_as_regex, span};
 use crate::draft::{EntryDraft, pointer};
 use crate::json_tests::{Aspect, JsonTests};
 
-/// Each operator, and the one for exchanged operands.
-const OPERATORS: [(&str, &str); 6] =
-    [(" == ", "=="), (" != ", "!="), (" <= ", ">="), (" >= ", "<="), (" < ", ">"), (" > ", "<")];
-const PLACEHOLDERS: [&str; 8] = [
-    "[STATUS]",
-    "[BODY]",
-    "[CONNECTED]",
-    "[RESPONSE_TIME]",
-    "[DNS_RCODE]",
-    "[IP]",
-    "[CERTIFICATE_EXPIRATION]",
-    "[DOMAIN_EXPIRATION]",
-];
-
-/// The parts of a check that conditions become.
+/// The settings of a check that result from the conditions of an endpoint.
 #[derive(Default)]
 pub(super) struct Conditions {
+    /// The settings that go into the `expect` mapping of the check. This draft also collects all
+    /// notes for the user.
     pub(super) expect: EntryDraft,
+    /// The settings that go into the `dns` mapping of the check.
     pub(super) dns: EntryDraft,
+    /// How long the certificate must remain valid.
     pub(super) expires_in: Option<Duration>,
+    /// How long the domain's registration must remain valid.
     pub(super) domain_expires_in: Option<Duration>,
+    /// The maximum response time.
     latency: Option<Duration>,
-    /// Whether no connection is expected, or for DNS no record.
+    /// Whether the check is inverted, which means that it is up when the connection fails. An
+    /// inverted DNS check is up when there is no record.
     pub(super) is_inverted: bool,
+    /// The HTTP status codes that satisfy all conditions so far.
     statuses: Vec<u16>,
     json: JsonTests,
-    /// The pointers of the values that must not be missing.
+    /// The JSON pointers of the values that must be present in the response.
     required: Vec<String>,
+    /// The DNS records that the answer must have.
     records: Vec<String>,
+    /// The texts that the body must contain.
     body: Vec<String>,
+    /// The texts that the body must not contain.
     absent: Vec<String>,
+    /// The regular expressions that the body must match.
     matches: Vec<String>,
+    /// The regular expressions that the body must not match.
     not_matches: Vec<String>,
 }
 
-/// A condition with its placeholder on the left.
-struct Comparison<'a> {
-    /// `len`, `has` or nothing.
-    function: &'a str,
-    placeholder: &'static str,
-    /// What follows the placeholder.
-    path: &'a str,
-    operator: &'static str,
-    right: &'a str,
+/// Converts the `conditions` of one endpoint. `scheme` is the scheme of the endpoint's URL, and is
+/// empty for a DNS endpoint.
+pub(super) fn convert(conditions: &[&str], scheme: &str) -> Conditions {
+    // Start with all HTTP statuses, 100 to 999. gatus accepts any status unless a condition
+    // restricts it.
+    let mut converted = Conditions { statuses: (100..1000).collect(), ..Conditions::default() };
+
+    // gatus supports neither `&&` nor `||` in a condition, but users write them anyway. Treat them
+    // as the logical operators that the user intended, and say so in a note.
+    let parts = split_conjunctions(conditions);
+    if parts.len() > conditions.len() || parts.iter().any(|part| part.contains("|| [")) {
+        converted
+            .expect
+            .note("`&&` and `||` now join conditions; gatus took them for part of a value");
+    }
+
+    // If a gatus condition requires a failure, invert the check, so that it is up when the request
+    // fails. A condition that requires NXDOMAIN is an exception, because a `dns` check can expect
+    // that answer directly.
+    let comparisons: Vec<_> = parts.iter().filter_map(|part| Comparison::of(part)).collect();
+    let has_nxdomain = comparisons.iter().any(Comparison::expects_nxdomain);
+    let expects_failure = comparisons.iter().any(|comparison| comparison.expects_failure(scheme));
+    converted.is_inverted = expects_failure && !has_nxdomain;
+
+    for part in parts {
+        if converted.add(part, scheme).is_none() {
+            converted.expect.note_lost_condition(part.trim());
+        }
+    }
+
+    let has_lost_conditions = converted.expect.has_lost_conditions();
+    if !converted.is_inverted && !has_nxdomain && !has_lost_conditions {
+        converted.note_stricter_rules(&comparisons, scheme);
+    }
+    converted.json.require_only(&converted.required);
+
+    // gatus accepts any HTTP status by default, so only the conditions can reject an error page. If
+    // there are no conditions, or some could not be converted, the check might count an error page
+    // as "up". To prevent that, accept only 2xx statuses.
+    if !converted.is_inverted && (has_lost_conditions || conditions.is_empty()) {
+        converted.exclude_error_pages();
+    }
+
+    converted.write_settings(scheme);
+    converted
 }
 
-/// `scheme` is that of the endpoint's URL; a DNS endpoint has none.
-pub(super) fn convert(conditions: &[&str], scheme: &str) -> Conditions {
-    // Without a condition on it, gatus accepts any status.
-    let mut all = Conditions { statuses: (100..1000).collect(), ..Conditions::default() };
-    // gatus knows neither `&&` nor `||`, but people write them.
+/// Splits each of `conditions` at `&&`, provided that all its parts are comparisons and that it has
+/// no `||`. Other conditions are returned whole.
+fn split_conjunctions<'a>(conditions: &[&'a str]) -> Vec<&'a str> {
     let mut parts = Vec::new();
     for &condition in conditions {
-        let is_list = !condition.contains("||")
+        let is_conjunction = !condition.contains("||")
             && condition.split("&&").all(|part| Comparison::of(part).is_some());
-        if is_list { parts.extend(condition.split("&&")) } else { parts.push(condition) }
+        if is_conjunction { parts.extend(condition.split("&&")) } else { parts.push(condition) }
     }
-    if parts.len() > conditions.len() || parts.iter().any(|it| it.contains("|| [")) {
-        all.expect.note("`&&` and `||` now join conditions; gatus took them for part of a value");
-    }
-    let comparisons: Vec<_> = parts.iter().filter_map(|part| Comparison::of(part)).collect();
-    let has_nxdomain = comparisons.iter().any(|it| (it.operator, it.right) == ("==", "NXDOMAIN"));
-    all.is_inverted = !has_nxdomain && comparisons.iter().any(|it| it.expects_failure(scheme));
-    for part in parts {
-        if all.add(part, scheme).is_none() {
-            all.expect.lose_condition(part.trim());
-        }
-    }
-    if !all.is_inverted && !has_nxdomain && !all.expect.has_lost_conditions() {
-        all.note_stricter_rules(&comparisons, scheme);
-    }
-    all.json.require_only(&all.required);
-    // Once the check is resumed, an error page must not count as up for want of what was lost.
-    let is_success = |status: &u16| (200..300).contains(status);
-    if (all.expect.has_lost_conditions() || conditions.is_empty())
-        && !all.is_inverted
-        && all.statuses.iter().any(|status| *status >= 500)
-        && all.statuses.iter().any(is_success)
-    {
-        all.statuses.retain(is_success);
-    }
-    if let Some(latency) = all.latency {
-        all.expect.text("latency", &duration::show(latency));
-    }
-    if all.latency.or(all.expires_in).or(all.domain_expires_in).is_some() {
-        all.expect.note("a slow response or a near expiry is now a warning, with its own alert");
-    }
-    if scheme.starts_with("http") {
-        let range = |run: &[u16]| match run {
-            [only] => YamlValue::Whole(u64::from(*only)),
-            _ => YamlValue::Word(format!("{}-{}", run[0], run[run.len() - 1])),
-        };
-        let mut ranges: Vec<_> = all.statuses.chunk_by(|a, b| a + 1 == *b).map(range).collect();
-        let status = if ranges.len() == 1 { ranges.remove(0) } else { YamlValue::List(ranges) };
-        all.expect.set("status", status);
-    }
-    if scheme.is_empty() {
-        all.dns.list("expect", &all.records).list("contains", &all.body);
-    } else {
-        all.expect.list("body", &all.body);
-    }
-    all.expect.list("absent", &all.absent);
-    all.expect.list("matches", &all.matches).list("not_matches", &all.not_matches);
-    all.expect.nest("json", &mut std::mem::take(&mut all.json).into_draft());
-    if all.expect.has("json") && all.required.is_empty() {
-        all.expect.note("it needs JSON; for gatus, any other body met its conditions on values");
-    }
-    all
-}
-
-impl<'a> Comparison<'a> {
-    fn of(condition: &'a str) -> Option<Self> {
-        let ((operator, mirrored), (left, right)) =
-            OPERATORS.iter().find_map(|it| Some((*it, condition.split_once(it.0)?)))?;
-        let with = |operand: &'a str, operator, right: &'a str| {
-            let called = |function| Some((function, argument(function, operand.trim())?));
-            let (function, inner) = called("len").or(called("has")).unwrap_or(("", operand.trim()));
-            let begins =
-                |it: &&str| inner.get(..it.len()).is_some_and(|own| own.eq_ignore_ascii_case(it));
-            let placeholder = PLACEHOLDERS.into_iter().find(begins)?;
-            let path = &inner[placeholder.len()..];
-            Some(Self { function, placeholder, path, operator, right: right.trim() })
-        };
-        match (with(left, operator.trim(), right), with(right, mirrored, left)) {
-            (Some(only), None) | (None, Some(only)) => Some(only),
-            (Some(_), Some(_)) | (None, None) => None,
-        }
-    }
-
-    /// The values of `any(..)`, or else the only one.
-    fn values(&self) -> Vec<&'a str> {
-        argument("any", self.right)
-            .map_or_else(|| vec![self.right], |list| list.split(',').map(str::trim).collect())
-    }
-
-    /// The truth value that the placeholder must have.
-    fn truth(&self) -> Option<bool> {
-        let written: bool = self.right.parse().ok()?;
-        ["!=", "=="].iter().position(|it| *it == self.operator).map(|it| (it == 1) == written)
-    }
-
-    /// Whether it holds if its placeholder has this value. For an order, gatus drops fractions and
-    /// takes other text for 0.
-    fn holds_for(&self, value: &str) -> bool {
-        let number = |text: &str| {
-            let milliseconds = || span(text).map_or(0.0, |it| it.as_secs_f64() * 1000.0);
-            text.parse().map_or_else(|_| milliseconds(), f64::trunc)
-        };
-        let is_equal = || match argument("pat", self.right) {
-            Some(glob) => Regex::new(&glob_as_regex(glob)).is_ok_and(|it| it.is_match(value)),
-            None => self.values().contains(&value),
-        };
-        match self.operator {
-            "==" => is_equal(),
-            "!=" => !is_equal(),
-            "<" => number(value) < number(self.right),
-            "<=" => number(value) <= number(self.right),
-            ">" => number(value) > number(self.right),
-            _ => number(value) >= number(self.right),
-        }
-    }
-
-    /// Whether it holds if there is no answer, or no value at its path. gatus judges a failed request
-    /// by the conditions alone (`EvaluateHealth`).
-    fn holds_for_nothing(&self) -> bool {
-        self.holds_for(match (self.function, self.placeholder) {
-            ("has", _) | (_, "[CONNECTED]") => "false",
-            _ if !self.path.is_empty() => "(INVALID)",
-            ("", "[BODY]" | "[DNS_RCODE]" | "[IP]") => "",
-            _ => "0",
-        })
-    }
-
-    fn expects_empty_body(&self) -> bool {
-        (self.placeholder, self.path) == ("[BODY]", "")
-            && match (self.function, self.operator, self.right) {
-                ("has", ..) => self.truth() == Some(false),
-                ("len", "==" | "<=", "0") | ("len", "<", "1") | ("", "==", "") => true,
-                _ => false,
-            }
-    }
-
-    /// Whether it rules out a connection, or for DNS a record.
-    fn expects_failure(&self, scheme: &str) -> bool {
-        match self.placeholder {
-            "[CONNECTED]" => self.truth() == Some(false),
-            "[STATUS]" => scheme.starts_with("http") && (self.operator, self.right) == ("==", "0"),
-            "[DNS_RCODE]" => scheme.is_empty() && !self.holds_for("NOERROR"),
-            _ => scheme.is_empty() && self.expects_empty_body(),
-        }
-    }
-
-    /// Keeps the statuses that meet it.
-    fn narrow(&self, statuses: &mut Vec<u16>) -> Option<()> {
-        if self.placeholder != "[STATUS]" || !self.function.is_empty() {
-            return None;
-        }
-        let mut named = Vec::new();
-        if let Some(glob) = argument("pat", self.right) {
-            let regex = Regex::new(&glob_as_regex(glob)).ok()?;
-            named.extend(statuses.iter().filter(|status| regex.is_match(&status.to_string())));
-        } else {
-            for value in self.values() {
-                named.push(value.parse::<u16>().ok()?);
-            }
-        }
-        let bound = if self.operator.contains(['<', '>']) { self.right.parse().ok()? } else { 0 };
-        statuses.retain(|status| match self.operator {
-            "==" => named.contains(status),
-            "!=" => !named.contains(status),
-            "<" => *status < bound,
-            "<=" => *status <= bound,
-            ">" => *status > bound,
-            _ => *status >= bound,
-        });
-        Some(())
-    }
+    parts
 }
 
 impl Conditions {
-    /// Notes where gatus is content without an answer or a record, which no check is.
-    fn note_stricter_rules(&mut self, all: &[Comparison<'_>], scheme: &str) {
-        let mut on_answer = all.iter().filter(|it| it.placeholder != "[DOMAIN_EXPIRATION]");
-        // A failed SSH connection has the status 1, and a lost ping takes the whole timeout.
-        let holds = |it: &Comparison<'_>| match (scheme, it.placeholder) {
-            ("ssh", "[STATUS]") | ("icmp", "[RESPONSE_TIME]") => false,
-            _ => it.holds_for_nothing(),
-        };
-        if !all.is_empty() && on_answer.all(holds) {
-            self.expect.note(
-                "it is down if its target cannot be reached, which met its conditions in gatus",
-            );
+    /// Translates one condition into settings of the check. Returns `None` if no check can express
+    /// the condition.
+    fn add(&mut self, condition: &str, scheme: &str) -> Option<()> {
+        // Try to convert the condition as a restriction of the HTTP status. This comes first
+        // because it is the only conversion that supports `||` and `&&`.
+        if is_http(scheme) && !self.is_inverted && self.narrow_statuses(condition).is_some() {
+            return Some(());
         }
-        let mut on_body = all.iter().filter(|it| it.placeholder == "[BODY]");
-        if scheme.is_empty() && on_body.all(Comparison::holds_for_nothing) {
-            self.expect.note("it needs a record, where gatus accepted a response without one");
+
+        // Any other condition must be a single comparison. The functions `len(..)` and `has(..)`
+        // are supported only on `[BODY]`.
+        let comparison = Comparison::of(condition)?;
+        let has_second_operator =
+            OPERATORS.iter().any(|(operator, _)| comparison.right.contains(operator));
+        if has_second_operator
+            || (comparison.placeholder != "[BODY]" && !comparison.function.is_empty())
+        {
+            return None;
+        }
+
+        if self.is_inverted {
+            self.add_to_inverted(&comparison, scheme)
+        } else {
+            self.add_to_normal(&comparison, scheme)
         }
     }
 
-    /// None if no check can express it.
-    fn add(&mut self, condition: &str, scheme: &str) -> Option<()> {
-        let is_http = scheme.starts_with("http");
-        if is_http && !self.is_inverted && self.narrow_statuses(condition).is_some() {
-            return Some(());
+    /// Translates a comparison for an inverted check, which is up if its request fails. Some
+    /// conditions need no setting, because every inverted check enforces them. Their `match` arms
+    /// are empty.
+    fn add_to_inverted(&mut self, comparison: &Comparison<'_>, scheme: &str) -> Option<()> {
+        // An inverted `dns` check is up whenever it gets no record. It cannot tell an empty answer
+        // from an unreachable server. So the only condition that it can express is one that expects
+        // an empty answer.
+        if is_dns(scheme) {
+            return comparison.expects_empty_body().then_some(());
         }
-        let it = Comparison::of(condition)?;
-        let has_operator = OPERATORS.iter().any(|(operator, _)| it.right.contains(operator));
-        (!has_operator && (it.placeholder == "[BODY]" || it.function.is_empty())).then_some(())?;
-        match (it.placeholder, it.operator, it.right) {
-            // `invert` or NXDOMAIN covers it.
-            _ if scheme.is_empty() && it.expects_empty_body() => {}
-            // An inverted `dns` check does not tell a silent server from a missing record.
-            _ if scheme.is_empty() && self.is_inverted => return None,
-            ("[CONNECTED]", ..) if it.truth()? != self.is_inverted => {}
-            ("[DOMAIN_EXPIRATION]", ">" | ">=", _) => {
-                self.domain_expires_in = self.domain_expires_in.max(Some(span(it.right)?));
-            }
-            ("[STATUS]", "==", "0") if scheme == "ssh" || self.is_inverted => {}
-            // Any answer is a connection, so there is none to judge.
-            _ if self.is_inverted => return None,
-            ("[DNS_RCODE]", "==" | "!=", _) if scheme.is_empty() && it.holds_for("NOERROR") => {}
-            ("[DNS_RCODE]", "==", "NXDOMAIN") if scheme.is_empty() => {
-                self.records.push(it.right.into())
-            }
-            ("[RESPONSE_TIME]", "<" | "<=", _) => {
-                self.latency = Some(span(it.right)?.min(self.latency.unwrap_or(Duration::MAX)));
-            }
-            ("[CERTIFICATE_EXPIRATION]", ">" | ">=", _) => {
-                if scheme == "http" {
-                    self.expect.note("without a redirect to HTTPS it has no certificate, which only gatus took for an expired one");
-                }
-                self.expires_in = self.expires_in.max(Some(span(it.right)?));
-            }
-            ("[BODY]", "==" | "!=", _) if it.path.is_empty() && it.function != "len" => {
-                self.add_text(&it, scheme)?;
-            }
-            // The length of an array, and otherwise of the text.
-            ("[BODY]", ">" | "!=", "0") | ("[BODY]", ">=", "1")
-                if it.path.is_empty() && it.function == "len" =>
-            {
-                self.not_matches.push(r"^\s*(\[\s*\])?\s*$".into());
-            }
-            _ if it.expects_empty_body() => self.matches.push(r"^(\[\s*\])?$".into()),
-            ("[BODY]", ..) if is_http => self.add_json(&it)?,
+
+        match (comparison.placeholder, comparison.operator, comparison.right) {
+            // The next two conditions say that the request fails, which an inverted check already
+            // requires.
+            ("[CONNECTED]", ..) if comparison.truth() == Some(false) => {}
+            ("[STATUS]", "==", "0") => {}
+            ("[DOMAIN_EXPIRATION]", ">" | ">=", time) => self.add_domain_expiry(time)?,
+            // No other condition can be converted: an inverted check expects its request to fail,
+            // so there is no response to test.
             _ => return None,
         }
         Some(())
     }
 
-    /// A comparison of the whole body, which gatus trims; for DNS, of a record.
-    fn add_text(&mut self, it: &Comparison<'_>, scheme: &str) -> Option<()> {
-        if it.function == "has" {
-            let list = if it.truth()? { &mut self.matches } else { &mut self.not_matches };
-            list.push(r"\S".into());
+    /// Translates a comparison for a check that is not inverted. Some conditions need no setting,
+    /// because the check enforces them anyway. Their `match` arms are empty.
+    fn add_to_normal(&mut self, comparison: &Comparison<'_>, scheme: &str) -> Option<()> {
+        let is_dns = is_dns(scheme);
+
+        // A condition that requires an empty DNS answer normally inverts the check. This check is
+        // not inverted, so it must also have a condition that requires NXDOMAIN. An NXDOMAIN answer
+        // is always empty, so no further setting is needed.
+        if is_dns && comparison.expects_empty_body() {
             return Some(());
         }
-        let (texts, patterns) = match it.operator {
-            "==" => (&mut self.body, &mut self.matches),
-            _ => (&mut self.absent, &mut self.not_matches),
-        };
-        let glob = argument("pat", it.right);
-        let is_dns = scheme.is_empty();
-        let part = glob.and_then(|glob| glob.strip_prefix('*')?.strip_suffix('*'));
-        let flags = if is_dns { "(?m)" } else { "(?s)" };
-        // Our records have no final dot.
-        let end = |text: &str| match text.strip_suffix('.') {
-            Some(name) if is_dns => name.to_owned(),
-            Some(_) | None => text.to_owned(),
-        };
-        match (part.filter(|part| !part.contains(['*', '?', '[', '\\'])), glob) {
-            (Some(part), _) => texts.push(part.into()),
-            (None, Some(glob)) => {
-                patterns
-                    .push([flags, &glob_as_regex(&end(glob)).replacen('^', r"^\s*", 1)].concat());
+
+        match (comparison.placeholder, comparison.operator, comparison.right) {
+            // The next two conditions say that the connection succeeds, which the check already
+            // requires. For SSH, the status 0 means success.
+            ("[CONNECTED]", ..) if comparison.truth() == Some(true) => {}
+            ("[STATUS]", "==", "0") if scheme == "ssh" => {}
+
+            // A `dns` check requires the response code NOERROR by default. NXDOMAIN has to be
+            // expected explicitly.
+            ("[DNS_RCODE]", "==" | "!=", _) if is_dns && comparison.holds_for("NOERROR") => {}
+            ("[DNS_RCODE]", "==", "NXDOMAIN") if is_dns => {
+                self.records.push(comparison.right.into())
             }
-            (None, None) if is_dns && it.operator == "==" && it.values() == [it.right] => {
-                self.records.push(it.right.into());
+
+            // If several conditions limit the response time, keep the lowest limit.
+            ("[RESPONSE_TIME]", "<" | "<=", _) => {
+                let limit = span(comparison.right)?;
+                self.latency = Some(limit.min(self.latency.unwrap_or(Duration::MAX)));
             }
-            (None, None) => {
-                let values: Vec<_> = it.values().iter().map(|value| escape(&end(value))).collect();
-                let flags = if is_dns { flags } else { "" };
-                patterns.push(format!(r"{flags}^\s*({})\s*$", values.join("|")));
+            ("[CERTIFICATE_EXPIRATION]", ">" | ">=", _) => {
+                if scheme == "http" {
+                    self.expect.note("without a redirect to HTTPS it has no certificate, which only gatus took for an expired one");
+                }
+                let time = span(comparison.right)?;
+                self.expires_in = Some(time.max(self.expires_in.unwrap_or(Duration::ZERO)));
             }
+            ("[DOMAIN_EXPIRATION]", ">" | ">=", time) => self.add_domain_expiry(time)?,
+
+            ("[BODY]", ..) => self.add_body(comparison, scheme)?,
+            _ => return None,
         }
         Some(())
     }
 
-    fn add_json(&mut self, it: &Comparison<'_>) -> Option<()> {
-        let pointer = pointer(it.path)?;
-        let place =
-            (pointer.as_str(), if it.function == "len" { Aspect::Length } else { Aspect::Value });
-        if pointer.is_empty() || !it.holds_for_nothing() {
+    /// Requires the domain's registration to remain valid for at least `time`.
+    fn add_domain_expiry(&mut self, time: &str) -> Option<()> {
+        let time = span(time)?;
+        self.domain_expires_in = Some(time.max(self.domain_expires_in.unwrap_or(Duration::ZERO)));
+        Some(())
+    }
+
+    /// Translates a comparison of the body or of a value in it.
+    fn add_body(&mut self, comparison: &Comparison<'_>, scheme: &str) -> Option<()> {
+        let is_whole_body = comparison.path.is_empty();
+        let is_length = comparison.function == "len";
+        match (comparison.operator, comparison.right) {
+            ("==" | "!=", _) if is_whole_body && !is_length => self.add_text(comparison, scheme)?,
+            // Each of these three comparisons says that `len([BODY])` is not zero. In gatus, that
+            // length is the number of items of a JSON array, or else the length of the text. So the
+            // check must reject both `[]` and an empty body.
+            (">" | "!=", "0") | (">=", "1") if is_whole_body && is_length => {
+                self.not_matches.push(r"^\s*(\[\s*\])?\s*$".into());
+            }
+            _ if comparison.expects_empty_body() => self.matches.push(r"^(\[\s*\])?$".into()),
+            _ if is_http(scheme) => self.add_json(comparison)?,
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Translates a comparison of the whole body. gatus trims white space from the body before it
+    /// compares. For a DNS endpoint, `[BODY]` stands for a record of the answer.
+    fn add_text(&mut self, comparison: &Comparison<'_>, scheme: &str) -> Option<()> {
+        // `has([BODY])` tests whether the body has anything but white space.
+        if comparison.function == "has" {
+            let list = if comparison.truth()? { &mut self.matches } else { &mut self.not_matches };
+            list.push(r"\S".into());
+            return Some(());
+        }
+
+        // `==` adds to what the body must have, and `!=` to what it must not have.
+        let is_required = comparison.operator == "==";
+        let (texts, patterns) = if is_required {
+            (&mut self.body, &mut self.matches)
+        } else {
+            (&mut self.absent, &mut self.not_matches)
+        };
+
+        // quorate writes DNS names without the trailing dot.
+        let is_dns = is_dns(scheme);
+        let without_dns_dot = |text: &str| match text.strip_suffix('.') {
+            Some(name) if is_dns => name.to_owned(),
+            Some(_) | None => text.to_owned(),
+        };
+
+        // gatus trims the body before it compares, so the regexes below allow white space at both
+        // ends. For DNS, the body has one record per line. The flag `(?m)` lets `^` and `$` match
+        // around each record.
+        if let Some(glob) = argument("pat", comparison.right) {
+            if let Some(substring) = glob_as_substring(glob) {
+                texts.push(substring.into());
+            } else {
+                let flags = if is_dns { "(?m)" } else { "(?s)" };
+                let regex = glob_as_regex(&without_dns_dot(glob)).replacen('^', r"^\s*", 1);
+                patterns.push([flags, regex.as_str()].concat());
+            }
+        } else if is_dns && is_required && comparison.values() == [comparison.right] {
+            // A single exact value, without `any(..)`, is a record that the answer must have.
+            self.records.push(comparison.right.into());
+        } else {
+            let values: Vec<_> =
+                comparison.values().iter().map(|value| escape(&without_dns_dot(value))).collect();
+            let flags = if is_dns { "(?m)" } else { "" };
+            patterns.push(format!(r"{flags}^\s*({})\s*$", values.join("|")));
+        }
+        Some(())
+    }
+
+    /// Translates a comparison of a value within a JSON body.
+    fn add_json(&mut self, comparison: &Comparison<'_>) -> Option<()> {
+        let pointer = pointer(comparison.path)?;
+        let aspect = if comparison.function == "len" { Aspect::Length } else { Aspect::Value };
+        let place = (pointer.as_str(), aspect);
+
+        // Require the JSON value to exist, unless gatus would accept a response without it. An
+        // empty pointer refers to the whole body, which must always exist.
+        if pointer.is_empty() || !comparison.holds_without_value() {
             self.required.push(pointer.clone());
         }
-        if it.function == "has" {
-            return self.json.add(place, "exists", vec![YamlValue::Switch(it.truth()?)]);
+
+        if comparison.function == "has" {
+            return self.json.add(place, "exists", vec![YamlValue::Switch(comparison.truth()?)]);
         }
-        if it.function == "len" && pointer.is_empty() {
+
+        // Tell the user where a check compares differently from gatus.
+        if comparison.function == "len" && pointer.is_empty() {
             self.expect.note("`len([BODY])` now needs JSON, and counts its items or keys");
-        } else if it.function == "len" {
+        } else if comparison.function == "len" {
             self.expect.note("`len` of an object now counts its keys, not the bytes of its text");
-        } else if it.operator.contains(['<', '>']) {
+        } else if comparison.operator.contains(['<', '>']) {
             self.expect.note("a value before `<` or `>` needs a number, which is compared exactly; gatus dropped fractions, read durations, and took other text for 0");
         }
-        let Some(glob) = argument("pat", it.right) else {
-            return self.json.compare(place, it.operator, &it.values());
+
+        let Some(glob) = argument("pat", comparison.right) else {
+            return self.json.compare(place, comparison.operator, &comparison.values());
         };
-        let key = match it.operator {
+        let key = match comparison.operator {
             "==" => "matches",
             "!=" => "not_matches",
             _ => return None,
@@ -365,46 +325,127 @@ impl Conditions {
         self.json.add(place, key, vec![YamlValue::Word(format!("(?s){}", glob_as_regex(glob)))])
     }
 
-    /// Applies comparisons of `[STATUS]`, which `||` and `&&` may join.
+    /// Restricts the accepted HTTP statuses by a condition that consists of `[STATUS]` comparisons,
+    /// possibly joined by `||` and `&&`. Returns `None` if the condition has another form, or if no
+    /// status would remain.
     fn narrow_statuses(&mut self, condition: &str) -> Option<()> {
+        // `is_admitted[status]` says whether at least one of the `||` alternatives accepts that
+        // HTTP status.
         let mut is_admitted = [false; 1000];
         for alternative in condition.split("||") {
             let mut statuses = self.statuses.clone();
             for part in alternative.split("&&") {
                 Comparison::of(part)?.narrow(&mut statuses)?;
             }
-            statuses.iter().for_each(|status| is_admitted[usize::from(*status)] = true);
+            for status in statuses {
+                is_admitted[usize::from(status)] = true;
+            }
         }
-        let is_kept = |status: &u16| is_admitted[usize::from(*status)];
-        is_admitted.contains(&true).then(|| self.statuses.retain(is_kept))
+
+        if !is_admitted.contains(&true) {
+            return None;
+        }
+        self.statuses.retain(|status| is_admitted[usize::from(*status)]);
+        Some(())
+    }
+
+    /// Adds a note if the check is stricter than the gatus endpoint. A check always requires a
+    /// response, and for DNS a record, whereas gatus may report "up" without them.
+    fn note_stricter_rules(&mut self, all: &[Comparison<'_>], scheme: &str) {
+        // `holds_on_failure` says whether gatus would find a condition true while the target is
+        // unreachable. Most placeholders have no value then, which is the case that
+        // `holds_without_value` tests.
+        //
+        // Two placeholders do have a value: `[STATUS]` is 1 after a failed SSH connection, and
+        // `[RESPONSE_TIME]` equals the timeout after a lost ping. Assume that a condition on either
+        // is false.
+        let holds_on_failure = |comparison: &Comparison<'_>| match (scheme, comparison.placeholder)
+        {
+            ("ssh", "[STATUS]") | ("icmp", "[RESPONSE_TIME]") => false,
+            _ => comparison.holds_without_value(),
+        };
+        let mut on_response =
+            all.iter().filter(|comparison| comparison.placeholder != "[DOMAIN_EXPIRATION]");
+        if !all.is_empty() && on_response.all(holds_on_failure) {
+            self.expect.note(
+                "it is down if its target cannot be reached, which met its conditions in gatus",
+            );
+        }
+
+        // Add a note if the `dns` check is stricter than gatus. The check always fails on an answer
+        // without a record. gatus accepts such an answer, unless a condition on `[BODY]` rejects
+        // it.
+        let mut on_body = all.iter().filter(|comparison| comparison.placeholder == "[BODY]");
+        if is_dns(scheme) && on_body.all(Comparison::holds_without_value) {
+            self.expect.note("it needs a record, where gatus accepted a response without one");
+        }
+    }
+
+    /// Narrows the accepted HTTP statuses to 2xx, if a server error (500 or above) would otherwise
+    /// be accepted. Does nothing if no 2xx status is accepted, because no status would remain.
+    fn exclude_error_pages(&mut self) {
+        let is_success = |status: &u16| (200..300).contains(status);
+        let accepts_server_errors = self.statuses.iter().any(|status| *status >= 500);
+        if accepts_server_errors && self.statuses.iter().any(is_success) {
+            self.statuses.retain(is_success);
+        }
+    }
+
+    /// Writes the collected requirements as keys into `expect` and `dns`.
+    fn write_settings(&mut self, scheme: &str) {
+        if let Some(latency) = self.latency {
+            self.expect.text("latency", &duration::show(latency));
+        }
+        if self.latency.is_some() || self.expires_in.is_some() || self.domain_expires_in.is_some() {
+            self.expect
+                .note("a slow response or a near expiry is now a warning, with its own alert");
+        }
+
+        if is_http(scheme) {
+            self.expect.set("status", status_ranges(&self.statuses));
+        }
+
+        if is_dns(scheme) {
+            self.dns.list("expect", &self.records).list("contains", &self.body);
+        } else {
+            self.expect.list("body", &self.body);
+        }
+        self.expect.list("absent", &self.absent);
+        self.expect.list("matches", &self.matches).list("not_matches", &self.not_matches);
+
+        let mut json = std::mem::take(&mut self.json).into_draft();
+        self.expect.nest("json", &mut json);
+        if self.expect.has("json") && self.required.is_empty() {
+            self.expect
+                .note("it needs JSON; for gatus, any other body met its conditions on values");
+        }
     }
 }
 
-/// The text within `function(` and `)`.
-fn argument<'a>(function: &str, text: &'a str) -> Option<&'a str> {
-    text.strip_prefix(function)?.strip_prefix('(')?.strip_suffix(')')
+/// Whether `scheme` is that of an HTTP or HTTPS endpoint.
+fn is_http(scheme: &str) -> bool {
+    scheme.starts_with("http")
 }
 
-/// A pattern of Go's `filepath.Match`, which covers a whole text.
-fn glob_as_regex(glob: &str) -> String {
-    let mut regex = String::from("^");
-    let mut characters = glob.chars();
-    let mut is_in_class = false;
-    while let Some(character) = characters.next() {
-        match character {
-            '\\' => regex += &escape(&characters.next().map(String::from).unwrap_or_default()),
-            '[' if !is_in_class => (is_in_class, regex) = (true, regex + "["),
-            ']' if is_in_class => (is_in_class, regex) = (false, regex + "]"),
-            '^' | '-' if is_in_class => regex.push(character),
-            '*' if !is_in_class => regex += ".*",
-            '?' if !is_in_class => regex.push('.'),
-            _ => regex += &escape(&character.to_string()),
-        }
-    }
-    regex + r"\s*$"
+/// Whether `scheme` is that of a DNS endpoint. The URL of such an endpoint is just the address of a
+/// name server, so its scheme is empty.
+fn is_dns(scheme: &str) -> bool {
+    scheme.is_empty()
 }
 
-/// A duration, where a number means milliseconds.
-fn span(time: &str) -> Option<Duration> {
-    time.parse().map(Duration::from_millis).or_else(|_| duration::parse(time)).ok()
+/// Writes the sorted `statuses` as ranges of consecutive codes, such as `[200-299, 401]`. A single
+/// range is not put into a list.
+fn status_ranges(statuses: &[u16]) -> YamlValue {
+    let range = |run: &[u16]| match run {
+        [only] => YamlValue::Whole(u64::from(*only)),
+        _ => YamlValue::Word(format!("{}-{}", run[0], run[run.len() - 1])),
+    };
+    let mut ranges: Vec<_> = statuses.chunk_by(|a, b| a + 1 == *b).map(range).collect();
+    if ranges.len() == 1 { ranges.remove(0) } else { YamlValue::List(ranges) }
+}
+
+/// Returns `TEXT` if `glob` has the form `*TEXT*` without further special characters.
+fn glob_as_substring(glob: &str) -> Option<&str> {
+    let text = glob.strip_prefix('*')?.strip_suffix('*')?;
+    if text.contains(['*', '?', '[', '\\']) { None } else { Some(text) }
 }

@@ -1,6 +1,7 @@
 //! Converts keepalived.conf into service files and election settings.
 //!
-//! Every line is converted, or named in a note: as lost, or as not needed.
+//! No line is dropped silently. Each line is either converted, or listed in a note as not converted
+//! or as not needed.
 
 mod syntax;
 mod instance;
@@ -20,12 +21,14 @@ use quorate_config::settings::service::{self, Step};
 use self::instance::ServiceDraft;
 use self::syntax::{Directive, Parser, ReadFile};
 
-/// Keywords of VRRP itself, and of keepalived's own process.
+/// The keywords that need no conversion, because they configure only the VRRP protocol or the
+/// keepalived process.
 const NOT_NEEDED: &str = "state virtual_router_id advert_int authentication unicast_src_ip \
     unicast_peer mcast_src_ip version vrrp_version router_id preempt debug enable_script_security \
     script_user max_auto_priority vrrp_skip_check_adv_addr init_fail";
 
-/// What takes the place of lines that are not converted, by the start of their keyword.
+/// Advice for lines that are not converted. Each entry has keyword prefixes, and the advice for
+/// lines that match one of them.
 const REMEDIES: [(&[&str], &str); 8] = [
     (&["vrrp_strict", "strict_mode", "no_accept"], "the master accepts packets to its addresses"),
     (
@@ -47,27 +50,31 @@ const REMEDIES: [(&[&str], &str); 8] = [
     (&["vrrp_script", "vrrp_track_process"], "no instance tracks it"),
 ];
 
-/// The result of an import.
+/// The result of converting a keepalived.conf.
 pub(super) struct Imported {
-    /// YAML documents: one for each service file, and one with lines for cluster.yaml.
+    /// The output for the user: one YAML document for each service file, and one with lines for
+    /// cluster.yaml.
     pub(super) text: String,
-    /// The name and the file of each service.
+    /// The name of each service, and the text of its file.
     pub(super) services: Vec<(String, String)>,
-    /// That of the node that had this file.
+    /// The election priority of the node that this keepalived.conf belongs to.
     pub(super) priority: Option<u32>,
+    /// The `failback` setting for cluster.yaml: `never`, or a delay.
     pub(super) failback: String,
     pub(super) notes: Vec<String>,
 }
 
-/// Whether a line of `text` begins with a keyword of keepalived.conf.
+/// Whether `text` looks like a keepalived.conf. It does if an unindented line begins with a
+/// top-level keyword, or any line begins with `vrrp_instance`.
 pub(super) fn is_recognized(text: &str) -> bool {
     let keywords = ["global_defs", "vrrp_instance", "vrrp_script", "virtual_server", "include"];
-    let mut firsts = text.lines().filter_map(|line| line.split([' ', '\t', '{']).next());
-    firsts.any(|first| keywords.contains(&first))
+    let mut first_words = text.lines().filter_map(|line| line.split([' ', '\t', '{']).next());
+    first_words.any(|first| keywords.contains(&first))
         || text.lines().any(|line| line.trim_start().starts_with("vrrp_instance "))
 }
 
-/// `host` is this machine's name, for conditional lines.
+/// Converts `text`, the content of the keepalived.conf at `path`. `host` is this machine's name,
+/// which conditional `@NAME` lines are compared with. `read` reads included files.
 pub(super) fn convert(
     text: &str,
     path: &Path,
@@ -78,18 +85,21 @@ pub(super) fn convert(
     let instances = instances(&file, &mut notes);
     if instances.is_empty() {
         notes.push(format!("{}: it has no vrrp_instance, so nothing moves", path.display()));
-        notes.extend(unused(&file));
+        notes.extend(unconverted_lines(&file));
         return Err(notes.join("\n"));
     }
+
     let mut text = String::new();
     let mut names = BTreeSet::new();
-    let mut owned = BTreeSet::new();
+    let mut claimed_resources = BTreeSet::new();
     let mut files = Vec::new();
     for blocks in services(&file, &instances) {
         let mut draft = ServiceDraft::of(&blocks, &file)?;
         notes.append(&mut draft.notes);
-        let name = name(blocks[0].word(1), &mut names);
+        let name = unique_name(blocks[0].word(1), &mut names);
         let lines = draft.text();
+
+        // Validate the result with the parser of service files.
         let parsed = service::parse(&name, &lines, "").map_err(|problem| {
             let line = lines.lines().nth(problem.line.unwrap_or(0).saturating_sub(1));
             format!(
@@ -100,38 +110,53 @@ pub(super) fn convert(
                 line.unwrap_or_default().trim()
             )
         })?;
+
+        // Each address, route and unit may belong to only one service.
         let units = parsed.run.iter().filter_map(Step::unit).map(str::to_owned);
-        let addresses = parsed.addresses.iter().map(|it| {
-            it.link().map_or_else(|| it.ip.to_string(), |name| format!("{} dev {name}", it.ip))
+        let addresses = parsed.addresses.iter().map(|address| match address.link() {
+            Some(name) => format!("{} dev {name}", address.ip),
+            None => address.ip.to_string(),
         });
-        let routes = parsed.routes.iter().map(|it| {
-            format!("a route to {} with metric {} in table {}", it.target(), it.metric, it.table)
+        let routes = parsed.routes.iter().map(|route| {
+            format!(
+                "a route to {} with metric {} in table {}",
+                route.target(),
+                route.metric,
+                route.table
+            )
         });
-        for word in addresses.chain(routes).chain(units) {
-            if !owned.insert(word.clone()) {
+        for resource in addresses.chain(routes).chain(units) {
+            if !claimed_resources.insert(resource.clone()) {
                 notes.push(format!(
-                    "{}: an earlier service has {word} too, and only one may: remove it from \
+                    "{}: an earlier service has {resource} too, and only one may: remove it from \
                      services/{name}.yaml",
                     blocks[0].place
                 ));
             }
         }
+
         text += &format!("# services/{name}.yaml, beside node.yaml on each node\n{lines}---\n");
         files.push((name, lines));
     }
+
     let (priority, failback) = election::convert(&instances, &file, &mut notes);
     text += &format!(
         "# cluster.yaml, by `quorate edit`\nelection: {{policy: priority, failback: {failback}}}\n\
          # For the node that had this file: quorate node set NODE priority={}\n",
         priority.map_or_else(|| "N".to_owned(), |it| it.to_string())
     );
-    notes.extend(unused(&file));
+
+    // Do this after all conversions. They mark each line that they read as used, and the lines that
+    // remain unmarked are the unconverted ones.
+    notes.extend(unconverted_lines(&file));
     if files.len() > 1 {
         notes.push("All services move together, also if only one of them fails.".to_owned());
     }
     notes.extend(script_security(&file));
     notes.push(alerting(&file));
     notes.extend(script_review::warnings(&file));
+
+    // Remove duplicate notes, and keep the order.
     let mut seen = BTreeSet::new();
     notes.retain(|note| seen.insert(note.clone()));
     notes.push(
@@ -139,10 +164,12 @@ pub(super) fn convert(
          address."
             .to_owned(),
     );
+
     Ok(Imported { text, services: files, priority, failback, notes })
 }
 
-/// keepalived ignores an instance with the name of an earlier one.
+/// Returns the `vrrp_instance` blocks. Like keepalived, it skips an instance that has the same name
+/// as an earlier one.
 fn instances<'a>(file: &'a Directive, notes: &mut Vec<String>) -> Vec<&'a Directive> {
     let mut names = BTreeSet::new();
     let (first, repeated): (Vec<_>, Vec<_>) =
@@ -156,29 +183,41 @@ fn instances<'a>(file: &'a Directive, notes: &mut Vec<String>) -> Vec<&'a Direct
     first
 }
 
+/// Marks `line` and everything in its block as used.
 fn mark_used(line: &Directive) {
-    line.used().block.iter().for_each(mark_used);
+    line.mark_as_used().block.iter().for_each(mark_used);
 }
 
-/// The blocks of each service: a sync group with its instances, or a single instance.
+/// Groups the blocks by service. A service is either a sync group followed by its instances, or a
+/// single instance.
 fn services<'a>(file: &'a Directive, instances: &[&'a Directive]) -> Vec<Vec<&'a Directive>> {
-    let mut single = instances.to_vec();
+    let mut ungrouped = instances.to_vec();
     let mut services = Vec::new();
     for group in file.all("vrrp_sync_group") {
         let members: BTreeSet<&str> = group.items("group").map(Directive::keyword).collect();
-        let joined = single.extract_if(.., |instance| members.contains(instance.word(1)));
+        let joined = ungrouped.extract_if(.., |instance| members.contains(instance.word(1)));
         let blocks: Vec<_> = [group].into_iter().chain(joined).collect();
-        services.extend(Some(blocks).filter(|blocks| blocks.len() > 1));
+        // `blocks[0]` is the sync group itself, and the rest are its instances. Skip a group that
+        // has no instances.
+        if blocks.len() > 1 {
+            services.push(blocks);
+        }
     }
-    services.extend(single.into_iter().map(|instance| vec![instance]));
+
+    services.extend(ungrouped.into_iter().map(|instance| vec![instance]));
     services
 }
 
-/// A valid name of a service that is close to `wanted` and not `taken`.
-fn name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
+/// Returns a valid service name that is derived from `wanted` and is not in `taken`, and adds it to
+/// `taken`.
+fn unique_name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     let valid = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
     let base: String = wanted.to_ascii_lowercase().chars().map(valid).take(32).collect();
-    let base = Some(base.trim_matches(['-', '_'])).filter(|it| !it.is_empty()).unwrap_or("vip");
+    let base = match base.trim_matches(['-', '_']) {
+        "" => "vip",
+        trimmed => trimmed,
+    };
+
     let mut name = base.to_owned();
     let mut number = 1;
     while !taken.insert(name.clone()) {
@@ -188,38 +227,46 @@ fn name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     name
 }
 
-/// With `enable_script_security`, keepalived 2.2.7 removes the scripts for which it finds no user.
+/// Returns a warning if keepalived may never have run some of the configured scripts. With
+/// `enable_script_security`, a script without a configured user runs as the user
+/// `keepalived_script`. If that user does not exist, keepalived 2.2.7 disables the script.
 fn script_security(file: &Directive) -> Option<String> {
     let lines = file.descendants();
     let find = |keyword| lines.iter().find(|line| line.keyword() == keyword);
     let place = &find("enable_script_security")?.place;
-    (find("script_user").is_none() && !instance::has_default_user()).then(|| {
-        format!(
-            "{place}: this machine has no user keepalived_script. If a script names no other user, \
-             keepalived never ran it; here it takes effect"
-        )
-    })
+    if find("script_user").is_some() || instance::has_default_user() {
+        return None;
+    }
+
+    Some(format!(
+        "{place}: this machine has no user keepalived_script. If a script names no other user, \
+         keepalived never ran it; here it takes effect"
+    ))
 }
 
-/// Who got mail from keepalived, and who is alerted now.
+/// Returns a note that compares the email alerts of keepalived with the alerts of quorate.
 fn alerting(file: &Directive) -> String {
     let lines = file.descendants();
-    let is_on = |line: &&Directive| {
+    let enables_mail = |line: &&Directive| {
         ["smtp_alert", "smtp_alert_vrrp"].contains(&line.keyword()) && line.is_on()
     };
     let lists = lines.iter().filter(|line| line.keyword() == "notification_email");
     let recipients: Vec<_> = lists.flat_map(|list| &list.block).map(Directive::keyword).collect();
-    let now = "A service that fails alerts the default contacts of the cluster";
-    if recipients.is_empty() || !lines.iter().any(is_on) {
-        return format!("{now}, although keepalived sent no mail.");
+
+    let in_quorate = "A service that fails alerts the default contacts of the cluster";
+    if recipients.is_empty() || !lines.iter().any(enables_mail) {
+        return format!("{in_quorate}, although keepalived sent no mail.");
     }
     let recipients = recipients.join(", ");
-    format!("{now}. keepalived mailed every change of state to {recipients}; that ends.")
+    format!("{in_quorate}. keepalived mailed every change of state to {recipients}; that ends.")
 }
 
-fn unused(file: &Directive) -> Vec<String> {
-    // Its lines are reported one by one.
+/// Returns notes about all lines that were not converted.
+fn unconverted_lines(file: &Directive) -> Vec<String> {
+    // Mark the `global_defs` blocks as used, which `all` does as a side effect. The user is then
+    // told about each unconverted line inside these blocks, and not just about the whole block.
     file.all("global_defs").for_each(drop);
+
     let mut notes = Vec::new();
     let mut not_needed = BTreeSet::new();
     for line in file.unused() {
@@ -228,22 +275,27 @@ fn unused(file: &Directive) -> Vec<String> {
             not_needed.insert(keyword);
             continue;
         }
+
         let applies = |starts: &[&str]| starts.iter().any(|start| keyword.starts_with(start));
         let remedy = REMEDIES.iter().find(|(starts, _)| applies(starts));
         let remedy = remedy.map(|(_, remedy)| format!(": {remedy}")).unwrap_or_default();
-        // A stray line may hold a password, so only the names of blocks are shown.
+        // An unconverted line may contain a password, so show only its keyword. The exception is a
+        // line that opens a block, which is shown in full.
         let shown = if line.block.is_empty() { keyword.to_owned() } else { line.words.join(" ") };
         notes.push(format!("{}: not converted: `{shown}`{remedy}", line.place));
     }
+
     if !not_needed.is_empty() {
         notes.push(format!("Not needed: {}.", Vec::from_iter(not_needed).join(", ")));
     }
     notes
 }
 
-/// Seconds with a fraction, in the usual spelling; none for zero and for other text.
+/// Converts a number of seconds, which may have a fraction, into quorate's notation for durations.
+/// It is rounded to milliseconds. Returns `None` for zero, and for text that is not a number.
 fn duration(seconds: &str) -> Option<String> {
     let span = Duration::try_from_secs_f64(seconds.parse().ok()?).ok()?;
+    // `as_millis` truncates, so add half a millisecond to round.
     let millis = u64::try_from((span + Duration::from_micros(500)).as_millis()).ok()?;
     (millis > 0).then(|| settings::duration::show(Duration::from_millis(millis)))
 }

@@ -1,15 +1,18 @@
-//! The command lines of keepalived's scripts, and the built-in probes and steps that replace the
-//! common ones.
+//! Converts the command lines of keepalived's scripts. Common commands, such as `pidof` or
+//! `systemctl start`, are replaced by quorate's built-in probes and steps.
 
 use super::syntax;
 use crate::draft::{self, EntryDraft};
 
-/// A line with one of these needs a shell, which keepalived before 2.0 always used.
+/// A command that contains one of these characters is run through a shell after the conversion.
+/// keepalived before 2.0 ran every command through a shell, and old command lines rely on that.
 const SHELL_CHARACTERS: [char; 7] = ['|', '&', ';', '<', '>', '`', '$'];
-/// These work only where /bin/sh is bash. Under dash, a line that ends in `&>FILE` never fails.
+/// Shell syntax that only bash understands. A command that contains any of it must be run by bash
+/// instead of /bin/sh. For example, dash takes the `&` in `COMMAND &>FILE` to mean a background
+/// job, and so always reports success.
 const BASH_SYNTAX: [&str; 4] = ["&>", "[[ ", "/dev/tcp/", "/dev/udp/"];
 
-/// The argument vector that runs `line`, with `arguments` appended.
+/// Returns the argument vector that runs the command line `line`, with `arguments` appended.
 pub(super) fn command(line: &str, arguments: &[&str]) -> Vec<String> {
     let mut words = syntax::words(line);
     if line.contains(SHELL_CHARACTERS) {
@@ -17,24 +20,34 @@ pub(super) fn command(line: &str, arguments: &[&str]) -> Vec<String> {
         let needs_bash = BASH_SYNTAX.iter().any(|syntax| line.contains(syntax));
         let shell = if needs_bash { "/bin/bash" } else { "/bin/sh" };
         words = vec![shell.to_owned(), "-c".to_owned(), text];
-        words.extend(arguments.first().map(|_| "sh".to_owned()));
+        // With `sh -c`, the first word after the command string becomes `$0`. Pass the dummy word
+        // `sh` there, so that the real arguments start at `$1`.
+        if !arguments.is_empty() {
+            words.push("sh".to_owned());
+        }
     } else if !words.first().is_some_and(|program| program.starts_with('/')) {
+        // `env` looks the program up in `PATH`.
         words.insert(0, "/usr/bin/env".to_owned());
     }
+
     words.extend(arguments.iter().map(|word| (*word).to_owned()));
     words
 }
 
-/// Whether `line` has syntax of the shell that it does not pass to an interpreter itself.
+/// Whether `line` contains shell syntax such as `|` or `&&`. Syntax inside a quoted command, as in
+/// `sh -c 'a | b'`, does not count.
 pub(super) fn relies_on_shell(line: &str) -> bool {
+    // A word that contains a space was quoted, or it would have been split. Shell characters inside
+    // quotes are not syntax.
     let is_syntax = |word: &String| word.contains(SHELL_CHARACTERS) && !word.contains(' ');
     syntax::words(line).iter().any(is_syntax)
 }
 
-/// The built-in probe that judges as `line` does, if there is one.
+/// Returns a built-in probe that is equivalent to the command line `line`, if there is one.
 pub(super) fn probe(line: &str) -> Option<EntryDraft> {
     let words = simple_words(line)?;
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
+
     let mut probe = EntryDraft::default();
     match words[..] {
         ["killall" | "pkill", "-0", name]
@@ -68,7 +81,8 @@ pub(super) fn probe(line: &str) -> Option<EntryDraft> {
     Some(probe)
 }
 
-/// The unit to which `line` does `action`, such as `start`.
+/// Returns the name of the unit if `line` is a command such as `systemctl ACTION UNIT`. `action` is
+/// `start` or `stop`.
 pub(super) fn unit(line: &str, action: &str) -> Option<String> {
     let words = simple_words(line)?;
     match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -81,7 +95,9 @@ pub(super) fn unit(line: &str, action: &str) -> Option<String> {
     }
 }
 
-/// The words of a line that needs no shell, with the program's name in place of its usual path.
+/// Splits a command line into words, or returns `None` if it needs a shell. Trailing redirections
+/// to /dev/null are ignored, and a standard directory such as /usr/bin is stripped from the
+/// program.
 fn simple_words(line: &str) -> Option<Vec<String>> {
     let mut line = line.trim();
     for discarded in ["2>&1", "2>/dev/null", "&>/dev/null", "> /dev/null", ">/dev/null"] {
@@ -90,6 +106,7 @@ fn simple_words(line: &str) -> Option<Vec<String>> {
     if line.contains(SHELL_CHARACTERS) {
         return None;
     }
+
     let mut words = syntax::words(line);
     let program = words.first_mut()?;
     let folders = ["/usr/bin/", "/usr/sbin/", "/bin/", "/sbin/"];
@@ -99,26 +116,39 @@ fn simple_words(line: &str) -> Option<Vec<String>> {
     Some(words)
 }
 
+/// Whether `word` is a plain process or unit name, and not an option or a pattern.
 fn is_name(word: &str) -> bool {
     !word.starts_with('-') && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_.@:".contains(c))
 }
 
-/// None for an option that is not known here. Source: curl(1); without `--fail` every status
-/// gives exit code 0, with it those below 400, and redirects are followed only with `--location`.
+/// Converts the arguments of a curl command into an HTTP probe. Returns `None` if there is an
+/// unsupported option.
+///
+/// According to curl(1), curl exits with 0 for every HTTP status, or with `--fail` for every status
+/// below 400. It follows redirects only with `--location`.
 fn curl(arguments: &[&str]) -> Option<EntryDraft> {
     let mut url = None;
+    // The curl options seen so far that take no value, each as its short letter, such as `f` for
+    // `--fail`.
     let mut flags = String::new();
     let mut seconds = None;
     let mut arguments = arguments.iter().copied();
     while let Some(argument) = arguments.next() {
         match argument {
-            "-o" | "--output" => drop(arguments.next().filter(|file| *file == "/dev/null")?),
+            "-o" | "--output" => {
+                // A built-in probe cannot save the response to a file, so only `-o /dev/null` is
+                // supported.
+                if arguments.next() != Some("/dev/null") {
+                    return None;
+                }
+            }
             "-m" | "--max-time" | "--connect-timeout" => seconds = Some(arguments.next()?),
             "--silent" | "--show-error" => {}
             "--fail" => flags.push('f'),
             "--insecure" => flags.push('k'),
             "--location" => flags.push('L'),
             "--head" => flags.push('I'),
+            // The argument is a cluster of short options such as `-fsS`, or the URL.
             _ => match argument.strip_prefix('-') {
                 Some(short) if short.chars().all(|c| "sSfkLI".contains(c)) => flags.push_str(short),
                 None if url.is_none() => url = Some(argument),
@@ -126,6 +156,7 @@ fn curl(arguments: &[&str]) -> Option<EntryDraft> {
             },
         }
     }
+
     let url = url?;
     let mut probe = EntryDraft::default();
     match url.split_once("://") {
@@ -133,12 +164,19 @@ fn curl(arguments: &[&str]) -> Option<EntryDraft> {
         Some(("http" | "https", _)) => probe.url("http", url),
         Some(_) => return None,
     };
-    let classes = ["2xx", "3xx", "4xx", "5xx"];
-    let good = if flags.contains('f') { &classes[..2] } else { &classes[..] };
-    probe.nest("expect", EntryDraft::default().list("status", good));
-    probe.number("redirects", (!flags.contains('L')).then_some(0));
-    probe.switch("insecure", flags.contains('k') && url.starts_with("https"));
-    probe.text("method", if flags.contains('I') { "HEAD" } else { "" });
+
+    let has_fail = flags.contains('f');
+    let has_location = flags.contains('L');
+    let has_insecure = flags.contains('k');
+    let has_head = flags.contains('I');
+
+    let statuses: &[&str] = if has_fail { &["2xx", "3xx"] } else { &["2xx", "3xx", "4xx", "5xx"] };
+    probe.nest("expect", EntryDraft::default().list("status", statuses));
+    if !has_location {
+        probe.number("redirects", Some(0));
+    }
+    probe.switch("insecure", has_insecure && url.starts_with("https"));
+    probe.text("method", if has_head { "HEAD" } else { "" });
     if let Some(seconds) = seconds {
         probe.text("timeout", &super::duration(seconds)?);
     }

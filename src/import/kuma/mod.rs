@@ -1,5 +1,9 @@
-//! Converts the database of uptime-kuma 1.x or 2.x (db/knex_init_db.js and db/knex_migrations), or
-//! a backup of 1.x, which is first brought into the form of the database.
+//! Converts the database of uptime-kuma 1.x or 2.x (see its db/knex_init_db.js and
+//! db/knex_migrations). A JSON backup of 1.x is first rearranged into the tables of the database.
+//!
+//! uptime-kuma's *monitors* become checks, and its *notifications* become contacts. A group is a
+//! monitor of the type `group`. Monitors are identified by their *place*, which is their index in
+//! the table of monitors.
 
 mod monitors;
 mod schedule;
@@ -21,8 +25,9 @@ use self::recipients::Recipients;
 use super::conversion::Conversion;
 use super::foreign::{Foreign, is_among};
 
-/// The tables that are read. `sqlite3 -json` does not name them, so each has a column by which its
-/// rows are recognized, in this order.
+/// The tables to read, each with a column by which its rows are recognized. The output of `sqlite3
+/// -json` does not say which table a row comes from. So this list is searched in order, and the
+/// first column that the row has determines its table.
 pub(super) const TABLES: [(&str, &str); 14] = [
     ("monitor", "maxretries"),
     ("notification", "config"),
@@ -42,52 +47,65 @@ pub(super) const TABLES: [(&str, &str); 14] = [
 /// The columns that hold JSON.
 const JSON_COLUMNS: &str =
     "accepted_statuscodes conditions rabbitmq_nodes config weekdays days_of_month";
-/// Most groups around a monitor. It ends a cycle.
+/// The maximum nesting depth of groups. The limit also ends the search if the groups form a cycle.
 const DEPTH_MAX: usize = 32;
 
-/// The rows of a table, and the place of each by its id.
-struct Rows<'a>(&'a [Foreign], BTreeMap<String, usize>);
+/// The rows of a database table, with an index for looking them up by id.
+struct Rows<'a> {
+    rows: &'a [Foreign],
+    /// The position in `rows` for each id.
+    places: BTreeMap<String, usize>,
+}
 
 impl<'a> Rows<'a> {
+    /// Reads `table` from `root`, and indexes its rows by the column `id`.
     fn of(root: &'a Foreign, table: &str, id: &str) -> Self {
         let rows = root.items(table);
-        Self(rows, Foreign::places(rows, id))
+        Self { rows, places: Foreign::index_by_id(rows, id) }
     }
 
     fn place(&self, id: &str) -> Option<usize> {
-        if id.is_empty() { None } else { self.1.get(id).copied() }
+        if id.is_empty() { None } else { self.places.get(id).copied() }
     }
 
     fn row(&self, id: &str) -> Option<&'a Foreign> {
-        self.place(id).map(|place| &self.0[place])
+        self.place(id).map(|place| &self.rows[place])
     }
 }
 
+/// The tables that the conversion of a monitor needs.
 struct Tables<'a> {
     monitors: Rows<'a>,
     proxies: Rows<'a>,
     docker_hosts: Rows<'a>,
     settings: Rows<'a>,
+    /// How many days before the expiry of a certificate uptime-kuma sends its warnings.
     certificate_days: WarningDays,
 }
 
 impl<'a> Tables<'a> {
     fn of(root: &'a Foreign) -> Self {
-        let [monitors, proxies, docker_hosts] =
-            ["monitor", "proxy", "docker_host"].map(|table| Rows::of(root, table, "id"));
+        let monitors = Rows::of(root, "monitor", "id");
+        let proxies = Rows::of(root, "proxy", "id");
+        let docker_hosts = Rows::of(root, "docker_host", "id");
         let settings = Rows::of(root, "setting", "key");
+
+        // `WarningDays::of` needs a `Tables`. So first build one with a placeholder for
+        // `certificate_days`, and then fill in the real value.
         let certificate_days = WarningDays::default();
         let tables = Self { monitors, proxies, docker_hosts, settings, certificate_days };
         Self { certificate_days: WarningDays::of(&tables, "tlsExpiryNotifyDays"), ..tables }
     }
 
+    /// Returns the value of uptime-kuma's global setting `key`, which is stored as JSON.
     fn setting(&self, key: &str) -> Option<Foreign> {
         Foreign::json(self.settings.row(key)?.text("value"))
     }
 
-    /// For each monitor, the values of `column` in the rows of `links` that refer to it.
+    /// Resolves the join table `links`. Returns, for each monitor, the values of `column` in the
+    /// rows that refer to that monitor.
     fn linked(&self, links: &'a [Foreign], column: &str) -> Vec<Vec<&'a str>> {
-        let mut values = vec![Vec::new(); self.monitors.0.len()];
+        let mut values = vec![Vec::new(); self.monitors.rows.len()];
         for link in links {
             if let Some(place) = self.monitors.place(link.text("monitor_id")) {
                 values[place].push(link.text(column));
@@ -96,16 +114,18 @@ impl<'a> Tables<'a> {
         values
     }
 
-    /// The names of the groups around the monitor at `place`, as the name of one group.
+    /// Returns the names of the groups that contain the monitor at index `place`, in the form
+    /// `outer / inner`.
     fn group_path(&self, place: usize) -> String {
-        let name = |it: &usize| self.monitors.0[*it].text("name").trim();
+        let name = |it: &usize| self.monitors.rows[*it].text("name").trim();
         let names: Vec<_> = self.lineage(place).iter().map(name).collect();
         names[..names.len() - 1].join(" / ")
     }
 
-    /// The places of the groups around the monitor at `place`, from the outermost, and its own.
+    /// Returns the indexes of the groups that contain the monitor at index `place`, outermost
+    /// first, followed by `place` itself.
     fn lineage(&self, place: usize) -> Vec<usize> {
-        let parent = |place: &usize| self.monitors.place(self.monitors.0[*place].text("parent"));
+        let parent = |place: &usize| self.monitors.place(self.monitors.rows[*place].text("parent"));
         let mut places: Vec<_> =
             std::iter::successors(Some(place), parent).take(DEPTH_MAX).collect();
         places.reverse();
@@ -113,8 +133,10 @@ impl<'a> Tables<'a> {
     }
 }
 
+/// Whether `root` is a JSON backup, or a list of database rows that includes a monitor.
 pub(super) fn is_recognized(root: &Foreign) -> bool {
-    let is_monitor = |row: &Foreign| row.key.is_empty() && row.has(TABLES[0].1);
+    let (_, monitor_column) = TABLES[0];
+    let is_monitor = |row: &Foreign| row.key.is_empty() && row.has(monitor_column);
     root.has("monitorList") || root.has("notificationList") || root.children.iter().any(is_monitor)
 }
 
@@ -127,9 +149,11 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
             .notes
             .add_general("the file: it has no notifications, so no check has a contact");
     }
+
     let tables = Tables::of(root);
     let windows = Rows::of(root, "maintenance", "id");
     let recipients = Recipients::of(root, &tables);
+
     for row in root.items("notification") {
         let config = row.find("config").unwrap_or(row);
         let mut drafted = notifications::contact(config);
@@ -138,34 +162,20 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
         }
         conversion.contact(config, [row.text("id"), row.text("name")], drafted);
     }
+
     let mut pages = StatusPages::of(root, &tables);
     let names = add_checks(root, &tables, &recipients, &mut pages, conversion);
     expiry::add_domains(root, &tables, &recipients, conversion);
     recipients.note_groups(conversion);
-    let mut covered = vec![Vec::new(); windows.0.len()];
-    let linked = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
-    for (place, name) in names {
-        let ids = tables.lineage(place).into_iter().flat_map(|it| &linked[it]);
-        for window in ids.filter_map(|id| windows.place(id)) {
-            if covered[window].last() != Some(&name) {
-                covered[window].push(name.clone());
-            }
-        }
-    }
-    let zone = tables.setting("serverTimezone").unwrap_or_default().value;
-    for (row, checks) in windows.0.iter().zip(covered).filter(|it| !it.1.is_empty()) {
-        if let Some(drafted) = maintenance::window(row, &zone).transpose() {
-            for note in drafted.iter().flat_map(|it| &it.notes) {
-                conversion.notes.add("maintenance window", row.text("title"), note);
-            }
-            conversion.silence(row.text("title"), drafted, &checks);
-        }
-    }
+
+    add_silences(root, &tables, &windows, names, conversion);
+
     pages.add(&tables, conversion);
     if is_backup {
-        conversion.lose("maintenance and status pages, which a backup lacks; kuma.db has them");
+        conversion
+            .note_lost("maintenance and status pages, which a backup lacks; kuma.db has them");
     }
-    if tables.monitors.0.iter().any(|it| is_among(it.text("type"), "http keyword json-query")) {
+    if tables.monitors.rows.iter().any(|it| is_among(it.text("type"), "http keyword json-query")) {
         conversion.notes.add_general(
             "the file: the default User-Agent is now quorate/VERSION; change firewall rules that \
              admit Uptime-Kuma by its name",
@@ -173,7 +183,49 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     }
 }
 
-/// Adds the monitors, and returns the place and the name of each that became a check.
+/// Converts the maintenance `windows` into silences. `checks` has the monitor's index and the
+/// check's name for each check that was added.
+fn add_silences(
+    root: &Foreign,
+    tables: &Tables<'_>,
+    windows: &Rows<'_>,
+    checks: Vec<(usize, String)>,
+    conversion: &mut Conversion,
+) {
+    // Find the checks that each window covers, directly or through a group.
+    let mut checks_of_window = vec![Vec::new(); windows.rows.len()];
+    let window_ids = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
+    for (place, name) in checks {
+        let ids = tables.lineage(place).into_iter().flat_map(|it| &window_ids[it]);
+        for window in ids.filter_map(|id| windows.place(id)) {
+            // A maintenance window may cover a monitor both directly and through its group. List
+            // the check only once.
+            if checks_of_window[window].last() != Some(&name) {
+                checks_of_window[window].push(name.clone());
+            }
+        }
+    }
+
+    let zone = tables.setting("serverTimezone").unwrap_or_default().value;
+    for (row, covered) in windows.rows.iter().zip(checks_of_window) {
+        if covered.is_empty() {
+            continue;
+        }
+        // `window` returns `Ok(None)` if the maintenance window is inactive, manual or has ended.
+        // Such a window needs no silence.
+        let Some(drafted) = maintenance::window(row, &zone).transpose() else { continue };
+
+        if let Ok(window) = &drafted {
+            for note in &window.notes {
+                conversion.notes.add("maintenance window", row.text("title"), note);
+            }
+        }
+        conversion.silence(row.text("title"), drafted, &covered);
+    }
+}
+
+/// Converts the monitors into checks. Returns the monitor's index and the check's name for each
+/// check that was added.
 fn add_checks(
     root: &Foreign,
     tables: &Tables<'_>,
@@ -182,72 +234,90 @@ fn add_checks(
     conversion: &mut Conversion,
 ) -> Vec<(usize, String)> {
     let tags = Rows::of(root, "tag", "id");
-    let tagged = tables.linked(root.items("monitor_tag"), "tag_id");
+    let tag_ids = tables.linked(root.items("monitor_tag"), "tag_id");
     let windows = Rows::of(root, "maintenance", "id");
-    let maintained = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
-    let all = tables.monitors.0;
+    let window_ids = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
+
     let mut names = Vec::new();
     let mut certificates = Vec::new();
-    for (place, monitor) in all.iter().enumerate().filter(|it| it.1.text("type") != "group") {
-        let ids = tables.lineage(place).into_iter().flat_map(|it| &maintained[it]);
-        let manual = ids.filter_map(|id| windows.row(id)).find(|it| maintenance::is_manual(it));
-        // Pausing a group does not stop its monitors (`pauseMonitor` in server/server.js).
-        let is_paused = monitor.is_off("active") || manual.is_some();
+    for (place, monitor) in tables.monitors.rows.iter().enumerate() {
+        if monitor.text("type") == "group" {
+            continue;
+        }
+
+        // A manual maintenance of the monitor, or of one of its groups, becomes a pause.
+        let ids = tables.lineage(place).into_iter().flat_map(|it| &window_ids[it]);
+        let manual_window =
+            ids.filter_map(|id| windows.row(id)).find(|it| maintenance::is_manual(it));
+        // Look only at the `active` flag of the monitor itself, not at that of its groups. In
+        // uptime-kuma, pausing a group does not stop the monitors in it (`pauseMonitor` in
+        // server/server.js).
+        let is_paused = monitor.is_off("active") || manual_window.is_some();
+
+        // A database links the tags through a table, whereas a backup lists them in the monitor.
         let own_tags =
-            tagged[place].iter().filter_map(|id| tags.row(id)).chain(monitor.items("tags"));
+            tag_ids[place].iter().filter_map(|id| tags.row(id)).chain(monitor.items("tags"));
         let own_tags: Vec<_> = own_tags.map(|tag| tag.text("name")).collect();
+
         let drafted = monitors::check(monitor, tables).map(|mut check| {
             pages.set_group(&mut check, place, &tables.group_path(place));
             check.tags(&own_tags);
             check.description(monitor.text("description"));
             check.switch("public", pages.is_on_main_page(place)).switch("paused", is_paused);
             recipients.note_reminders(&mut check, place);
-            if let Some(title) = manual.map(|it| it.text("title")) {
+            if let Some(title) = manual_window.map(|it| it.text("title")) {
                 check.note(&format!("paused for the maintenance `{title}`; resume it afterwards"));
             }
             check
         });
-        let notify = recipients.of_outage(place);
+
+        let notify = recipients.notified_of_outage(place);
         let days = &tables.certificate_days;
         let certificate = drafted.as_ref().ok().and_then(|it| days.certificate_check(monitor, it));
         let name = conversion.check(monitor.text("name"), monitor, drafted, &notify);
         let Some(name) = name else { continue };
-        certificates.extend(certificate.map(|check| (place, name.clone(), check)));
+        if let Some(check) = certificate {
+            certificates.push((place, name.clone(), check));
+        }
         names.push((place, name));
     }
-    // These come last, so that they take neither the name nor the room of a monitor.
+
+    // Add the extra certificate checks last, so that the checks converted from monitors take
+    // precedence if names collide or cluster.yaml reaches its size limit.
     for (place, site, check) in certificates {
         let notify: Vec<_> = recipients.own(place).iter().map(|id| ("", *id)).collect();
         let name =
             conversion.dependent_check(&format!("{site} certificate"), &site, check, &notify);
         names.extend(name.map(|name| (place, name)));
     }
+
     names
 }
 
-/// Makes `root` a mapping of tables, with the database's names of columns, and their JSON parsed.
+/// Normalizes a database dump or a backup into a mapping from table names to rows. Columns get the
+/// names that they have in the database, and columns that hold JSON are parsed.
 fn arrange(root: &mut Foreign) {
     for mut child in mem::take(&mut root.children) {
         if let Some(table) = child.key.strip_suffix("List") {
+            // A backup has a list for each table, such as `monitorList`.
             child.key = table.to_owned();
         } else if child.key.is_empty() {
-            let Some((table, _)) = TABLES.iter().find(|it| child.has(it.1)) else { continue };
+            // A database dump is a flat list of rows from all tables. Identify the row's table by
+            // its columns, and wrap the row in a node with that table's name. `coalesce` later
+            // merges the nodes that have the same name. Rows of unknown tables are dropped.
+            let Some((table, _)) = TABLES.iter().find(|(_, column)| child.has(column)) else {
+                continue;
+            };
             let row = mem::replace(&mut child, Foreign::named(table));
             child.children.push(row);
         }
         root.children.push(child);
     }
     root.coalesce();
-    for column in
-        root.children.iter_mut().flat_map(|it| &mut it.children).flat_map(|it| &mut it.children)
-    {
-        let mut key = String::new();
-        let mut is_in_word = false;
-        for character in column.key.trim_end_matches("_json").chars() {
-            key.extend((is_in_word && character.is_ascii_uppercase()).then_some('_'));
-            key.push(character.to_ascii_lowercase());
-            is_in_word = character.is_ascii_lowercase();
-        }
+
+    let rows = root.children.iter_mut().flat_map(|table| &mut table.children);
+    for column in rows.flat_map(|row| &mut row.children) {
+        let key = snake_case(column.key.trim_end_matches("_json"));
         if is_among(&key, JSON_COLUMNS)
             && let Some(parsed) = Foreign::json(&column.value)
         {
@@ -255,4 +325,18 @@ fn arrange(root: &mut Foreign) {
         }
         column.key = key;
     }
+}
+
+/// Converts the camel case of a backup, such as `ignoreTls`, to snake case.
+fn snake_case(name: &str) -> String {
+    let mut converted = String::new();
+    let mut follows_lowercase = false;
+    for character in name.chars() {
+        if follows_lowercase && character.is_ascii_uppercase() {
+            converted.push('_');
+        }
+        converted.push(character.to_ascii_lowercase());
+        follows_lowercase = character.is_ascii_lowercase();
+    }
+    converted
 }

@@ -1,4 +1,4 @@
-//! Converts a notification of uptime-kuma (server/notification-providers).
+//! Converts a notification of uptime-kuma into a contact (server/notification-providers).
 
 use quorate_config::settings::yaml_edit::YamlValue;
 
@@ -8,6 +8,7 @@ use crate::draft::EntryDraft;
 use crate::foreign::{Foreign, is_among};
 use crate::providers::{self, Renaming};
 
+/// The providers that can be converted just by renaming their settings.
 const PROVIDERS: [Renaming; 7] = [
     ("slack", "slack", "url=slackwebhookURL", ""),
     ("mattermost", "slack", "url=mattermostWebhookUrl", ""),
@@ -24,7 +25,8 @@ const PROVIDERS: [Renaming; 7] = [
     ("gotify", "gotify", "server=gotifyserverurl token=gotifyapplicationToken", "gotifyPriority"),
 ];
 
-/// For a provider: the switch of a template, its key, and ours.
+/// The message templates of the providers. Each entry has the provider, its setting that enables
+/// the template, its setting that holds the template, and the corresponding key of a contact.
 const TEMPLATES: [[&str; 4]; 5] = [
     ["ntfy", "ntfyUseTemplate", "ntfyCustomTitle", "subject"],
     ["ntfy", "ntfyUseTemplate", "ntfyCustomMessage", "text"],
@@ -33,7 +35,8 @@ const TEMPLATES: [[&str; 4]; 5] = [
     ["telegram", "telegramUseTemplate", "telegramTemplate", "text"],
 ];
 
-/// The fields of a webhook's standard body that have a counterpart.
+/// A Liquid template for the default body of uptime-kuma's webhook, reduced to the fields that
+/// quorate can provide.
 const WEBHOOK_BODY: &str = concat!(
     r#"{"msg": "{{msg}}", {% if heartbeatJSON %}"heartbeat": {"status": {{heartbeatJSON.status}}, "#,
     r#""msg": "{{heartbeatJSON.msg}}", "time": "{{heartbeatJSON.time}}"}, "#,
@@ -42,8 +45,10 @@ const WEBHOOK_BODY: &str = concat!(
 );
 
 pub(super) fn contact(config: &Foreign) -> Drafted {
-    // The form opens with Telegram, and leaves its server in every notification.
+    // Do not report these keys as unconverted. uptime-kuma stores `telegramServerUrl` in
+    // notifications of every type, because Telegram is preselected in its settings form.
     config.ignore("id name applyExisting active userId telegramServerUrl");
+
     let provider = config.text("type");
     let mut contact = match provider {
         "smtp" => email(config),
@@ -54,7 +59,8 @@ pub(super) fn contact(config: &Foreign) -> Drafted {
         "PagerDuty" => pagerduty(config),
         other => providers::renamed(&PROVIDERS, other, config)?,
     };
-    for [_, switch, theirs, ours] in TEMPLATES.iter().filter(|it| it[0] == provider) {
+
+    for [_, switch, theirs, ours] in TEMPLATES.iter().filter(|[name, ..]| *name == provider) {
         let template = config.text(theirs);
         liquid::set(&mut contact, ours, if config.is_on(switch) { template } else { "" });
     }
@@ -62,6 +68,7 @@ pub(super) fn contact(config: &Foreign) -> Drafted {
     {
         contact.note("the markup in its template is now shown as text");
     }
+
     if provider == "slack" && config.is_on("slackchannelnotify") {
         mention(&mut contact, "<!channel>");
     }
@@ -71,7 +78,8 @@ pub(super) fn contact(config: &Foreign) -> Drafted {
     Ok(contact)
 }
 
-/// nodemailer uses STARTTLS if the server offers it. A contact either requires it or never uses it.
+/// Converts an SMTP notification. uptime-kuma's mailer, nodemailer, uses STARTTLS if the server
+/// offers it. A contact either requires STARTTLS or never uses it, so the conversion has to choose.
 fn email(config: &Foreign) -> EntryDraft {
     let host = config.text("smtpHost").trim();
     let is_secure = config.is_on("smtpSecure");
@@ -82,24 +90,31 @@ fn email(config: &Foreign) -> EntryDraft {
     if !config.text("smtpBCC").is_empty() {
         email.note("its BCC recipients are now in `to`, where all recipients see them");
     }
-    match config.is_on("smtpIgnoreSTARTTLS") {
-        _ if is_secure => email.text("tls", "implicit"),
-        true => email.text("tls", "off"),
-        false if port == "465" || is_among(host, "localhost 127.0.0.1 ::1") => &mut email,
-        // A password is never sent unencrypted on a guess.
-        false if port == "587" || email.has("user") => {
-            email.note("it now requires STARTTLS; set `tls: off` if its server offers none")
-        }
-        false => email
-            .text("tls", "off")
-            .note("its mail is now unencrypted; remove `tls: off` if its server offers STARTTLS"),
-    };
+
+    let ignores_starttls = config.is_on("smtpIgnoreSTARTTLS");
+    if is_secure {
+        email.text("tls", "implicit");
+    } else if ignores_starttls {
+        email.text("tls", "off");
+    } else if port == "465" || is_among(host, "localhost 127.0.0.1 ::1") {
+        // Leave `tls` unset, because its default is right here: implicit TLS on port 465, and
+        // optional STARTTLS on loopback.
+    } else if port == "587" || email.has("user") {
+        // The settings do not say whether the mail server offers STARTTLS. In this branch, either
+        // the port is 587, which normally offers it, or there is a login, which must not be sent
+        // unencrypted. So require STARTTLS, by leaving `tls` at its default.
+        email.note("it now requires STARTTLS; set `tls: off` if its server offers none");
+    } else {
+        email.text("tls", "off");
+        email.note("its mail is now unencrypted; remove `tls: off` if its server offers STARTTLS");
+    }
+
     let mut contact = providers::contact("email", &mut email);
     contact.switch("insecure", config.is_on("smtpIgnoreTLSError"));
     liquid::set(&mut contact, "subject", config.text("customSubject"));
     match (config.text("customBody"), config.is_on("htmlBody")) {
         ("", _) => {}
-        (_, true) => _ = contact.lose("its HTML body"),
+        (_, true) => _ = contact.note_lost("its HTML body"),
         (text, false) => liquid::set(&mut contact, "text", text),
     }
     contact
@@ -107,16 +122,18 @@ fn email(config: &Foreign) -> EntryDraft {
 
 fn ntfy(config: &Foreign) -> EntryDraft {
     let mut ntfy = providers::ntfy(config, ["ntfyserverurl", "ntfytopic", "ntfyPriority"]);
-    // An outage has its own priority, or else one more than other messages.
-    let [usual, down] =
-        ["ntfyPriority", "ntfyPriorityDown"].map(|key| config.number(key).filter(|it| *it > 0));
-    ntfy.number("priority", down.or(Some(usual.unwrap_or(4).min(4) + 1)));
-    let pairs = match config.text("ntfyAuthenticationMethod") {
+    // For an outage, uptime-kuma uses `ntfyPriorityDown` if it is set. Otherwise it uses
+    // `ntfyPriority` (default 4) plus one, capped at ntfy's highest priority, 5.
+    let usual = config.number("ntfyPriority").filter(|it| *it > 0).unwrap_or(4);
+    let down = config.number("ntfyPriorityDown").filter(|it| *it > 0);
+    ntfy.number("priority", Some(down.unwrap_or(usual.min(4) + 1)));
+
+    let login_keys = match config.text("ntfyAuthenticationMethod") {
         "accessToken" => "token=ntfyaccesstoken",
         "none" => "",
         _ => "user=ntfyusername password=ntfypassword",
     };
-    providers::contact("ntfy", ntfy.copy(config, pairs))
+    providers::contact("ntfy", ntfy.copy(config, login_keys))
 }
 
 fn webhook(config: &Foreign) -> EntryDraft {
@@ -124,13 +141,16 @@ fn webhook(config: &Foreign) -> EntryDraft {
     let url = config.text("webhookURL").trim();
     let format = config.text("webhookContentType");
     let custom = config.text("webhookCustomBody");
+    // If `content_type` stays empty, the contact uses its default content type, which is JSON.
     let mut content_type = "";
+
     if is_among(config.text("httpMethod"), "get") {
         let url = with_parameter(url, "msg={{subject}}");
         webhook.url("url", &url).text("method", "GET");
         webhook.note("its receiver now gets only the parameter `msg`, with a different wording");
     } else {
         webhook.url("url", url);
+        // Use the default body if there is no custom body, or if it cannot be converted.
         liquid::set(&mut webhook, "body", if format == "custom" { custom } else { "" });
         if !webhook.has("body") {
             liquid::set(&mut webhook, "body", WEBHOOK_BODY);
@@ -139,14 +159,18 @@ fn webhook(config: &Foreign) -> EntryDraft {
                  `heartbeat`, and the `name` and `url` of `monitor`",
             );
         } else if !custom.contains("\":") {
-            // axios calls any text a form. Here the type also decides how values are escaped.
-            let is_form = custom.split_once('=').is_some_and(|it| !it.0.contains([' ', '{']));
+            // The custom body has no `":`, so it is not JSON. uptime-kuma labels every such body as
+            // a URL-encoded form (the default of its HTTP client, axios). But in a form, quorate
+            // URL-encodes the values that it inserts, which would garble ordinary text. So choose
+            // the form type only if the body looks like `key=value`.
+            let is_form = custom.split_once('=').is_some_and(|(key, _)| !key.contains([' ', '{']));
             content_type = if is_form { "application/x-www-form-urlencoded" } else { "text/plain" };
         }
     }
+
     match Foreign::parse(config.text("webhookAdditionalHeaders")) {
         Ok(headers) => webhook.headers(&headers.children, content_type),
-        Err(_) => webhook.lose("headers, which are not JSON"),
+        Err(_) => webhook.note_lost("headers, which are not JSON"),
     };
     providers::contact("webhook", webhook.move_partial_login_to_header())
 }
@@ -164,10 +188,12 @@ fn discord(config: &Foreign) -> Drafted {
         }
         _ => contact.text("discord", url),
     };
-    let [template, prefix] =
-        ["discordMessageTemplate", "discordPrefixMessage"].map(|key| config.text(key).trim());
-    let usual = if config.is_on("discordUseMessageTemplate") { "custom" } else { "normal" };
-    match config.text_or("discordMessageFormat", usual) {
+
+    let template = config.text("discordMessageTemplate").trim();
+    let prefix = config.text("discordPrefixMessage").trim();
+    let default_format =
+        if config.is_on("discordUseMessageTemplate") { "custom" } else { "normal" };
+    match config.text_or("discordMessageFormat", default_format) {
         "custom" if !template.is_empty() => liquid::set(&mut contact, "text", template),
         "minimalist" => {}
         _ => mention(&mut contact, prefix),
@@ -195,18 +221,19 @@ fn pagerduty(config: &Foreign) -> EntryDraft {
         contact.set("recovery", YamlValue::Switch(false));
     }
     if on_recovery == "acknowledge" {
-        contact.lose("that a recovery acknowledges the alert");
+        contact.note_lost("that a recovery acknowledges the alert");
     }
     contact
 }
 
-/// Puts `words`, which usually mention somebody, in front of each message.
-fn mention(contact: &mut EntryDraft, words: &str) {
-    if !words.is_empty() {
-        contact.text("subject", &[words, " {{emoji}} {{subject}}"].concat());
+/// Puts `prefix`, which is usually a mention such as `<!channel>`, at the start of each message.
+fn mention(contact: &mut EntryDraft, prefix: &str) {
+    if !prefix.is_empty() {
+        contact.text("subject", &[prefix, " {{emoji}} {{subject}}"].concat());
     }
 }
 
+/// Appends `parameter` to the query of `url`.
 fn with_parameter(url: &str, parameter: &str) -> String {
     format!("{url}{}{parameter}", if url.contains('?') { '&' } else { '?' })
 }

@@ -1,4 +1,8 @@
-//! Commands that change the incident record or send a message, and their outcomes.
+//! The commands `ack`, `silence`, `beat` and `note`, and the commands that send a test message.
+//!
+//! The first four change the incident record, which is the replicated list of incidents, silences
+//! and notes. Each sends a `MonitorCommand` to the daemon. The field `by`, which names the author,
+//! is left empty here and filled in by the daemon.
 
 use quorate_alerting::command::{MonitorCommand, NOTE_BYTES_MAX};
 use quorate_alerting::record::{CheckState, NoticeKind};
@@ -26,7 +30,10 @@ use crate::settings::{self, review};
 
 const REFUSED: (u8, &str) = (1, "refused; see the message");
 const UNCONFIRMED: (u8, &str) = (75, "no master confirmed it in time: repeat the command");
+/// The exit codes of the commands that change the incident record.
 const RECORDING: &[(u8, &str)] = &[REFUSED, UNREACHABLE, UNCONFIRMED, DENIED];
+/// The value of `for_ms` that the daemon takes as a request to end a silence.
+const END_SILENCE: u64 = 0;
 
 pub(crate) const ACK: CommandSpec = CommandSpec {
     operand: Operand::One("CHECK|CONTACT"),
@@ -74,17 +81,23 @@ pub(crate) const SILENCE: CommandSpec = CommandSpec {
 fn silence(args: &mut Args) -> Parsed {
     let check = args.operand()?;
     let group = args.text("group")?;
-    if [check.is_some(), group.is_some(), args.has("all")].iter().filter(|it| **it).count() != 1 {
+    let selectors = [check.is_some(), group.is_some(), args.has("all")];
+    if selectors.iter().filter(|is_given| **is_given).count() != 1 {
         return Err(args.error("use either --group GROUP, CHECK or --all"));
     }
+
     if window::is_scheduled(args) {
         return window::parse(args, check, group);
     }
+
+    // Round the duration of `--for` up to at least 1 ms, because the daemon takes 0 (`END_SILENCE`)
+    // as a request to end the silence.
     let for_ms = match (window::span(args)?, args.has("end")) {
         (Some(span), false) => as_ms(span).max(1),
-        (None, true) => 0,
+        (None, true) => END_SILENCE,
         _ => return Err(args.error("use either --for TIME or --end")),
     };
+
     let command = match group {
         Some(group) => {
             MonitorCommand::SilenceGroup { group: group.into(), for_ms, by: String::new() }
@@ -114,11 +127,16 @@ pub(crate) const BEAT: CommandSpec = CommandSpec {
     })
 };
 
+/// Parses the arguments of `quorate beat`, with which a job reports its start, a log line or its
+/// result.
 fn beat(args: &mut Args) -> Result<MonitorCommand, UsageError> {
-    let given = ["fail", "exit-code", "start", "log"].map(|flag| args.flags.contains_key(flag));
-    if given.iter().filter(|is_given| **is_given).count() > 1 && given[2..].contains(&true) {
+    let flags = ["fail", "exit-code", "start", "log"];
+    let report_count = flags.iter().filter(|flag| args.flags.contains_key(**flag)).count();
+    let is_start_or_log = args.flags.contains_key("start") || args.flags.contains_key("log");
+    if report_count > 1 && is_start_or_log {
         return Err(args.error("--start and --log cannot be combined with another report"));
     }
+
     if args.flags.remove("start").is_some() {
         return Ok(MonitorCommand::JobStart(args.name("CHECK")?.into()));
     }
@@ -126,10 +144,11 @@ fn beat(args: &mut Args) -> Result<MonitorCommand, UsageError> {
         let line = one_line(&text.to_string_lossy(), REASON_BYTES_MAX);
         return Ok(MonitorCommand::JobLog { check: args.name("CHECK")?.into(), line });
     }
+
     let failure = match (args.flags.remove("fail"), args.number("exit-code")?) {
         (Some(_), Some(_)) => return Err(args.error("use either --fail or --exit-code")),
         (Some(reason), None) if reason.is_empty() => Some("the job failed".to_owned()),
-        // The reason may be the job's output, and no byte of it may prevent the alert.
+        // The reason may be raw output of the job. Invalid UTF-8 in it must not prevent the alert.
         (Some(reason), None) => Some(reason.to_string_lossy().into_owned()),
         (None, None | Some(0)) => None,
         (None, Some(code)) => Some(format!("the job exited with {code}")),
@@ -166,42 +185,49 @@ fn note(args: &mut Args) -> Result<MonitorCommand, UsageError> {
     }
 }
 
-/// Changes the incident record.
+/// Returns the action that sends `command` to the daemon, which changes the incident record.
 fn record(command: MonitorCommand, format: Format) -> Parsed {
     action(move |paths, console| {
-        let attempt = |command: &MonitorCommand| {
-            let done = effect(&paths.socket, command)?;
-            Ok::<_, Failure>(
-                ask(&paths.socket, MonitorRequest::Record(command.clone())).map(|_| done),
-            )
-        };
-        let mut outcome = attempt(&command)?;
-        // Only now: the name may be that of a node or a service too.
-        if let Err(ClientError::Refused(_)) = outcome
-            && let Some(other) = in_other_case(&paths.socket, &command)
+        let socket = &paths.socket;
+        let mut message = success_message(socket, &command)?;
+        let mut response = ask(socket, MonitorRequest::Record(command.clone()));
+
+        // If the daemon refuses the command, the user may have typed a name in the wrong letter
+        // case. Retry with the spelling from the configuration. The name is not corrected in
+        // advance, because as typed it may be the exact name of something else, such as a node or a
+        // service.
+        if let Err(ClientError::Refused(_)) = response
+            && let Some(corrected) = with_corrected_case(socket, &command)
         {
-            outcome = attempt(&other)?;
+            message = success_message(socket, &corrected)?;
+            response = ask(socket, MonitorRequest::Record(corrected));
         }
-        // cron mails whatever a job prints.
-        if outcome.is_ok()
-            && format == Format::Text
-            && matches!(
-                command,
-                MonitorCommand::Beat { .. }
-                    | MonitorCommand::JobStart(_)
-                    | MonitorCommand::JobLog { .. }
-            )
-        {
+
+        // Reports from jobs print nothing on success, because cron mails any output.
+        let is_job_report = matches!(
+            command,
+            MonitorCommand::Beat { .. }
+                | MonitorCommand::JobStart(_)
+                | MonitorCommand::JobLog { .. }
+        );
+        if is_job_report && response.is_ok() && format == Format::Text {
             return Ok(Exit::Done);
         }
-        conclude(outcome.map_err(ClientError::into_final), None, format, console)
+
+        let outcome = response.map(|_| message).map_err(ClientError::into_final);
+        print_outcome(outcome, None, format, console)
     })
 }
 
-/// `command` for the check, contact, voter or group whose name differs from its own only in case.
-fn in_other_case(socket: &ResolvedPath, command: &MonitorCommand) -> Option<MonitorCommand> {
-    let mut other = command.clone();
-    let (name, names): (_, review::NameList) = match &mut other {
+/// Corrects the letter case of the check, contact, voter or group name in `command`. For example,
+/// `Web` becomes `web` if that is the configured name. Returns the corrected copy, or `None` if
+/// there is nothing to correct.
+fn with_corrected_case(socket: &ResolvedPath, command: &MonitorCommand) -> Option<MonitorCommand> {
+    let mut corrected = command.clone();
+
+    // `name` is the name that the user has typed. `candidates` is a function that lists the
+    // configured names which this kind of command accepts.
+    let (name, candidates): (_, review::NameList) = match &mut corrected {
         MonitorCommand::Acknowledge { name, .. } => (name, |all| {
             [review::check_names(all), review::contact_names(all), review::voter_names(all)]
                 .concat()
@@ -218,24 +244,35 @@ fn in_other_case(socket: &ResolvedPath, command: &MonitorCommand) -> Option<Moni
         | MonitorCommand::ContactWorks(_)
         | MonitorCommand::AdoptOutage(_) => return None,
     };
-    let usual = Some(meant(socket, name, names)).filter(|usual| **usual != **name)?;
-    *name = usual.into();
-    Some(other)
+
+    let configured = meant(socket, name, candidates);
+    if *configured == **name {
+        return None;
+    }
+    *name = configured.into();
+    Some(corrected)
 }
 
-/// What will hold once `command` is recorded.
-fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Failure> {
-    let before = || {
+/// Returns the message to print once `command` has been recorded. Must be called before the command
+/// is sent, because some messages depend on the previous state.
+fn success_message(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Failure> {
+    // Fetches the current silences and notes. `Incidents` takes the number of ended incidents to
+    // include, and none are needed here.
+    let current_state = || {
         report::<IncidentsReport>(socket, MonitorRequest::Incidents(0))
             .map_err(ClientError::into_final)
     };
+
     Ok(match command {
         MonitorCommand::Acknowledge { name, .. } => {
             format!("{name} is acknowledged: no reminders and no escalation until it recovers")
         }
-        MonitorCommand::Silence { check: None, for_ms: 0, .. } => "all silences have ended".into(),
-        MonitorCommand::Silence { check: Some(check), for_ms: 0, .. } => {
-            if before()?.silences.iter().any(|silence| silence.check.is_none()) {
+        MonitorCommand::Silence { check: None, for_ms: END_SILENCE, .. } => {
+            "all silences have ended".into()
+        }
+        MonitorCommand::Silence { check: Some(check), for_ms: END_SILENCE, .. } => {
+            // A silence whose `check` is `None` covers all checks, including this one.
+            if current_state()?.silences.iter().any(|silence| silence.check.is_none()) {
                 format!("{check} stays silenced with all checks: quorate silence --all --end")
             } else {
                 format!("the silence of {check} has ended")
@@ -248,8 +285,8 @@ fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Fai
                 check.as_deref().unwrap_or("any check or node")
             )
         }
-        MonitorCommand::SilenceGroup { group, for_ms: 0, .. } => {
-            if before()?.silences.iter().any(|silence| silence.check.is_none()) {
+        MonitorCommand::SilenceGroup { group, for_ms: END_SILENCE, .. } => {
+            if current_state()?.silences.iter().any(|silence| silence.check.is_none()) {
                 format!("group {group} stays silenced with all checks: quorate silence --all --end")
             } else {
                 format!("the silences of the checks in group {group} have ended")
@@ -270,7 +307,7 @@ fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Fai
             }
         }
         MonitorCommand::RemoveNote(number) => {
-            if before()?.notes.iter().any(|note| note.number == *number) {
+            if current_state()?.notes.iter().any(|note| note.number == *number) {
                 format!("note {number} is removed")
             } else {
                 format!("there is no note {number}: nothing to do; quorate incidents lists them")
@@ -299,16 +336,22 @@ fn test(args: &mut Args) -> Parsed {
     let format = args.format();
     action(move |paths, console| {
         let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
-        let known = review::contact_names(settings.as_ref());
-        let contact = review::meant(&contact, &known);
-        if !known.contains(&contact) {
-            return Err(Failure::new(Exit::No, review::unknown_name("contact", contact, &known)));
+        let contact_names = review::contact_names(settings.as_ref());
+        let contact = review::meant(&contact, &contact_names);
+        if !contact_names.contains(&contact) {
+            return Err(Failure::new(
+                Exit::No,
+                review::unknown_name("contact", contact, &contact_names),
+            ));
         }
-        conclude(send(&paths.socket, contact, None), Some(contact), format, console)
+
+        print_outcome(send(&paths.socket, contact, None), Some(contact), format, console)
     })
 }
 
-/// `quorate checks CHECK --rehearse`. A contact that fails does not stop it.
+/// Implements `quorate check show CHECK --rehearse STATE`: sends a simulated alert to each contact
+/// of the check. A failure for one contact does not stop the others, and the first failure
+/// determines the exit code.
 pub(super) fn rehearse(
     socket: &ResolvedPath,
     check: &str,
@@ -319,23 +362,33 @@ pub(super) fn rehearse(
     let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
     let found = settings.as_ref().and_then(|it| Some((&it.config, it.config.checks.get(check)?)));
     let Some((config, policy)) = found else {
-        let known = review::check_names(settings.as_ref());
-        return Err(Failure::new(Exit::No, review::unknown_name("check", check, &known)));
+        let names = review::check_names(settings.as_ref());
+        return Err(Failure::new(Exit::No, review::unknown_name("check", check, &names)));
     };
-    let mut worst = None;
-    for (name, contact) in config.contacts.iter().filter(|it| policy.notify.contains(it.0)) {
-        if !contact.is_paused && (contact.wants_recovery || state != CheckState::Up) {
-            let outcome = send(socket, name, Some((check.to_owned(), state)));
-            let exit = conclude(outcome, Some(name), format, console)?;
-            worst = worst.filter(|worst| *worst != Exit::Done).or(Some(exit));
+
+    let mut overall_exit: Option<Exit> = None;
+    for (name, contact) in config.contacts.iter() {
+        let wants_message = contact.wants_recovery || state != CheckState::Up;
+        if !policy.notify.contains(name) || contact.is_paused || !wants_message {
+            continue;
+        }
+
+        let outcome = send(socket, name, Some((check.to_owned(), state)));
+        let exit = print_outcome(outcome, Some(name), format, console)?;
+        // Keep the first failure.
+        if matches!(overall_exit, None | Some(Exit::Done)) {
+            overall_exit = Some(exit);
         }
     }
-    worst.ok_or_else(|| {
+
+    overall_exit.ok_or_else(|| {
         let message = format!("no contact would get this message: see `notify` of {check}");
         Failure::new(Exit::No, message)
     })
 }
 
+/// Asks the daemon to send a test message to `contact`, or a simulated alert if `rehearsal` names a
+/// check and its state. Returns the success message.
 fn send(
     socket: &ResolvedPath,
     contact: &str,
@@ -346,8 +399,10 @@ fn send(
     let request = match rehearsal {
         Some((check, CheckState::Warning)) => MonitorRequest::SendWarning(to, check),
         Some((check, CheckState::Up)) => MonitorRequest::Send(to, Some((check, NoticeKind::Up))),
-        other => MonitorRequest::Send(to, other.map(|(check, _)| (check, NoticeKind::Down))),
+        Some((check, _)) => MonitorRequest::Send(to, Some((check, NoticeKind::Down))),
+        None => MonitorRequest::Send(to, None),
     };
+
     match ask(socket, request).map_err(ClientError::into_final) {
         Ok(_) => Ok(format!("the {what} was delivered to {contact}")),
         Err(Failure { exit, message }) => {
@@ -356,8 +411,12 @@ fn send(
     }
 }
 
-/// Prints an outcome, and returns its exit code.
-fn conclude(
+/// Prints the outcome of a command as text or JSON, and returns its exit code.
+///
+/// Three outcomes are printed: success, a refusal (`Exit::No`) and an unknown result
+/// (`Exit::TryAgain`). Any other failure is returned as an error. If the command has sent a test
+/// message, `contact` is its recipient.
+fn print_outcome(
     outcome: Result<String, Failure>,
     contact: Option<&str>,
     format: Format,
@@ -371,6 +430,7 @@ fn conclude(
         }
         Err(error) => return Err(error),
     };
+
     if exit != Exit::Done {
         console.note(&format!("quorate: {}", sanitized(&message)));
     } else if format == Format::Text {

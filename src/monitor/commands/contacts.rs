@@ -1,4 +1,4 @@
-//! `quorate contact list` and `quorate contact show`.
+//! The commands `quorate contact list` and `quorate contact show`.
 
 use quorate_cli::args::Args;
 use quorate_cli::client::committed;
@@ -36,47 +36,55 @@ pub(crate) const SHOW: CommandSpec = CommandSpec {
     ..LIST
 };
 
-/// One contact, `quorate contact list --json`: one object per line.
+/// One contact in the output of `quorate contact list --json`, which prints one object per line.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContactReport {
     /// Always 1.
     pub schema: u32,
-    /// Its name.
+    /// The name of the contact.
     pub name: String,
-    /// The key that selects its provider, such as `ntfy`.
+    /// The key that selects the contact's provider, such as `ntfy`.
     pub kind: &'static str,
-    /// Whether it is in the `notify` that applies to checks without their own.
+    /// Whether this is a default contact. Default contacts are listed in the top-level `notify`,
+    /// which applies to checks that have no `notify` of their own.
     pub default: bool,
-    /// Whether it gets no messages.
+    /// Whether the contact is paused, and so gets no messages.
     pub paused: bool,
-    /// The checks that alert it.
+    /// The checks that alert this contact.
     pub checks: Vec<String>,
-    /// The contact that gets what cannot be delivered to this one, or null.
+    /// The name of the fallback contact, which gets the alerts that cannot be delivered to this
+    /// contact. It is null if there is no fallback.
     pub otherwise: Option<String>,
 }
 
 fn list(args: &mut Args) -> Parsed {
     let mut selection = Selection::parse(args)?;
     let format = args.format();
+
     action(move |paths, console| {
         let body = committed(&paths.socket)?.body;
         let settings = settings::parse(&body).map_err(invalid)?;
         let defaults = review::default_contacts(&body);
-        let mut all = settings.map_or_else(Vec::new, |settings| reports(&settings, &defaults));
-        selection.retain(&mut all, |contact| &contact.name)?;
+        let mut contacts = settings.map_or_else(Vec::new, |settings| reports(&settings, &defaults));
+        selection.retain(&mut contacts, |contact| &contact.name)?;
+
         match format {
-            Format::Json => all.iter().try_for_each(|contact| console.print_json(contact))?,
-            Format::Text if all.is_empty() => {
+            Format::Json => contacts.iter().try_for_each(|contact| console.print_json(contact))?,
+            Format::Text if contacts.is_empty() => {
                 console.note("there are no contacts: quorate contact add NAME ntfy=URL --default");
             }
-            Format::Text => console.print(table(&all, console.style).trim_start_matches('\n'))?,
+            Format::Text => {
+                console.print(table(&contacts, console.style).trim_start_matches('\n'))?
+            }
         }
+
         selection.print_settings(&body, console)?;
         Ok(Exit::Done)
     })
 }
 
+/// Returns a report for each contact. `defaults` are the names of the default contacts.
 fn reports(settings: &Monitoring, defaults: &[String]) -> Vec<ContactReport> {
     let config = &settings.config;
     let all = settings.contacts.iter().map(|contact| {
@@ -99,9 +107,16 @@ fn table(contacts: &[ContactReport], style: Style) -> String {
     let mut table = TextTable::new(&["contact", "kind", "alerted about"], style);
     for contact in contacts {
         let mut remarks = Vec::new();
-        remarks.extend(contact.paused.then(|| "paused".to_owned()));
-        remarks.extend(contact.default.then(|| "default".to_owned()));
-        remarks.extend(contact.otherwise.as_ref().map(|other| format!("otherwise {other}")));
+        if contact.paused {
+            remarks.push("paused".to_owned());
+        }
+        if contact.default {
+            remarks.push("default".to_owned());
+        }
+        if let Some(other) = &contact.otherwise {
+            remarks.push(format!("otherwise {other}"));
+        }
+
         let cells =
             [contact.name.as_str(), contact.kind, &names::count(contact.checks.len(), "check")];
         let tone = if contact.paused { Tone::Warn } else { Tone::Strong };

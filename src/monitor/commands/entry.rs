@@ -1,5 +1,18 @@
-//! Commands that add, change and remove an entry of `checks`, `contacts` or `pages`, from
-//! `KEY=VALUE` words. The parser of cluster.yaml decides whether the entry is valid.
+//! Commands that add, change and remove an entry of `checks`, `contacts` or `pages` in
+//! cluster.yaml. They turn `KEY=VALUE` arguments into edits. The parser of cluster.yaml then
+//! decides whether the entry is valid.
+//!
+//! All of these commands share `parse`. In a command such as `check add`, the first word selects
+//! the `List`, and the second word the `Verb`. The verbs differ as follows:
+//!
+//! | verb | letter case of the entry's name | if the entry is missing |
+//! |---|---|---|
+//! | `add` | must match exactly | creates it |
+//! | `set`, `pause`, `resume` | is ignored | fails |
+//! | `remove` | must match exactly | submits the edit anyway |
+//!
+//! After the edit, `add` and `set` also probe the changed check, or print the details of the
+//! changed page.
 
 use quorate_alerting::config::CheckMode;
 use quorate_cli::args::{Args, UsageError};
@@ -27,15 +40,21 @@ use crate::daemon::control::MonitorRequest;
 use crate::formats::{ProbesReport, ReportedOutcome};
 use crate::settings::{self, CHECK, CONTACT, Monitoring, review};
 
-/// One of the lists, and how messages name its entries.
+/// Describes one of the lists in cluster.yaml that these commands edit.
 struct List {
+    /// The top-level key of the list.
     key: &'static str,
+    /// The word for one entry, as used in command names and messages.
     noun: &'static str,
+    /// The name of the operand in usage errors.
     placeholder: &'static str,
+    /// A sample `KEY=VALUE` argument for usage errors.
     example: &'static str,
+    /// The keys that an entry may have.
     mapping: &'static Mapping,
+    /// Returns the names of the entries in the list.
     names: review::NameList,
-    /// The kind of the entry with that name.
+    /// Returns the kind of the named entry, such as `http`.
     kind: fn(&Monitoring, &str) -> Option<&'static str>,
 }
 
@@ -66,6 +85,29 @@ const PAGES: List = List {
     names: settings::pages::names,
     kind: |_, _| None,
 };
+
+/// The second word of a command's name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verb {
+    Add,
+    Set,
+    Pause,
+    Resume,
+    Remove,
+}
+
+impl Verb {
+    fn of(word: &str) -> Self {
+        match word {
+            "set" => Self::Set,
+            "pause" => Self::Pause,
+            "resume" => Self::Resume,
+            "remove" => Self::Remove,
+            // The only other verb of the commands in this file is `add`.
+            _ => Self::Add,
+        }
+    }
+}
 
 const NO_PROBE: Flag = switch("no-probe", "do not probe the check afterwards");
 const DEFAULT: Flag = switch("default", "alert it about nodes, and checks without `notify`");
@@ -208,35 +250,34 @@ pub(crate) const PAGE_REMOVE: CommandSpec = CommandSpec {
     ..spec("page remove", Monitor, "remove the public page of a group", parse)
 };
 
+/// Parses the arguments of any command in this file, and returns an action that makes the edit.
+/// After the edit, the action also prints the details of a changed page, or probes a changed check.
 fn parse(args: &mut Args) -> Parsed {
     let shows_page = matches!(args.command, Some("page add" | "page set")) && !args.has("dry-run");
     let is_probed = matches!(args.command, Some("check add" | "check set"))
         && !["no-probe", "dry-run", "json"].iter().any(|flag| args.has(flag));
     let command = EntryCommand::parse(args)?;
     let flags = ChangeFlags::parse(args)?;
+
     action(move |paths, console| {
         let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
-        let list = command.list;
         let name = command.name_in(settings.as_ref());
-        let known = (list.names)(settings.as_ref());
-        let is_known = known.contains(&name);
-        let similar = review::meant(name, &known);
-        if command.verb == "remove" && similar != name {
-            console.note(&format!("note: there is a {} `{similar}`, in other case", list.noun));
-        } else if !is_known && !matches!(command.verb, "add" | "remove") {
-            return Err(Failure::new(Exit::No, review::unknown_name(list.noun, name, &known)));
-        }
+        command.check_existence(name, settings.as_ref(), console)?;
+
         let edits =
             command.edits(settings.as_ref()).map_err(|why| Failure::new(Exit::Usage, why))?;
         let final_name = new_name(&edits).unwrap_or(name).to_owned();
         let exit = change::edit(&paths.socket, &Change::Entries(edits), flags, console)?;
+
         if shows_page && exit == Exit::Done {
             let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
             if let Some(text) = settings.and_then(|it| it.describe_page(&final_name)) {
                 console.note(&text);
             }
         }
-        // The check is committed, so a probe that fails must not look like a failed edit.
+
+        // The check is already saved at this point. So if probing it fails, only print a note, and
+        // still exit with success.
         if is_probed
             && exit == Exit::Done
             && let Err(Failure { message, .. }) = probe(&paths.socket, &final_name, console)
@@ -249,131 +290,197 @@ fn parse(args: &mut Args) -> Parsed {
     })
 }
 
-/// The command line of one of these commands.
+/// The parsed arguments of a command that edits an entry, such as `check add`.
 pub(crate) struct EntryCommand {
     list: &'static List,
-    /// The second word of its name.
-    verb: &'static str,
+    verb: Verb,
+    /// The name of the entry, as the user typed it.
     name: String,
-    /// Its `KEY=VALUE` words.
-    words: Vec<String>,
-    /// Whether the entry joins or leaves the default contacts.
+    /// The `KEY=VALUE` arguments.
+    assignments: Vec<String>,
+    /// `Some(true)` for `--default`, which makes the entry a default contact, and `Some(false)` for
+    /// `--no-default`.
     is_default: Option<bool>,
 }
 
 impl EntryCommand {
     pub(crate) fn parse(args: &mut Args) -> Result<Self, UsageError> {
-        let (noun, verb) = args.command.and_then(|name| name.split_once(' ')).unwrap_or_default();
+        // The name of a command consists of a noun and a verb, as in `check add`.
+        let (noun, verb_word) =
+            args.command.and_then(|name| name.split_once(' ')).unwrap_or_default();
         let list = [&CONTACTS, &PAGES].into_iter().find(|it| it.noun == noun).unwrap_or(&CHECKS);
+        let verb = Verb::of(verb_word);
         let is_default = match (args.has("default"), args.has("no-default")) {
             (true, true) => return Err(args.error("use either --default or --no-default")),
             (false, false) => None,
             (is_default, _) => Some(is_default),
         };
+
         let name = args.name(list.placeholder)?;
-        let mut words = Vec::new();
+        let mut assignments = Vec::new();
         while let Some(word) = args.operand()? {
-            words.push(word);
+            assignments.push(word);
         }
+
+        // If the name itself looks like `KEY=VALUE`, the user has left out the name.
         let is_pair = name.split_once('=').is_some_and(|(key, _)| list.mapping.has(key));
-        let needs_words = verb == "add" || verb == "set" && is_default.is_none();
-        if words.is_empty() && needs_words || is_pair && verb == "add" {
+        let lacks_name = is_pair && verb == Verb::Add;
+        // `contact set NAME --default` is complete without any assignment.
+        let needs_assignments = verb == Verb::Add || (verb == Verb::Set && is_default.is_none());
+        if lacks_name || (needs_assignments && assignments.is_empty()) {
             let List { placeholder, example, .. } = list;
             return Err(args.error(format!(
-                "{placeholder} or KEY=VALUE is missing: write quorate {noun} {verb} NAME \
+                "{placeholder} or KEY=VALUE is missing: write quorate {noun} {verb_word} NAME \
                  {example}, for example"
             )));
         }
-        let command = Self { list, verb, name, words, is_default };
-        // Without the entry, it is not known which keys its kind adds.
+
+        let command = Self { list, verb, name, assignments, is_default };
+        // Validate the arguments before contacting the daemon, unless one of them removes a key
+        // (`KEY=`). Whether a removal is valid depends on the kind of the existing entry, which
+        // only the daemon knows.
         let is_removal = |word: &String| word.ends_with('=');
-        if !command.words.iter().any(is_removal) {
+        if !command.assignments.iter().any(is_removal) {
             command.edits(None).map_err(|why| args.error(why))?;
         }
         Ok(command)
     }
 
-    /// Its edits of a document with these `settings`.
+    /// Returns the edits that this command makes to cluster.yaml. `settings` are the current
+    /// monitoring settings in that file, if known.
     pub(crate) fn edits(&self, settings: Option<&Monitoring>) -> Result<Vec<YamlEdit>, String> {
         let list = self.list;
         let name = self.name_in(settings);
         let paused = |value| YamlEdit::at(&[list.key, name, "paused"], value);
         let mut edits = match self.verb {
-            "remove" => vec![YamlEdit::RemoveEntry(list.key, name.to_owned())],
-            "pause" => vec![paused(Some(YamlValue::Switch(true)))],
-            "resume" => vec![paused(None)],
-            "set" => self.changed(name, settings.and_then(|it| (list.kind)(it, name)))?,
-            _ => vec![self.added()?],
+            Verb::Remove => vec![YamlEdit::RemoveEntry(list.key, name.to_owned())],
+            Verb::Pause => vec![paused(Some(YamlValue::Switch(true)))],
+            Verb::Resume => vec![paused(None)],
+            Verb::Set => self.edits_for_set(name, settings.and_then(|it| (list.kind)(it, name)))?,
+            Verb::Add => vec![self.edit_for_add()?],
         };
+
+        // The default contacts are the entries of the top-level list `notify`.
         let final_name = new_name(&edits).unwrap_or(name).to_owned();
-        edits.extend(self.is_default.map(|is_default| match is_default {
-            true => YamlEdit::PutEntry("notify", YamlValue::Word(final_name)),
-            false => YamlEdit::RemoveEntry("notify", final_name),
-        }));
+        match self.is_default {
+            Some(true) => edits.push(YamlEdit::PutEntry("notify", YamlValue::Word(final_name))),
+            Some(false) => edits.push(YamlEdit::RemoveEntry("notify", final_name)),
+            None => {}
+        }
         Ok(edits)
     }
 
-    /// An entry is replaced or removed only by its exact name.
+    /// Returns the name of the entry to edit, with its case corrected to match `settings`. `add`
+    /// and `remove` use the name as typed, so that they replace or remove only an exact match.
     fn name_in<'a>(&'a self, settings: Option<&'a Monitoring>) -> &'a str {
         match self.verb {
-            "add" | "remove" => &self.name,
-            _ => review::meant(&self.name, &(self.list.names)(settings)),
+            Verb::Add | Verb::Remove => &self.name,
+            Verb::Set | Verb::Pause | Verb::Resume => {
+                review::meant(&self.name, &(self.list.names)(settings))
+            }
         }
     }
 
-    fn added(&self) -> Result<YamlEdit, String> {
+    /// Checks that `settings` have an entry called `name`. A missing entry is an error for `set`,
+    /// `pause` and `resume`. For `remove` it is no error, but a hint is printed if the name exists
+    /// in another letter case.
+    fn check_existence(
+        &self,
+        name: &str,
+        settings: Option<&Monitoring>,
+        console: &mut Console<'_>,
+    ) -> Result<(), Failure> {
+        let noun = self.list.noun;
+        let existing_names = (self.list.names)(settings);
+
+        match self.verb {
+            Verb::Add => {}
+            Verb::Remove => {
+                let case_corrected = review::meant(name, &existing_names);
+                if case_corrected != name {
+                    console.note(&format!(
+                        "note: there is a {noun} `{case_corrected}`, in other case"
+                    ));
+                }
+            }
+            Verb::Set | Verb::Pause | Verb::Resume => {
+                if !existing_names.contains(&name) {
+                    let message = review::unknown_name(noun, name, &existing_names);
+                    return Err(Failure::new(Exit::No, message));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the edit for `add`, which writes a whole entry and replaces any entry of the same
+    /// name.
+    fn edit_for_add(&self) -> Result<YamlEdit, String> {
         let mapping = self.list.mapping;
         let mut keys = vec![("name".to_owned(), YamlValue::Word(self.name.clone()))];
-        for (key, text) in assignment::pairs(mapping, &self.words, None)? {
+        for (key, text) in assignment::pairs(mapping, &self.assignments, None)? {
             assignment::set(mapping, &mut keys, &key, &text)
                 .map_err(|why| format!("{key} {why}"))?;
         }
         Ok(YamlEdit::PutEntry(self.list.key, spelling::of_entry(mapping, YamlValue::Table(keys))))
     }
 
-    /// The edits name only the given keys, so the other keys stay even if they are edited meanwhile.
-    fn changed(&self, name: &str, kind: Option<&str>) -> Result<Vec<YamlEdit>, String> {
+    /// Returns the edits for `set`. They touch only the given keys, so a concurrent edit of other
+    /// keys is preserved.
+    fn edits_for_set(&self, name: &str, kind: Option<&str>) -> Result<Vec<YamlEdit>, String> {
         let List { key: list, noun, mapping, .. } = *self.list;
-        let at = |keys: &[&str], value| YamlEdit::at(&[&[list, name], keys].concat(), value);
-        let pairs = assignment::pairs(mapping, &self.words, kind)?;
+        let edit_at = |keys: &[&str], value| YamlEdit::at(&[&[list, name], keys].concat(), value);
+        let pairs = assignment::pairs(mapping, &self.assignments, kind)?;
+
+        // Validate each assignment, and pick out a change of the name.
         let mut renaming = None;
         for (index, (key, text)) in pairs.iter().enumerate() {
-            let wrong = |why: &str| format!("{key} {why}");
+            let key_error = |why: &str| format!("{key} {why}");
             if pairs[..index].iter().any(|(earlier, _)| earlier == key) {
-                return Err(wrong("is given twice"));
+                return Err(key_error("is given twice"));
             }
-            let (path, value) = assignment::parse(mapping, key, text).map_err(wrong)?;
+            let (path, value) = assignment::parse(mapping, key, text).map_err(key_error)?;
+            // `KEY=` removes the key.
             let value = if text.is_empty() { None } else { Some(value) };
             if value.is_none() && !mapping.has(path[0]) {
-                return Err(wrong(&format!("is not a key of a {noun}")));
+                return Err(key_error(&format!("is not a key of a {noun}")));
             }
             if key == "name" {
-                renaming = Some(at(&path, value));
+                renaming = Some(edit_at(&path, value));
             }
         }
-        let mut others = assignment::usual_pairs(mapping, &self.words, kind)?;
+
+        // Combine all assignments except `name=…` into one edit.
+        let mut others = assignment::usual_pairs(mapping, &self.assignments, kind)?;
         others.retain(|(key, _)| key != "name");
         let mut edits = Vec::new();
         if !others.is_empty() {
             edits.push(YamlEdit::Merge(vec![list.to_owned(), name.to_owned()], others));
         }
-        // A rename is recognized by the other keys, unless they change too (M16).
+
+        // A renamed entry must keep its history (M16), so the daemon has to recognize it. If only
+        // the name changes, the entry's other keys identify it. If other keys change too, record
+        // the old name in the key `was`.
         let lacks_was = mapping.has("was") && pairs.iter().all(|(key, _)| key != "was");
         if renaming.is_some() && !edits.is_empty() && lacks_was {
-            edits.push(at(&["was"], Some(YamlValue::Word(name.to_owned()))));
+            edits.push(edit_at(&["was"], Some(YamlValue::Word(name.to_owned()))));
         }
+        // The rename comes last, because the other edits address the entry by its old name.
         edits.extend(renaming);
         Ok(edits)
     }
 }
 
-/// The name that `edits` give their entry, if they rename it.
+/// Returns the new name of the entry if `edits` rename it. A rename is always the last edit, and
+/// has the path `[LIST, OLD_NAME, "name"]`.
 fn new_name(edits: &[YamlEdit]) -> Option<&str> {
     let YamlEdit::At(path, Some(YamlValue::Word(name))) = edits.last()? else { return None };
-    (path.len() == 3 && path[2] == "name").then_some(name)
+    let [_list, _old_name, key] = &path[..] else { return None };
+    (*key == "name").then_some(name)
 }
 
-/// Shows what each node makes of a check that was just saved, unless it is paused or takes beats.
+/// Probes a check that was just saved, and prints the result of each node. Paused checks and beat
+/// checks are not probed. Also prints hints about likely mistakes in the settings.
 fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result<(), Failure> {
     let document = committed(socket)?.body;
     let settings = settings::parse(&document).map_err(invalid)?;
@@ -387,36 +494,49 @@ fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result
              time, append its zone, such as Europe/Berlin",
         );
     }
-    let probed = settings.filter(|all| {
-        all.check(name).is_some_and(|it| it.probe.is_some())
-            && all.config.checks.get(name).is_some_and(|it| !it.is_paused)
-    });
-    if let Some(settings) = probed {
-        let results: ProbesReport = report(socket, MonitorRequest::Probe(name.to_owned(), None))?;
-        results.print(Format::Text, console)?;
-        if let Some(command) = super::probe::proposal_of_nodes(&settings, &results) {
-            console.note("only some nodes reach the target. If the others are not meant to, run:");
-            console.note(&format!("  {command}"));
-        } else if let Some(witness) = outvoted_witness(&document, &settings, &results)? {
-            console.note(&format!(
-                "note: a failure that only {witness} sees causes no alert. If that is your view from \
-                 outside, run:"
-            ));
-            console.note(&format!("  quorate check set {} alert_partly=true", shell_operand(name)));
-        }
+
+    let Some(settings) = settings else { return Ok(()) };
+    let has_probe = settings.check(name).is_some_and(|it| it.probe.is_some());
+    let is_active = settings.config.checks.get(name).is_some_and(|it| !it.is_paused);
+    if !has_probe || !is_active {
+        return Ok(());
+    }
+
+    let results: ProbesReport = report(socket, MonitorRequest::Probe(name.to_owned(), None))?;
+    results.print(Format::Text, console)?;
+
+    if let Some(command) = super::probe::proposal_of_nodes(&settings, &results) {
+        console.note("only some nodes reach the target. If the others are not meant to, run:");
+        console.note(&format!("  {command}"));
+    } else if let Some(witness) = outvoted_witness(&document, &settings, &results)? {
+        console.note(&format!(
+            "note: a failure that only {witness} sees causes no alert. If that is your view from \
+             outside, run:"
+        ));
+        console.note(&format!("  quorate check set {} alert_partly=true", shell_operand(name)));
     }
     Ok(())
 }
 
-/// A witness that reaches the target of `results`, and whose failure alone would be no incident.
+/// Returns the name of a witness that probes this check and reached its target in `results`, but
+/// that the other nodes could outvote.
+///
+/// A witness is a node that votes but never becomes master. It often runs at another site, so the
+/// user may expect it to test the target from outside. But a failure that only the witness sees
+/// causes no alert, and the caller warns about that.
 fn outvoted_witness(
     document: &str,
     settings: &Monitoring,
     results: &ProbesReport,
 ) -> Result<Option<String>, Failure> {
     let Some(policy) = settings.config.checks.get(results.check.as_str()) else { return Ok(None) };
-    let is_shared = policy.mode == CheckMode::Majority && policy.target.is_some();
-    if !is_shared || policy.nodes.len() < 2 || policy.alerts_if_partly {
+
+    // A node cannot be outvoted in three cases:
+    // - The nodes do not vote on a common target.
+    // - Only one node probes the check.
+    // - `alert_partly` is set, so a failure causes an alert even if only a minority sees it.
+    let votes_on_one_target = policy.mode == CheckMode::Majority && policy.target.is_some();
+    if !votes_on_one_target || policy.nodes.len() < 2 || policy.alerts_if_partly {
         return Ok(None);
     }
 
@@ -428,10 +548,13 @@ fn outvoted_witness(
     Ok(reached.find(|probe| is_witness(&probe.node)).map(|probe| probe.node.clone()))
 }
 
-/// Whether the local time is UTC in both halves of the year.
+/// Returns whether the local time zone is equal to UTC both in summer and in winter.
 fn is_in_utc() -> bool {
     const HALF_YEAR_S: u64 = 183 * 86_400;
     let zone = time_zone::of_process();
     let now_s = clock::wall_ms() / 1000;
-    [now_s, now_s + HALF_YEAR_S].iter().all(|at| time_zone::offset_at(zone.as_ref(), *at).0 == 0)
+    [now_s, now_s + HALF_YEAR_S].iter().all(|at| {
+        let (offset_s, _) = time_zone::offset_at(zone.as_ref(), *at);
+        offset_s == 0
+    })
 }

@@ -1,5 +1,6 @@
-//! Commands about checks, contacts and incidents. Here: the reports `check list`, `incidents` and
-//! `report`, and the requests that all of them send.
+//! The commands for checks, contacts and incidents. This file has the read-only commands `check
+//! list`, `check show`, `incidents` and `report`, and the helpers with which all monitoring
+//! commands send requests to the daemon.
 
 pub(crate) mod actions;
 pub mod contacts;
@@ -35,7 +36,7 @@ use crate::daemon::control::MonitorRequest;
 use crate::formats::{CheckDetailReport, ChecksReport, IncidentsReport, UptimesReport};
 use crate::settings::{self, review};
 
-/// What monitoring adds to the program.
+/// The commands and the daemon extension that monitoring adds to the program.
 pub const CAPABILITY: Capability = Capability {
     commands: &[
         LIST,
@@ -73,9 +74,11 @@ pub const CAPABILITY: Capability = Capability {
     daemon: Some(crate::daemon::EXTENSION),
 };
 
-/// Time limit for a report, which may need history from disk, or for a commit across a failover.
+/// Timeout for ordinary requests. A report may have to read history from disk, and a commit may
+/// have to wait for a failover.
 const REPORT_LIMIT: Duration = Duration::from_secs(30);
-/// Time limit for a probe or a message; longer than any `timeout` in cluster.yaml.
+/// Timeout for a request that probes a target or sends a message. It is longer than any `timeout`
+/// that cluster.yaml allows.
 const NETWORK_LIMIT: Duration = Duration::from_secs(330);
 
 pub(crate) const LIST: CommandSpec = CommandSpec {
@@ -107,9 +110,12 @@ pub(crate) const SHOW: CommandSpec = CommandSpec {
     ..LIST
 };
 
+/// Parses `check list` and `check show`. With `--rehearse`, they send a simulated alert instead of
+/// printing a report.
 fn checks(args: &mut Args) -> Parsed {
     let is_watch = args.has("watch");
     let format = args.format();
+
     if let Some(state) = args.text("rehearse")? {
         let state = match same_in(&state, ["down", "warning", "up"]) {
             _ if is_watch => return Err(args.error("use either --watch or --rehearse")),
@@ -120,18 +126,24 @@ fn checks(args: &mut Args) -> Parsed {
                 return Err(args.error(format!("--rehearse {state}: must be warning, down or up")));
             }
         };
+
         let check = args.name("CHECK")?;
         return action(move |paths, console| {
             let check = meant(&paths.socket, &check, review::check_names);
             actions::rehearse(&paths.socket, &check, state, format, console)
         });
     }
+
     let mut selection = Selection::parse(args)?;
     action(move |paths, console| {
+        // `may_be_verb` is set if the operand is `list`, which may be the subcommand or the name of
+        // a check. If no check has that name, `retain` clears `selection.name`, so that all checks
+        // are listed.
         if selection.may_be_verb {
             let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
             selection.retain(&mut review::check_names(settings.as_ref()), |name| name)?;
         }
+
         selection.name =
             selection.name.map(|name| meant(&paths.socket, &name, review::check_names));
         let name = selection.name.clone();
@@ -139,9 +151,11 @@ fn checks(args: &mut Args) -> Parsed {
             Some(name) => printable::<CheckDetailReport>(socket, MonitorRequest::Check(name)),
             None => printable::<ChecksReport>(socket, MonitorRequest::Checks),
         };
+
         if is_watch {
             return watch::watch(&paths.socket, Box::new(query), format, console);
         }
+
         show(query(&paths.socket), format, console)?;
         if selection.detailed().is_some() {
             selection.print_settings(&committed(&paths.socket)?.body, console)?;
@@ -203,60 +217,69 @@ fn period(args: &mut Args) -> Result<ReportPeriod, UsageError> {
     }
 }
 
-/// The period of `quorate report`. Months are those of UTC.
+/// The period that `quorate report` covers. Months begin and end in UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ReportPeriod {
     /// The last 30 days.
     Recent,
     /// The current month.
     ThisMonth,
-    /// The month before it.
+    /// The previous month.
     LastMonth,
     /// The month that starts at this time, in milliseconds since 1970.
     Month(u64),
 }
 
 impl ReportPeriod {
-    /// The month `YYYY-MM`.
+    /// Parses a month in the form `YYYY-MM`.
     pub(crate) fn month(text: &str) -> Option<Self> {
         start_of(text).map(Self::Month)
     }
 
-    /// Its start and its end, in milliseconds since 1970, as far as it has passed at `now_ms`; none
-    /// if it has not begun.
+    /// Returns the start and the end of the period, in milliseconds since 1970. The end is capped
+    /// at `now_ms`. Returns `None` if the period has not begun.
     pub(crate) fn bounds(self, now_ms: u64) -> Option<(u64, u64)> {
         const DAY_MS: u64 = 86_400_000;
-        let month_of =
+        // A timestamp begins with the seven characters `YYYY-MM`.
+        let start_of_month_at =
             |ms: u64| start_of(quorate_system::clock::wall_text_of_seconds(ms).get(..7)?);
+
         let start = match self {
             Self::Recent => return Some((now_ms.saturating_sub(30 * DAY_MS), now_ms)),
-            Self::ThisMonth => month_of(now_ms)?,
-            Self::LastMonth => month_of(month_of(now_ms)?.checked_sub(1)?)?,
+            Self::ThisMonth => start_of_month_at(now_ms)?,
+            // The previous month is the one that contains the last millisecond before this month.
+            Self::LastMonth => start_of_month_at(start_of_month_at(now_ms)?.checked_sub(1)?)?,
             Self::Month(start) if start <= now_ms => start,
             Self::Month(_) => return None,
         };
-        Some((start, month_of(start + 31 * DAY_MS)?.min(now_ms)))
+
+        // 31 days after the start of a month is always within the next month.
+        Some((start, start_of_month_at(start + 31 * DAY_MS)?.min(now_ms)))
     }
 }
 
+/// Returns the start of the month `YYYY-MM`, in milliseconds since 1970.
 fn start_of(month: &str) -> Option<u64> {
     let start =
         clock::parse_in_any_year(&format!("{month}-01T00:00:00Z"), humantime::parse_rfc3339)?;
     Some(start.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs() * 1000)
 }
 
-/// `name` in the case that it has among these `names` of the cluster. If the daemon does not answer,
-/// the request that follows reports that.
+/// Returns `name` in the letter case that it has in cluster.yaml. `names` extracts the candidate
+/// names from the settings. Errors are ignored here: if the daemon is unreachable, the caller's
+/// next request reports it.
 fn meant(socket: &ResolvedPath, name: &str, names: review::NameList) -> String {
     let settings = committed(socket).ok().and_then(|it| settings::parse(&it.body).ok()?);
     review::meant(name, &names(settings.as_ref())).to_owned()
 }
 
+/// Prints `report`, or returns the error with which its request failed.
 fn show(report: watch::Answer, format: Format, console: &mut Console<'_>) -> Outcome {
     report.map_err(ClientError::into_final)?.print(format, console)?;
     Ok(Exit::Done)
 }
 
+/// Like `report`, but returns the report as a trait object that can be printed.
 fn printable<T>(socket: &ResolvedPath, request: MonitorRequest) -> watch::Answer
 where
     T: DeserializeOwned + Printable + 'static,
@@ -264,6 +287,7 @@ where
     Ok(Box::new(report::<T>(socket, request)?))
 }
 
+/// Sends `request` to the daemon, and parses the response as a `T`.
 fn report<T: DeserializeOwned>(
     socket: &ResolvedPath,
     request: MonitorRequest,
@@ -272,19 +296,22 @@ fn report<T: DeserializeOwned>(
     report.map_err(|_| ClientError::UnexpectedReply(socket.path.clone()))
 }
 
-/// Sends a request, and joins the parts of its report.
+/// Sends `request` to the daemon, and returns the JSON response, which may arrive in several parts.
 fn ask(socket: &ResolvedPath, request: MonitorRequest) -> Result<String, ClientError> {
     let is_slow = matches!(
         request,
         MonitorRequest::Probe(..) | MonitorRequest::Send(..) | MonitorRequest::SendWarning(..)
     );
+
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
     client.set_read_timeout(Some(if is_slow { NETWORK_LIMIT } else { REPORT_LIMIT }))?;
     client.send(&Request::from(request))?;
+
     let mut report = String::new();
     loop {
         match client.receive() {
             Ok(Response::Part { json }) => report.push_str(&json),
+            // The daemon sends `Taken` after the last part of the report.
             Ok(Response::Taken) => return Ok(report),
             Ok(_) => return Err(client.unexpected_reply()),
             Err(error) => return Err(error),

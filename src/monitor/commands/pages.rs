@@ -1,4 +1,4 @@
-//! `quorate page list` and `quorate page show`.
+//! The commands `quorate page list` and `quorate page show`.
 
 use quorate_cli::args::Args;
 use quorate_cli::client::committed;
@@ -34,37 +34,40 @@ pub(crate) const SHOW: CommandSpec = CommandSpec {
     ..LIST
 };
 
-/// One public page, `quorate page list --json`: one object per line.
+/// One public page in the output of `quorate page list --json`, which prints one object per line.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PageReport {
     /// Always 1.
     pub schema: u32,
-    /// Its name.
+    /// The name of the page.
     pub name: String,
-    /// The path of its URL.
+    /// The path of the page's URL.
     pub path: String,
-    /// The groups that it shows.
+    /// The groups that the page shows.
     pub groups: Vec<String>,
-    /// The checks that it shows.
+    /// The checks that the page shows.
     pub checks: Vec<String>,
 }
 
 fn list(args: &mut Args) -> Parsed {
     let mut selection = Selection::parse(args)?;
     let format = args.format();
+
     action(move |paths, console| {
         let body = committed(&paths.socket)?.body;
-        let mut all =
+        let mut pages =
             settings::parse(&body).map_err(invalid)?.as_ref().map_or_else(Vec::new, reports);
-        selection.retain(&mut all, |page| &page.name)?;
+        selection.retain(&mut pages, |page| &page.name)?;
+
         match format {
-            Format::Json => all.iter().try_for_each(|page| console.print_json(page))?,
-            Format::Text if all.is_empty() => {
+            Format::Json => pages.iter().try_for_each(|page| console.print_json(page))?,
+            Format::Text if pages.is_empty() => {
                 console.note("no group has its own page: quorate page add NAME group=GROUP");
             }
-            Format::Text => console.print(table(&all, console.style).trim_start_matches('\n'))?,
+            Format::Text => console.print(table(&pages, console.style).trim_start_matches('\n'))?,
         }
+
         selection.print_settings(&body, console)?;
         Ok(Exit::Done)
     })

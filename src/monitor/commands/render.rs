@@ -1,4 +1,5 @@
-//! Text output of checks, probes, incidents and uptime. What a target has sent stays text (N7).
+//! Text output for checks, probes, incidents and uptime. Text that came from a target is never
+//! interpreted as terminal control sequences (N7).
 
 use core::time::Duration;
 
@@ -28,7 +29,8 @@ impl Printable for ChecksReport {
         if self.checks.is_empty() {
             return NO_CHECKS.to_owned();
         }
-        let mut text = staleness(self.master.as_deref(), style);
+
+        let mut text = staleness_warning(self.master.as_deref(), style);
         if let Some(master) = &self.master {
             let states: Vec<&str> = self.checks.iter().map(|it| it.state.as_str()).collect();
             text += &line(&format!("{}; {master} sends the alerts", count_states(&states)), style);
@@ -36,6 +38,7 @@ impl Printable for ChecksReport {
         for node in &self.isolated {
             text += &line(&format!("{node} reaches no target, so its probes do not count"), style);
         }
+
         text + &states(&self.checks, style)
     }
 }
@@ -46,13 +49,16 @@ impl Printable for CheckDetailReport {
     }
 
     fn text(&self, style: Style) -> String {
-        let mut text = staleness(self.master.as_deref(), style);
+        let mut text = staleness_warning(self.master.as_deref(), style);
+        // If each node is checked separately, `states` has one entry per node. The entries all have
+        // the same settings, so the first one is enough.
         if let Some(CheckReport { name, kind, target, .. }) = self.states.first() {
             let every = duration::show(Duration::from_millis(self.every_ms));
             let when = self.schedule.clone().unwrap_or_else(|| format!("every {every}"));
             let target = if kind == "beat" { String::new() } else { format!(" {target},") };
             text += &line(&format!("{name}: {kind}{target} {when}"), style);
         }
+
         let mut facts = vec![match self.notify.as_slice() {
             [] => "alerts no contact".to_owned(),
             contacts => format!("alerts {}", contacts.join(", ")),
@@ -63,16 +69,26 @@ impl Printable for CheckDetailReport {
         {
             facts.push(format!("severity {severity}"));
         }
-        facts.extend((!self.needs.is_empty()).then(|| format!("needs {}", self.needs.join(", "))));
-        facts.extend(self.last_beat.as_ref().map(|time| format!("last recorded beat {time}")));
-        facts.extend(self.started.as_ref().map(|time| format!("running since {time}")));
-        facts.extend(self.log.as_ref().map(|line| format!("last log line: {line}")));
+        if !self.needs.is_empty() {
+            facts.push(format!("needs {}", self.needs.join(", ")));
+        }
+        if let Some(time) = &self.last_beat {
+            facts.push(format!("last recorded beat {time}"));
+        }
+        if let Some(time) = &self.started {
+            facts.push(format!("running since {time}"));
+        }
+        if let Some(line) = &self.log {
+            facts.push(format!("last log line: {line}"));
+        }
         text += &paragraph("  ", &facts.join("; "), style);
+
         if let Some(CheckReport { description, runbook, .. }) = self.states.first() {
-            for words in description.iter().chain(runbook) {
-                text += &paragraph("  ", words, style);
+            for remark in description.iter().chain(runbook) {
+                text += &paragraph("  ", remark, style);
             }
         }
+
         text += &states(&self.states, style);
         text += &probes("node", &self.probes, style);
         if let Some(ProbeReport { node, since: Some(since), reason, detail, .. }) =
@@ -97,6 +113,8 @@ impl Printable for ProbesReport {
                 style,
             ) + "\n";
         }
+
+        // Drop the newline with which every table begins.
         let mut text = probes(&self.check, &self.probes, style).split_off(1);
         if let Some(first) = self.probes.iter().find(|probe| !probe.detail.is_empty()) {
             text += &failure(&format!("at {}:", first.node), &first.detail, style);
@@ -111,21 +129,24 @@ impl Printable for IncidentsReport {
     }
 
     fn text(&self, style: Style) -> String {
-        let mut text = staleness(self.master.as_deref(), style);
+        let mut text = staleness_warning(self.master.as_deref(), style);
         if self.master.is_some() {
             let open = self.incidents.iter().filter(|incident| incident.ended.is_none()).count();
             text += &line(&count(open, "open incident"), style);
         }
         text += &incidents(&self.incidents, self.master.as_deref(), style);
+
         let mut silences = TextTable::new(&["silence", "until", "by"], style);
         for SilenceReport { check, until, by } in &self.silences {
             silences.add(&[check.as_deref().unwrap_or("all checks"), until, by], Tone::Warn, "");
         }
+
         let mut notes = TextTable::new(&["note", "written", "about"], style);
         for NoteReport { number, check, time, text } in &self.notes {
             let about = check.as_deref().unwrap_or("-");
             notes.add(&[&number.to_string(), time, about], Tone::Quiet, text);
         }
+
         text + &silences.text() + &notes.text()
     }
 }
@@ -139,27 +160,30 @@ impl Printable for UptimesReport {
         if self.checks.is_empty() {
             return NO_CHECKS.to_owned();
         }
+
         let header = ["check", "uptime", "down", "monitored", "incidents", "latency"];
         let mut table = TextTable::new(&header, style);
-        let time = |ms: u64| cell((ms > 0).then_some(ms), span);
+        let duration_cell = |ms: u64| if ms > 0 { span(ms) } else { "-".to_owned() };
         for check in &self.checks {
             let cells: [&str; 6] = [
                 &subject(&check.name, check.node.as_deref()),
                 &cell(check.uptime_ppm, percent),
-                &time(check.down_ms),
-                &time(check.up_ms.saturating_add(check.down_ms)),
+                &duration_cell(check.down_ms),
+                &duration_cell(check.up_ms.saturating_add(check.down_ms)),
                 &check.incidents.to_string(),
                 &cell(check.latency_us, round_trip),
             ];
             let warnings = (check.warnings > 0).then(|| count(check.warnings, "warning"));
             table.add(&cells, Tone::Strong, &warnings.unwrap_or_default());
         }
+
         line(&format!("Uptime from {} to {}", self.from, self.until), style) + &table.text()
     }
 }
 
-/// The warning that comes first if no master confirms the record.
-fn staleness(master: Option<&str>, style: Style) -> String {
+/// Returns a warning that the check states on this node may be outdated. Returns an empty string if
+/// `master` is `Some`: this node then gets the current states from that master.
+fn staleness_warning(master: Option<&str>, style: Style) -> String {
     const WARNING: &str = "This node has no master, or does not receive its commits: the current \
                            states are unknown. See quorate status.";
     match master {
@@ -168,17 +192,16 @@ fn staleness(master: Option<&str>, style: Style) -> String {
     }
 }
 
-/// The table of checks, the most severe state first.
+/// Renders the table of checks, with the most severe states first.
 fn states(checks: &[CheckReport], style: Style) -> String {
     let header = ["check", "state", "for", "24 h", "30 d", "latency", "nodes"];
     let mut table = TextTable::new(&header, style);
+    // A state that this release does not know is listed with the most severe ones.
     let rank_of =
         |check: &CheckReport| STATES.iter().position(|it| *it == check.state.as_str()).unwrap_or(0);
+
     for rank in 0..STATES.len() {
         for check in checks.iter().filter(|check| rank_of(check) == rank) {
-            let up = check.up_at.len();
-            let down = check.down_at.len();
-            let all = up + down + check.unknown_at.len();
             let cells: [&str; 7] = [
                 &subject(&check.name, check.node.as_deref()),
                 &check.state,
@@ -186,14 +209,7 @@ fn states(checks: &[CheckReport], style: Style) -> String {
                 &cell(check.uptime_24h_ppm, percent),
                 &cell(check.uptime_30d_ppm, percent),
                 &cell(check.latency_us, round_trip),
-                &match (up, down) {
-                    (0, 0) => "-".to_owned(),
-                    (_, 0) if !check.warning_at.is_empty() => {
-                        format!("{}/{all} warning", check.warning_at.len())
-                    }
-                    (_, 0) => format!("{up}/{all} up"),
-                    _ => format!("{down}/{all} down"),
-                },
+                &node_summary(check),
             ];
             table.add(&cells, tone_of_state(&check.state), &remark(check));
         }
@@ -201,18 +217,45 @@ fn states(checks: &[CheckReport], style: Style) -> String {
     table.text()
 }
 
+/// Returns the table cell that sums up the nodes' results for `check`, such as `2/3 down`. The cell
+/// shows only the worst result (down, then warning, then up) and how many nodes see it.
+fn node_summary(check: &CheckReport) -> String {
+    let up = check.up_at.len();
+    let down = check.down_at.len();
+    let total = up + down + check.unknown_at.len();
+
+    if down > 0 {
+        format!("{down}/{total} down")
+    } else if up == 0 {
+        "-".to_owned()
+    } else if !check.warning_at.is_empty() {
+        format!("{}/{total} warning", check.warning_at.len())
+    } else {
+        format!("{up}/{total} up")
+    }
+}
+
+/// Returns the text that follows the row of `check`: the reason for its state, and flags such as
+/// "acknowledged".
 fn remark(check: &CheckReport) -> String {
     let mut parts = Vec::new();
-    let last = check.last_state.as_ref().filter(|last| **last != check.state);
-    parts.extend(last.map(|state| format!("last recorded as {state}")));
-    let nodes = if check.down_at.is_empty() { &check.warning_at } else { &check.down_at };
-    parts.extend(check.reason.as_ref().map(|reason| match (&check.node, &nodes[..]) {
-        (Some(_), _) | (_, []) => reason.clone(),
-        (None, nodes) => format!("at {}: {reason}", nodes.join(", ")),
-    }));
+    if let Some(state) = check.last_state.as_ref().filter(|last| **last != check.state) {
+        parts.push(format!("last recorded as {state}"));
+    }
+
+    // Name the nodes that see the problem, unless the row itself is about a single node.
+    if let Some(reason) = &check.reason {
+        let nodes = if check.down_at.is_empty() { &check.warning_at } else { &check.down_at };
+        if check.node.is_some() || nodes.is_empty() {
+            parts.push(reason.clone());
+        } else {
+            parts.push(format!("at {}: {reason}", nodes.join(", ")));
+        }
+    }
     if parts.is_empty() && check.state == ReportedState::Unknown && !check.unknown_at.is_empty() {
         parts.push(format!("no result from {}", check.unknown_at.join(", ")));
     }
+
     parts.extend(check.flapping.then(|| "flapping".to_owned()));
     parts.extend(check.acknowledged.then(|| "acknowledged".to_owned()));
     parts.extend(check.planned.then(|| "planned work".to_owned()));
@@ -220,6 +263,7 @@ fn remark(check: &CheckReport) -> String {
     parts.join("; ")
 }
 
+/// Renders a table with the probe result of each node. `title` is the heading of the first column.
 fn probes(title: &str, probes: &[ProbeReport], style: Style) -> String {
     let mut table = TextTable::new(&[title, "sees", "latency", "result"], style);
     for ProbeReport { node, outcome, latency_us, reason, .. } in probes {
@@ -229,12 +273,14 @@ fn probes(title: &str, probes: &[ProbeReport], style: Style) -> String {
     table.text()
 }
 
-/// The request and the response of a failure.
+/// Renders the details of a failed probe, such as the request and the response, below `title`.
 fn failure(title: &str, detail: &str, style: Style) -> String {
     let detail: String = detail.lines().map(|text| paragraph("  ", text, style)).collect();
     format!("\n{}{detail}", line(title, style))
 }
 
+/// Renders the table of incidents. `master` is `None` if this node has no master. Its data may then
+/// be outdated, so the state of open incidents is shown as unknown.
 fn incidents(incidents: &[IncidentReport], master: Option<&str>, style: Style) -> String {
     let mut table = TextTable::new(&["incident", "state", "began", "lasted", "seen by"], style);
     for incident in incidents {
@@ -246,22 +292,17 @@ fn incidents(incidents: &[IncidentReport], master: Option<&str>, style: Style) -
             (Some(_), _) if incident.withdrawn => ("withdrawn", Tone::Quiet, lasted.as_str()),
             (Some(_), _) => ("ended", Tone::Good, lasted.as_str()),
         };
+
         let mut parts = vec![incident.reason.clone()];
         parts.extend((incident.warning && state != "warning").then(|| "a warning".to_owned()));
         parts.extend(incident.planned.then(|| "planned work".to_owned()));
         parts.extend(incident.flapping.then(|| "flapping".to_owned()));
         parts.extend(incident.acknowledged_by.as_ref().map(|by| format!("acknowledged by {by}")));
-        for NoticeReport { contact, state, delivery, alerted, .. } in &incident.notices {
-            let (first, last) = if incident.warning {
-                ("warning", state.known().map_or(state.as_str(), |it| it.word_for_warning()))
-            } else {
-                ("down", state.as_str())
-            };
-            let earlier =
-                if alerted.is_some() { format!("\"{first}\" delivered, ") } else { String::new() };
-            let delivery = delivery.replace('-', " ");
-            parts.push(format!("{contact}: {earlier}\"{last}\" {delivery}"));
+
+        for notice in &incident.notices {
+            parts.push(delivery_status(notice, incident.warning));
         }
+
         let cells =
             [&incident.subject, state, &incident.since, lasted, &incident.seen_by.join(", ")];
         table.add(&cells, tone, &parts.join("; "));
@@ -269,6 +310,25 @@ fn incidents(incidents: &[IncidentReport], master: Option<&str>, style: Style) -
     table.text()
 }
 
+/// Describes the last notice to one contact, such as `phone: "down" delivered, "up" due`.
+/// `is_warning` says whether the incident is a warning rather than an outage.
+fn delivery_status(notice: &NoticeReport, is_warning: bool) -> String {
+    let NoticeReport { contact, state, delivery, alerted, .. } = notice;
+    let (first, last) = if is_warning {
+        ("warning", state.known().map_or(state.as_str(), |it| it.word_for_warning()))
+    } else {
+        ("down", state.as_str())
+    };
+
+    // `alerted` is set if the contact received the incident's first alert before the last notice.
+    // In that case, also show that first alert, as `"down" delivered, `.
+    let earlier =
+        if alerted.is_some() { format!("\"{first}\" delivered, ") } else { String::new() };
+    let delivery = delivery.replace('-', " ");
+    format!("{contact}: {earlier}\"{last}\" {delivery}")
+}
+
+/// Renders `text` as a paragraph without indentation.
 fn line(text: &str, style: Style) -> String {
     paragraph("", text, style)
 }
@@ -294,11 +354,12 @@ fn tone_of_outcome(outcome: &Word<ReportedOutcome>) -> Tone {
     }
 }
 
+/// Formats `value` with `show`, or returns a dash if there is no value.
 fn cell(value: Option<u64>, show: fn(u64) -> String) -> String {
     value.map_or_else(|| "-".to_owned(), show)
 }
 
-/// Rounded down, so that 100% means no downtime at all.
+/// Formats parts per million as a percentage. Rounds down, so that 100% means no downtime at all.
 fn percent(ppm: u64) -> String {
     match ppm {
         1_000_000.. => "100%".to_owned(),

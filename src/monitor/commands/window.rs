@@ -1,5 +1,6 @@
-//! `quorate silence` with a schedule, which adds or removes an entry of `silences` in cluster.yaml;
-//! and its dates.
+//! Implements the maintenance windows of `quorate silence`. If the command is given a schedule,
+//! such as `--daily` or `--from`, it adds or removes an entry under `silences` in cluster.yaml.
+//! This module also parses the dates of `--from` and `--until`.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -16,13 +17,13 @@ use super::meant;
 use crate::settings::review;
 use crate::settings::silences::SILENCE;
 
-/// The flags that are keys of a recurring window.
+/// The flags that define a recurring window. Each has the same name as its key in cluster.yaml.
 const RECURRING: [&str; 3] = ["daily", "weekly", "monthly"];
 const DAY_MS: u64 = 86_400_000;
 
 /// The beginning or the end of a window.
 struct Date {
-    /// The value for cluster.yaml.
+    /// The date as it is written to cluster.yaml.
     text: String,
     unix_ms: u64,
 }
@@ -33,12 +34,13 @@ impl Date {
     }
 }
 
-/// Whether the command line is about a window, and not about a silence from now.
+/// Returns whether the arguments describe a scheduled window, rather than a silence that starts
+/// immediately.
 pub(super) fn is_scheduled(args: &Args) -> bool {
     args.has("from") || RECURRING.iter().any(|flag| args.has(flag))
 }
 
-/// How long a silence from now lasts.
+/// Returns the duration of a silence that starts immediately, from `--for` or `--until`.
 pub(super) fn span(args: &mut Args) -> Result<Option<Duration>, UsageError> {
     let now_ms = clock::wall_ms();
     let until = args.text("until")?;
@@ -49,8 +51,9 @@ pub(super) fn span(args: &mut Args) -> Result<Option<Duration>, UsageError> {
     Ok(Some(Duration::from_millis(end.unix_ms - now_ms)))
 }
 
-/// The command for a window of `check`, of `group`, or else of everything. The parser of
-/// cluster.yaml decides whether the schedule is valid.
+/// Returns the action that adds or removes a maintenance window. The window covers `check` or
+/// `group`, or everything if both are `None`. The parser of cluster.yaml decides whether the
+/// schedule is valid.
 pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String>) -> Parsed {
     let mut keys = Vec::new();
     for flag in RECURRING {
@@ -58,10 +61,12 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
             keys.push((flag.to_owned(), YamlValue::Text(text)));
         }
     }
+
     let is_recurring = !keys.is_empty();
     if is_recurring && has_separate_end(args) {
         return Err(args.error("use either --for or a schedule, which includes its end"));
     }
+
     let [from, until] = in_one_zone([args.text("from")?, args.text("until")?]);
     if let Some(from) = date_of(args, "from", from, clock::wall_ms())? {
         let until = end(args, until, from.unix_ms)?
@@ -69,7 +74,9 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
         keys.push(("from".to_owned(), YamlValue::Text(from.text)));
         keys.push(("until".to_owned(), YamlValue::Text(until.text)));
     }
-    let edit = if args.has("end") { YamlEdit::RemoveEqual } else { YamlEdit::PutEntry };
+
+    // With `--end`, the same arguments describe the window to remove.
+    let make_edit = if args.has("end") { YamlEdit::RemoveEqual } else { YamlEdit::PutEntry };
     let flags = ChangeFlags::parse(args)?;
     action(move |paths, console| {
         if let Some(name) = check {
@@ -80,18 +87,20 @@ pub(super) fn parse(args: &mut Args, check: Option<String>, group: Option<String
             let group = YamlValue::Word(meant(&paths.socket, &name, review::group_names));
             keys.push(("group".to_owned(), group));
         }
+
         let window = spelling::of_entry(&SILENCE, YamlValue::Table(keys));
-        let change = Change::Entries(vec![edit("silences", window)]);
+        let change = Change::Entries(vec![make_edit("silences", window)]);
         change::edit(&paths.socket, &change, flags, console)
     })
 }
 
-/// Whether an end is given that is not part of a pair of `--from` and `--until`.
+/// Whether the arguments give an end time with `--for`, or with `--until` but no `--from`. Such an
+/// end time is invalid for a recurring window, whose schedule already says when it ends.
 fn has_separate_end(args: &Args) -> bool {
     args.has("for") || (args.has("until") && !args.has("from"))
 }
 
-/// The end of what begins at `from_ms`, by `--until` or `--for`.
+/// Returns the end of a silence that begins at `from_ms`, as given by `--until` or `--for`.
 fn end(args: &mut Args, until: Option<String>, from_ms: u64) -> Result<Option<Date>, UsageError> {
     let until = date_of(args, "until", until, from_ms)?;
     let Some(span) = args.span()? else { return Ok(until) };
@@ -101,7 +110,8 @@ fn end(args: &mut Args, until: Option<String>, from_ms: u64) -> Result<Option<Da
     Ok(Some(Date::at(from_ms + as_ms(span).max(1))))
 }
 
-/// A zone that only one of the `dates` names applies to both.
+/// If only one of the two `dates` names a time zone, appends that zone to the other date. `now` and
+/// dates with a UTC offset are left unchanged.
 pub(crate) fn in_one_zone(mut dates: [Option<String>; 2]) -> [Option<String>; 2] {
     let Some(zone) = dates.iter().flatten().find_map(|it| zone_name(it)) else { return dates };
     for text in dates.iter_mut().flatten() {
@@ -113,17 +123,19 @@ pub(crate) fn in_one_zone(mut dates: [Option<String>; 2]) -> [Option<String>; 2]
     dates
 }
 
-/// The last word of `date`, if it names a time zone.
+/// Returns the last word of `date` if that word names a time zone.
 fn zone_name(date: &str) -> Option<String> {
     let (_, name) = date.trim().rsplit_once(' ')?;
     if find_zone(name).is_some() { Some(name.to_owned()) } else { None }
 }
 
+/// Looks up the time zone `name`, in any of its accepted spellings.
 fn find_zone(name: &str) -> Option<TimeZone> {
     time_zone::named(spelling::zone(name).as_deref().unwrap_or(name))
 }
 
-/// Parses `text`, the value of `flag`.
+/// Parses `text`, the value of `--flag`. A time without a day means its first occurrence after
+/// `after_ms`.
 fn date_of(
     args: &Args,
     flag: &str,
@@ -143,18 +155,21 @@ fn date_of(
     Ok(Some(Date::at(ms)))
 }
 
+/// Parses a date and time that includes a UTC offset, and returns milliseconds since 1970.
 fn with_offset(text: &str) -> Option<u64> {
     let time = time::parse(spelling::instant(text).as_deref().unwrap_or(text))?;
     time.duration_since(UNIX_EPOCH).ok().map(as_ms)
 }
 
-/// `now`, or `[DATE|today|tomorrow] TIME [ZONE]`. Without a day, it is the next such time after
-/// `after_ms`. None for a time that daylight saving time skips.
+/// Parses `now` or `[DATE|today|tomorrow] TIME [ZONE]`, and returns milliseconds since 1970. A time
+/// without a day means its first occurrence after `after_ms`. Returns `None` for invalid text, and
+/// for a time that daylight saving time skips.
 pub(crate) fn local_date(text: &str, now_ms: u64, after_ms: u64) -> Option<u64> {
     let text = text.trim();
     if text.eq_ignore_ascii_case("now") {
         return Some(now_ms);
     }
+
     let (local, zone) = split_zone(text);
     match local.to_lowercase().split_once(' ') {
         Some(("today", time)) => zone.time_on_day(time, now_ms, 0),
@@ -163,7 +178,8 @@ pub(crate) fn local_date(text: &str, now_ms: u64, after_ms: u64) -> Option<u64> 
     }
 }
 
-/// `text` without the zone at its end, and that zone. The default is the zone of this process.
+/// Splits the time zone off the end of `text`. If `text` names no zone, the zone of this process is
+/// returned.
 fn split_zone(text: &str) -> (&str, LocalZone) {
     if let Some((local, name)) = text.rsplit_once(' ')
         && let Some(zone) = find_zone(name)
@@ -173,11 +189,11 @@ fn split_zone(text: &str) -> (&str, LocalZone) {
     (text, LocalZone(time_zone::of_process()))
 }
 
-/// Converts local times to milliseconds since 1970. Without a zone, they are in UTC.
+/// A time zone for converting local times to milliseconds since 1970. `None` means UTC.
 struct LocalZone(Option<TimeZone>);
 
 impl LocalZone {
-    /// The first occurrence of the `time` of day after `after_ms`.
+    /// Returns the first occurrence of the time of day `time` after `after_ms`.
     fn next_time(&self, time: &str, after_ms: u64) -> Option<u64> {
         if let Some(same_day_ms) = self.time_on_day(time, after_ms, 0)
             && same_day_ms > after_ms
@@ -187,7 +203,8 @@ impl LocalZone {
         self.time_on_day(time, after_ms, 1)
     }
 
-    /// The `time` of the day that is `days_later` than the local day of `unix_ms`.
+    /// Returns the Unix time, in milliseconds, of the local time of day `time`. The day is
+    /// `days_later` days after the local day that contains `unix_ms`.
     fn time_on_day(&self, time: &str, unix_ms: u64, days_later: u64) -> Option<u64> {
         let local_ms = unix_ms.checked_add_signed(self.offset_ms(unix_ms))?;
         let timestamp = clock::wall_text_of_seconds(local_ms + days_later * DAY_MS);
@@ -195,20 +212,27 @@ impl LocalZone {
         self.date_and_time(&format!("{date} {time}"))
     }
 
+    /// Converts a local date and time, such as `2027-03-01 22:00`. Returns `None` if it is invalid,
+    /// or does not exist in this zone.
     fn date_and_time(&self, local: &str) -> Option<u64> {
         let as_if_utc = with_offset(&format!("{local}Z"))?;
-        // The offset depends on the result, so it is looked up at an estimate.
+
+        // The UTC time is `as_if_utc` minus the zone's offset. But the offset can only be looked up
+        // for a UTC time. So look it up twice: first at `as_if_utc`, which yields an estimate of
+        // the UTC time, and then at that estimate.
         let estimate = as_if_utc.checked_add_signed(-self.offset_ms(as_if_utc))?;
         let offset_ms = self.offset_ms(estimate);
         let unix_ms = as_if_utc.checked_add_signed(-offset_ms)?;
+
         if self.offset_ms(unix_ms) != offset_ms {
-            // Daylight saving time skips this time.
+            // This local time does not exist, because the clocks skip it when daylight saving time
+            // begins.
             return None;
         }
         Some(unix_ms)
     }
 
-    /// How far the zone is ahead of UTC at `unix_ms`.
+    /// Returns how far the zone is ahead of UTC at `unix_ms`.
     fn offset_ms(&self, unix_ms: u64) -> i64 {
         let (offset_s, _) = time_zone::offset_at(self.0.as_ref(), unix_ms / 1000);
         i64::from(offset_s) * 1000

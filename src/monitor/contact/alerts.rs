@@ -1,5 +1,5 @@
-//! Requests to PagerDuty and Alertmanager, which keep an alert for each incident and ignore
-//! repetitions (N2).
+//! Sends notices to PagerDuty and Alertmanager. Both services keep one alert for each incident, and
+//! ignore repeated requests for it (N2).
 
 use std::time::Duration;
 
@@ -17,18 +17,24 @@ use crate::settings::providers::pagerduty::{PagerDuty, SEVERITIES};
 use crate::settings::request::{Confirmation, ProviderRequest};
 use crate::settings::template_variable::Variable;
 
-/// Alertmanager resolves an alert that was not sent for this long. It covers failovers, and clocks
-/// that differ by minutes.
+/// How long a firing alert stays valid. Alertmanager resolves an alert that is not sent again
+/// within this time. The value allows for failovers, and for clocks that differ by minutes.
 const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);
-/// How long the alert about an outage fires that was over before Alertmanager got it. It notifies
-/// only of alerts that are firing when their group is flushed: after `group_wait`, or after
-/// `group_interval`, which is 5 minutes by default.
+/// How long to keep an Alertmanager alert firing if it reports an outage that is already over.
+///
+/// Alertmanager notifies only about alerts that are still firing after `group_wait` or
+/// `group_interval` (5 minutes by default). So the alert must last a little longer than that.
 const LATE_ALERT_LIFETIME: Duration = Duration::from_secs(6 * 60);
 
-/// Events API v2 (<https://developer.pagerduty.com/docs/send-alert-event>): an open alert takes in
-/// further triggers with its `dedup_key`. A summary has at most 1,024 characters, which a subject
-/// and a reason do not reach. An `acknowledge` or `resolve` with an unknown key is dropped, so the
-/// key of an incident must be the same in every release, and after a rename.
+/// Sends `notice` to the PagerDuty Events API v2
+/// (<https://developer.pagerduty.com/docs/send-alert-event>).
+///
+/// PagerDuty identifies an alert by its `dedup_key`. All events of an incident must therefore have
+/// the same key, even if quorate is upgraded or the check is renamed in between. Otherwise a
+/// `trigger` would open a second alert, and an `acknowledge` or `resolve` would be dropped.
+///
+/// The event's `summary` consists of the subject line and the reason. It always fits into
+/// PagerDuty's limit of 1,024 characters, so it is not cut.
 pub(super) fn pagerduty(
     attempt: &Attempt<'_>,
     wording: &Wording<'_>,
@@ -37,18 +43,26 @@ pub(super) fn pagerduty(
 ) -> Result<(), SendFailure> {
     let mut event =
         json!({"routing_key": attempt.reveal(key)?, "dedup_key": wording.thread(notice)});
+
     let action = if notice.kind == NoticeKind::Up {
         "resolve"
     } else if notice.kind == NoticeKind::Acknowledged {
         "acknowledge"
     } else {
-        let [check, subject, text] = [Variable::Check, Variable::Subject, Variable::Text]
-            .map(|it| wording.value_of(notice, it));
+        let check = wording.value_of(notice, Variable::Check);
+        let subject = wording.value_of(notice, Variable::Subject);
+        let text = wording.value_of(notice, Variable::Text);
+        // PagerDuty's summary is the subject line. The built-in subject does not give the reason,
+        // so append the reason. Do not append it if the subject comes from the contact's own
+        // template, or if the notice is about the cluster itself.
         let summary = match wording.contact.subject {
             Some(_) => subject,
             None if phrases::is_about_cluster(notice) => subject,
             None => format!("{subject}: {}", phrases::reason(notice)),
         };
+
+        // The event gets the lower of two severities: the contact's and the incident's.
+        // `SEVERITIES` is sorted from highest to lowest, so `rfind` returns the lower one.
         let limits = [*severity, phrases::severity(notice).word()];
         event["payload"] = json!({
             "summary": summary,
@@ -58,8 +72,10 @@ pub(super) fn pagerduty(
             "group": &*wording.context.settings.cluster,
             "custom_details": {"text": text},
         });
+
         if let Some(link) = wording.link(&[notice]) {
-            (event["client"], event["client_url"]) = ("quorate".into(), link.into());
+            event["client"] = "quorate".into();
+            event["client_url"] = link.into();
         }
         if let Some(runbook) = wording.runbook(notice) {
             event["links"] = json!([{"href": runbook, "text": "Runbook"}]);
@@ -67,68 +83,94 @@ pub(super) fn pagerduty(
         "trigger"
     };
     event["event_action"] = action.into();
+
     let head = attempt.request(server)?.at("/v2/enqueue");
     let body = event.to_string();
-    // `Success` in reference/events-v2/openapiv3.json of PagerDuty/api-schema.
+    // PagerDuty confirms an event with the JSON field `"status": "success"` (see `Success` in
+    // reference/events-v2/openapiv3.json of PagerDuty/api-schema).
     let confirmation = Confirmation::JsonOrBare(|response| response["status"] == "success");
     attempt.send(ProviderRequest { method: "POST", head, body, confirmation }).map(drop)
 }
 
-/// <https://prometheus.io/docs/alerting/latest/alerts_api/>: members do not pass alerts on, so each
-/// gets all of them. One that accepts them is enough to notify.
+/// Posts the alerts to every member of an Alertmanager cluster, because the members do not forward
+/// alerts to each other (<https://prometheus.io/docs/alerting/latest/alerts_api/>). Succeeds if at
+/// least one member accepts them.
 pub(super) fn alertmanager(
     attempt: &Attempt<'_>,
     wording: &Wording<'_>,
     Alertmanager { members, labels }: &Alertmanager,
 ) -> Result<(), SendFailure> {
+    // A notice is late if it reports the start of an outage that has already ended.
     let is_late = |it: &Notice| it.kind == NoticeKind::Down && it.incident.ended.is_some();
     let late = wording.message.notices.iter().filter(|it| is_late(it));
+    let late_alerts = late.map(|notice| late_alert(wording, notice, labels));
     let current = wording.latest.iter().filter(|it| !is_late(it));
-    let late = late.map(|notice| late_alert(wording, notice, labels));
-    let body =
-        Value::from_iter(late.chain(current.map(|it| alert(wording, it, labels)))).to_string();
+    let current_alerts = current.map(|notice| alert(wording, notice, labels));
+    let body = Value::from_iter(late_alerts.chain(current_alerts)).to_string();
+
     let post = |member| {
         let head = attempt.request(member)?.at("/api/v2/alerts");
-        // Status 200 without a body: `PostAlertsOK` in its api/v2/restapi/operations/alert.
+        // Alertmanager confirms with status 200 and no body (`PostAlertsOK` in its
+        // api/v2/restapi/operations/alert). So accept only a body that is empty, `{}` or `ok`.
+        // `JsonOrBare` always accepts these three, and the predicate rejects everything else.
         let confirmation = Confirmation::JsonOrBare(|_| false);
         attempt.send(ProviderRequest { method: "POST", head, body: body.clone(), confirmation })
     };
     let failures: Vec<_> = members.iter().filter_map(|member| post(member).err()).collect();
+
     if failures.len() < members.len() {
-        failures.iter().for_each(|it| {
-            log::warn!("cannot post alerts to an Alertmanager member: {}", it.reason)
-        });
+        for failure in &failures {
+            log::warn!("cannot post alerts to an Alertmanager member: {}", failure.reason);
+        }
         return Ok(());
     }
-    failures.into_iter().min_by_key(|it| it.kind == SendFailureKind::Rejected).map_or(Ok(()), Err)
+
+    // Every member of the Alertmanager cluster has failed. Prefer to report a temporary failure
+    // over a permanent rejection, so that the message is retried soon.
+    match failures.into_iter().min_by_key(|it| it.kind == SendFailureKind::Rejected) {
+        Some(failure) => Err(failure),
+        None => Ok(()),
+    }
 }
 
-fn alert(wording: &Wording<'_>, notice: &Notice, own: &[(String, String)]) -> Value {
+/// Builds the alert for `notice`. A recovery resolves the alert, by giving it an end in the past.
+fn alert(wording: &Wording<'_>, notice: &Notice, contact_labels: &[(String, String)]) -> Value {
     let ends = match notice.kind {
         NoticeKind::Up => notice.incident.ended.unwrap_or(wording.now),
         NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged => {
             wording.now.after(ALERT_LIFETIME)
         }
     };
-    alert_until(ends, wording, notice, own)
+    alert_until(ends, wording, notice, contact_labels)
 }
 
-/// A firing alert with the words of the recovery. A label of its own keeps the resolved alert,
-/// which is sent again for some minutes, from ending it.
-fn late_alert(wording: &Wording<'_>, notice: &Notice, own: &[(String, String)]) -> Value {
-    let others = own.iter().filter(|(name, _)| name != "late").cloned();
+/// Builds a "late" alert, for an outage that ended before Alertmanager learned of it. The alert has
+/// the text of the recovery, but is sent as firing so that Alertmanager notifies its users.
+///
+/// The alert gets the extra label `late`. Without that label, Alertmanager would take it for the
+/// incident's normal alert, which quorate is sending as resolved, and would resolve it at once.
+fn late_alert(
+    wording: &Wording<'_>,
+    notice: &Notice,
+    contact_labels: &[(String, String)],
+) -> Value {
+    let others = contact_labels.iter().filter(|(name, _)| name != "late").cloned();
     let labels: Vec<_> = others.chain([("late".into(), "true".into())]).collect();
     let recovery = Notice { kind: NoticeKind::Up, ..notice.clone() };
     alert_until(wording.now.after(LATE_ALERT_LIFETIME), wording, &recovery, &labels)
 }
 
-/// The labels identify an alert, so none of them changes during an incident or between releases.
-/// That is why a critical one has no `severity` label but the contact's own.
+/// Builds the JSON of an Alertmanager alert that fires until `ends`.
+///
+/// Alertmanager identifies an alert by its labels. The labels must therefore stay the same during
+/// an incident, even across an upgrade of quorate. For example, critical alerts have no `severity`
+/// label. If a later release added one, Alertmanager would take every ongoing critical alert for a
+/// new alert.
 fn alert_until(
     ends: WallTime,
     wording: &Wording<'_>,
     notice: &Notice,
-    own: &[(String, String)],
+    contact_labels: &[(String, String)],
 ) -> Value {
     let incident = &notice.incident;
     let cluster = &wording.context.settings.cluster;
@@ -140,11 +182,16 @@ fn alert_until(
         "incident": incident.key(cluster),
         "purpose": wording.context.purpose.word(),
     });
+
     if incident.severity != Severity::Critical {
         labels["severity"] = incident.severity.word().into();
     }
-    // The contact's own labels come last, because routes depend on them.
-    own.iter().for_each(|(name, value)| labels[name] = value.as_str().into());
+    // The labels in the contact's settings override the built-in ones, because the user's routing
+    // rules in Alertmanager depend on them.
+    for (name, value) in contact_labels {
+        labels[name] = value.as_str().into();
+    }
+
     let mut alert = json!({
         "labels": labels,
         "annotations": {
@@ -155,6 +202,7 @@ fn alert_until(
         "startsAt": phrases::time(incident.began().min(ends)),
         "endsAt": phrases::time(ends),
     });
+
     if let Some(runbook) = wording.runbook(notice) {
         alert["annotations"]["runbook_url"] = runbook.into();
     }

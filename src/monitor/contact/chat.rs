@@ -1,4 +1,7 @@
-//! The message that a chat or push provider builds its request from, and the heartbeat for ntfy.
+//! Sends messages to chat and push providers, and sends the heartbeat to ntfy.
+//!
+//! Each provider builds its own HTTP request. It reads the subject, the text and other content
+//! through the trait `ChatMessage`, which this file implements.
 
 use std::time::Duration;
 
@@ -15,8 +18,11 @@ use crate::settings::escape::Syntax;
 use crate::settings::providers::{ChatMessage, ChatProvider, MessageColor, Urgency, ntfy_request};
 use crate::settings::request::{HttpReceiver, RequestHead};
 
-/// ntfy rejects a delay below 10 s, and rounds to seconds.
+/// The shortest delay to request for a scheduled message. ntfy rejects a delay below 10 s. The
+/// extra 2 s are a margin, because ntfy rounds times to whole seconds.
 const DELAY_MIN: Duration = Duration::from_secs(12);
+/// The highest priority of an ntfy message.
+const NTFY_PRIORITY_MAX: u64 = 5;
 
 pub(super) fn send(
     attempt: &Attempt<'_>,
@@ -26,6 +32,7 @@ pub(super) fn send(
     attempt.send(provider.request(&Outgoing { attempt, wording })?).map(drop)
 }
 
+/// The message that a provider turns into its request.
 struct Outgoing<'a> {
     attempt: &'a Attempt<'a>,
     wording: &'a Wording<'a>,
@@ -40,14 +47,19 @@ impl ChatMessage for Outgoing<'_> {
         self.attempt.reveal(secret)
     }
 
-    /// The mentions of the templates come first if they would be missing, as in a text that is
-    /// combined or cut.
+    /// Returns the subject and the text as one message.
+    ///
+    /// The contact's templates may contain mentions such as `@here`. If a mention is lost because
+    /// notices are combined or the text is cut, it is added at the front of the message.
     fn whole(&self, syntax: Syntax, limit: usize) -> String {
         let wording = self.wording;
         let subject = wording.emoji() + &wording.subject(&wording.latest, syntax);
         let mentions: Vec<_> = wording.mentions().iter().map(|it| format!("{it} ")).collect();
+
+        // Leave room for all mentions, the subject and the line break after it.
         let room = limit - mentions.concat().len() - subject.len() - 1;
         let text = format!("{subject}\n{}", wording.text(&wording.latest, syntax, room));
+
         let missing = mentions.into_iter().filter(|mention| !text.contains(mention.trim_end()));
         missing.collect::<String>() + &text
     }
@@ -62,11 +74,18 @@ impl ChatMessage for Outgoing<'_> {
         self.wording.message_id()
     }
 
-    /// A message about several incidents is never replaced. Each reminder has a new id: ntfy's
-    /// Android app makes no sound for an update of a notification that is still showing
-    /// (`setOnlyAlertOnce` in NotificationService.kt of ntfy-android).
+    /// Returns the sequence id of this message. On the user's device, a message replaces an earlier
+    /// one with the same id. A message about several incidents gets a unique id, so it is never
+    /// replaced.
+    ///
+    /// Each reminder also gets a new id, so that it makes a sound. ntfy's Android app is silent
+    /// when it replaces a notification that is still showing (`setOnlyAlertOnce` in
+    /// NotificationService.kt of ntfy-android).
     fn sequence_id(&self) -> String {
         let [only] = self.wording.latest[..] else { return self.id() };
+        // Append the number of reminders to the incident's thread id, so that each reminder gets a
+        // new id. `only.reminders` counts only the earlier reminders, so add 1 if this notice is
+        // itself a reminder (`StillDown`).
         match only.reminders + u32::from(only.kind == NoticeKind::StillDown) {
             0 => self.wording.thread(only),
             reminder => format!("{}-{reminder}", self.wording.thread(only)),
@@ -104,13 +123,16 @@ impl ChatMessage for Outgoing<'_> {
     }
 }
 
-/// Replaces the delayed message that reports the end of monitoring (N6).
+/// Sends one heartbeat to ntfy, which acts as a dead man's switch (N6). Each heartbeat schedules a
+/// delayed "monitoring has stopped" message, and thereby replaces the previously scheduled one. So
+/// ntfy delivers that message only if the heartbeats stop.
 pub(super) fn postpone_alarm(
     attempt: &Attempt<'_>,
     heartbeat: &Heartbeat,
 ) -> Result<(), SendFailure> {
     let context = attempt.context;
     let id = format!("{}-heartbeat", wording::scope(context, ""));
+    // Schedule the alarm three heartbeat intervals ahead, but no sooner than `DELAY_MIN`.
     let delay = DELAY_MIN.max(heartbeat.every * 3);
     let title = format!("[{}] monitoring has stopped", context.settings.cluster);
     let text = format!(
@@ -120,10 +142,14 @@ pub(super) fn postpone_alarm(
         context.node,
         clock::wall_seconds(Duration::ZERO)
     );
+
     let head =
         attempt.request(&heartbeat.receiver)?.with("Delay", &format!("{}s", delay.as_secs()));
-    let answer = attempt.send(ntfy_request(head, &title, text, &id, 5))?;
-    // The answer is the message as the server has stored it.
+    let answer = attempt.send(ntfy_request(head, &title, text, &id, NTFY_PRIORITY_MAX))?;
+
+    // Each heartbeat schedules an alarm, and must replace the previous heartbeat's alarm, which has
+    // the same `id`. An old ntfy server cannot replace messages. Detect such a server by its
+    // response: the stored message (a JSON object with the key `event`) lacks `id`.
     if answer.contains("\"event\"") && !answer.contains(&id) {
         let why = "ntfy will deliver each heartbeat as an alarm: upgrade it to 2.16 or later";
         return Err(attempt.failure(SendFailureKind::Rejected, why));

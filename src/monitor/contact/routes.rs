@@ -1,5 +1,6 @@
-//! The servers that a message needs. They are found by preparing a message without sending it, so
-//! no provider has to declare them, and all its secret files are read on the way.
+//! Finds the servers that are needed to reach a contact. This is done by preparing a message
+//! without sending it, so providers do not have to declare their servers. The dry run also reads
+//! all secret files of the contact.
 
 use std::path::Path;
 
@@ -11,7 +12,8 @@ use super::attempt::Attempt;
 use super::{SendContext, request_heartbeat, send_in};
 use crate::settings::contacts::{Contact, Heartbeat, TIMEOUT_DEFAULT};
 
-/// One way to a contact. Any of its routes is enough to deliver.
+/// One network path to a contact. A message can be delivered if any one of the contact's routes
+/// works.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ContactRoute {
     pub server: HostPort,
@@ -19,30 +21,32 @@ pub struct ContactRoute {
 }
 
 impl ContactRoute {
-    /// The host that this node resolves and connects to.
+    /// Returns the host that this node resolves and connects to: the proxy, if any, or else the
+    /// server.
     pub(crate) fn first_hop(&self) -> &str {
         &self.proxy.as_ref().unwrap_or(&self.server).host
     }
 }
 
-/// The routes of such a notice to `contact`; none for a command.
+/// Returns the routes that a notice of the given `kind` would take to `contact`. A `command`
+/// contact has none.
 ///
 /// # Errors
-/// A secret is missing.
+/// Fails if a secret is missing.
 pub fn of_contact(
     contact: &Contact,
     kind: NoticeKind,
     context: &SendContext<'_>,
 ) -> Result<Vec<ContactRoute>, String> {
     let attempt = Attempt::new(context, &contact.transport, contact.timeout);
-    let attempt = attempt.hiding(&contact.secrets).only_routes();
+    let attempt = attempt.with_hidden_secrets(&contact.secrets).only_routes();
     match send_in(&attempt, contact, &placeholder(contact, kind, context)).failure() {
         Some(failure) => Err(failure.reason.clone()),
         None => Ok(attempt.into_routes()),
     }
 }
 
-/// The same for the heartbeat.
+/// Returns the routes to the receiver of the heartbeat.
 pub fn of_heartbeat(
     heartbeat: &Heartbeat,
     context: &SendContext<'_>,
@@ -52,7 +56,8 @@ pub fn of_heartbeat(
     Ok(attempt.into_routes())
 }
 
-/// A provider derives its address from a message, even if none is sent.
+/// Returns a dummy message for a dry run or a connection test. Nothing is sent in these cases, but
+/// a provider needs a message to build its request, and thus to know which server to contact.
 pub fn placeholder(
     contact: &Contact,
     kind: NoticeKind,
@@ -63,17 +68,27 @@ pub fn placeholder(
     ContactMessage::new(contact.name.clone(), vec![Notice { kind, reminders: 0, incident }])
 }
 
-/// The file server from which `program` is mounted, by the text of /proc/self/mounts. Linux shows it
-/// as the option `addr` (`nfs_show_options`). Any other file system with that option is taken for SMB.
+/// Returns the file server that holds `program`, if `program` is on a network mount. `mounts` is
+/// the text of /proc/self/mounts.
+///
+/// Linux shows the server as the mount option `addr` (`nfs_show_options`). A mount that has this
+/// option and is not NFS is assumed to be SMB.
 pub fn of_program(program: &Path, mounts: &str) -> Option<ContactRoute> {
-    let mounts = mounts.lines().filter_map(|line| {
-        let [_, place, kind, options, ..] = line.split(' ').collect::<Vec<_>>()[..] else {
-            return None;
-        };
-        program.starts_with(place.replace("\\040", " ")).then_some((place.len(), kind, options))
-    });
-    let (_, kind, options) = mounts.max_by_key(|it| it.0)?;
+    let mut candidates = Vec::new();
+    for line in mounts.lines() {
+        let fields: Vec<&str> = line.split(' ').collect();
+        let [_, mount_point, kind, options, ..] = fields[..] else { continue };
+        // /proc/self/mounts writes a space in a path as `\040`.
+        if program.starts_with(mount_point.replace("\\040", " ")) {
+            candidates.push((mount_point, kind, options));
+        }
+    }
+
+    // The longest matching mount point is the one that contains the program.
+    let (_, kind, options) =
+        candidates.into_iter().max_by_key(|(mount_point, ..)| mount_point.len())?;
     let host = options.split(',').find_map(|option| option.strip_prefix("addr="))?.to_owned();
+    // These are the standard ports of NFS and SMB.
     let port = if kind.starts_with("nfs") { 2049 } else { 445 };
     Some(ContactRoute { server: HostPort { host, port }, proxy: None })
 }

@@ -1,4 +1,4 @@
-//! The values of the variables in a message, and the facts that they are made of.
+//! Computes the values of the template variables in a message.
 
 use quorate_alerting::message::Notice;
 use quorate_alerting::record::ReportCounts;
@@ -14,8 +14,9 @@ use crate::settings::escape::Syntax;
 use crate::settings::template_variable::Variable;
 
 impl Wording<'_> {
-    /// The value for a request or a command about `notices`, with the contact's own subject and
-    /// text. What belongs to one incident is that of the first.
+    /// Returns the value of `variable` in a webhook request or a command that reports `notices`.
+    /// The variables `subject` and `text` are filled from the contact's own templates, if it has
+    /// any. Variables that describe a single incident use the first notice.
     pub(super) fn value(&self, notices: &[&Notice], variable: Variable, limit: usize) -> String {
         match (variable, notices) {
             (Variable::Subject, _) => {
@@ -26,6 +27,8 @@ impl Wording<'_> {
             (Variable::Link, _) => self.link(notices).unwrap_or_default(),
             (Variable::Color, _) => Self::color(notices).word().to_owned(),
             (Variable::Emoji, _) => Self::color(notices).emoji().to_owned(),
+            // If the message has two or more notices, `id` is the id of the whole message, and
+            // `check` lists all their names.
             (Variable::Id, [_, _, ..]) => self.message_id(),
             (Variable::Check, [_, _, ..]) => {
                 let all: Vec<_> = notices.iter().map(|notice| phrases::name(notice)).collect();
@@ -35,14 +38,16 @@ impl Wording<'_> {
         }
     }
 
-    /// The value for the contact's templates, with the built-in subject and text. Names in the
-    /// subject have at most `limit` bytes.
+    /// Returns the value of `variable`, for filling in the contact's subject and text templates. In
+    /// these templates, `{{subject}}` and `{{text}}` stand for quorate's default subject and text.
+    /// The default subject cuts each name of a check or node to `limit` bytes.
     pub(super) fn built_in(&self, notice: &Notice, variable: Variable, limit: usize) -> String {
         let incident = &notice.incident;
         let cluster = &self.context.settings.cluster;
         let check = || self.check(notice);
         let ReportCounts { passing, failing } = phrases::counts(notice);
         let line = |text: Option<&str>| one_line(text.unwrap_or_default(), VALUE_BYTES_MAX);
+
         match variable {
             Variable::Check => phrases::name(notice),
             Variable::State => notice.kind.word().to_owned(),
@@ -81,11 +86,12 @@ impl Wording<'_> {
         }
     }
 
-    /// The value for one notice, at its full length.
+    /// Returns the value of `variable` for a single notice, without an additional length limit.
     pub(super) fn value_of(&self, notice: &Notice, variable: Variable) -> String {
         self.value(&[notice], variable, usize::MAX)
     }
 
+    /// Returns the check that `notice` is about, if that check still exists.
     fn check(&self, notice: &Notice) -> Option<&Check> {
         self.context.settings.check(notice.incident.subject.check()?).map(|check| &**check)
     }
@@ -94,25 +100,29 @@ impl Wording<'_> {
         self.check(notice)?.runbook.clone()
     }
 
-    /// The page of the check that all `notices` are about, or else the first page.
+    /// Returns a link into the web interface: to the page of the check if all `notices` are about
+    /// the same check, and otherwise to the start page.
     pub(super) fn link(&self, notices: &[&Notice]) -> Option<String> {
         let base = self.context.settings.web_url(self.context.node)?;
         let first = notices[0].incident.subject.check();
-        let is_one = notices.iter().all(|notice| notice.incident.subject.check() == first);
-        if is_one && let Some(check) = self.check(notices[0]) {
+        let is_same_check = notices.iter().all(|notice| notice.incident.subject.check() == first);
+        if is_same_check && let Some(check) = self.check(notices[0]) {
             return Some(format!("{base}/checks/{}", Syntax::Url.escape(&check.name)));
         }
         Some(base + "/")
     }
 
-    /// In the contact's zone, such as `2026-01-01 01:00:00 CET`. A node that lacks the zone writes
-    /// UTC, and `quorate doctor` reports it.
+    /// Formats `time` in the contact's time zone, such as `2026-01-01 01:00:00 CET`. If that zone
+    /// is not installed on this node, UTC is used, and `quorate doctor` reports the problem.
     pub(super) fn local_time(&self, time: WallTime) -> String {
         let zone = self.zone.get_or_init(|| match &self.contact.time_zone {
             Some(name) => time_zone::named(name),
             None => time_zone::of_process(),
         });
+
         let (offset_s, name) = time_zone::offset_at(zone.as_ref(), time.0 / 1000);
+        // Add the zone's offset, and format the result as if it were UTC. Then replace the `T` and
+        // `Z` of RFC 3339 by spaces, and append the zone's name.
         let shifted = WallTime(time.0.saturating_add_signed(i64::from(offset_s) * 1000));
         phrases::time(shifted).replace(['T', 'Z'], " ") + name
     }

@@ -1,5 +1,18 @@
-//! The webhook: one request for each notice or message, with the headers of Standard Webhooks
-//! (<https://www.standardwebhooks.com>).
+//! Sends webhooks: one HTTP request for each notice, or for each message if the contact combines
+//! notices. Requests carry the headers of Standard Webhooks (<https://www.standardwebhooks.com>).
+//!
+//! A *notice* reports one event of an incident, such as its start or the recovery. This file deals
+//! with three lists of notices:
+//!
+//! - `wording.message.notices` has all notices of the message, in order. It can have several for
+//!   one incident, such as `Down` and then `Up`.
+//! - `wording.latest` has only the last notice of each incident, which gives its current state.
+//! - The parameter `notices` of `send` has the notices from which one request takes its template
+//!   variables.
+//!
+//! A contact that does not combine notices calls `send` once for each notice. Otherwise
+//! `send_combined` splits the message into at most two parts. Each part becomes a message of its
+//! own, whose `latest` is passed to `send`.
 
 use std::collections::BTreeSet;
 
@@ -21,97 +34,152 @@ use crate::settings::request::{Confirmation, ProviderRequest};
 use crate::settings::template_variable::{Values, Variable};
 use crate::settings::text_template::TextTemplate;
 
-/// Longest value in a URL or a header. Percent-encoded, it stays below the 8 KiB that servers
-/// commonly accept in a line.
+/// The length limit for a value in a URL or a header. Percent-encoding can triple the length, and
+/// the result still stays below the 8 KiB that servers commonly accept in one line.
 const HEAD_VALUE_BYTES_MAX: usize = 2000;
 
-/// Sends all notices in one request, or in two if recoveries have their own. These go first, since
-/// they are older than an outage of the same check.
+/// Sends all notices of a message in one request, or in two if the webhook defines a separate
+/// request for recoveries.
+///
+/// In that case, the incidents that have recovered are sent first, and the others second. The order
+/// matters for a check that has recovered and then failed again: the receiver must see the failure
+/// last.
 pub(super) fn send_combined(
     attempt: &Attempt<'_>,
     wording: &Wording<'_>,
     webhook: &Webhook,
 ) -> SendOutcome {
-    let Wording { contact, message, context, .. } = *wording;
-    let ends = wording.latest.iter().filter(|it| it.kind == NoticeKind::Up);
-    let ended: BTreeSet<_> = ends.map(|it| it.incident.number).collect();
-    let place = |it: &Notice| {
-        usize::from(webhook.recovery.is_none() || !ended.contains(&it.incident.number))
+    let notices = &wording.message.notices;
+    // Split the notices into two parts: those of incidents that have recovered, and the rest. An
+    // incident has recovered if its latest notice is `Up`. All its notices then go into the first
+    // part, even an earlier `Down`.
+    let recoveries = wording.latest.iter().filter(|it| it.kind == NoticeKind::Up);
+    let recovered: BTreeSet<_> = recoveries.map(|it| it.incident.number).collect();
+    let uses_recovery_request =
+        |notice: &Notice| webhook.recovery.is_some() && recovered.contains(&notice.incident.number);
+
+    let (for_recovery, for_main): (Vec<Notice>, Vec<Notice>) =
+        notices.iter().cloned().partition(uses_recovery_request);
+    let recovery_outcome = send_part(attempt, wording, for_recovery, webhook);
+    let main_outcome = send_part(attempt, wording, for_main, webhook);
+    let outcome_of = |notice: &Notice| {
+        if uses_recovery_request(notice) { recovery_outcome.clone() } else { main_outcome.clone() }
     };
-    let outcomes = [0, 1].map(|own| {
-        let notices: Vec<_> =
-            message.notices.iter().filter(|it| place(it) == own).cloned().collect();
-        if notices.is_empty() {
-            return NoticeOutcome::NotTried;
-        }
-        let part = ContactMessage { notices, ..message.clone() };
-        let wording = Wording::new(contact, &part, context);
-        let sent = send(attempt, &wording, &wording.latest, webhook);
-        sent.map_or_else(NoticeOutcome::Failed, |()| NoticeOutcome::Delivered)
-    });
-    // An outcome travels between nodes, so the last of its kind stands for all that follow.
-    let mut places: Vec<_> = message.notices.iter().map(place).collect();
-    let last = places[places.len() - 1];
-    places.truncate(places.iter().rposition(|it| *it != last).map_or(0, |at| at + 1));
-    let each = places.iter().map(|place| outcomes[*place].clone()).collect();
-    SendOutcome { each, rest: outcomes[last].clone(), refused: Vec::new() }
+
+    // Keep the `SendOutcome` compact, because it is sent between nodes. It lists the outcomes of
+    // the first notices in `each`, and has one outcome, `rest`, for all remaining notices. For
+    // example, the outcomes A, B, A, A become `each: [A, B]` and `rest: A`.
+    //
+    // A `ContactMessage` always has at least one notice, so `last` exists.
+    let last = &notices[notices.len() - 1];
+    let is_in_other_request =
+        |it: &Notice| uses_recovery_request(it) != uses_recovery_request(last);
+    let leading_count = notices.iter().rposition(is_in_other_request).map_or(0, |at| at + 1);
+    let each = notices[..leading_count].iter().map(outcome_of).collect();
+    SendOutcome { each, rest: outcome_of(last), refused: Vec::new() }
 }
 
-/// Makes one request about `notices`.
+/// Sends a part of the message `whole` as one request. `notices` are the notices of that part. If
+/// there are none, nothing is sent.
+fn send_part(
+    attempt: &Attempt<'_>,
+    whole: &Wording<'_>,
+    notices: Vec<Notice>,
+    webhook: &Webhook,
+) -> NoticeOutcome {
+    if notices.is_empty() {
+        return NoticeOutcome::NotTried;
+    }
+
+    let part = ContactMessage { notices, ..whole.message.clone() };
+    let wording = Wording::new(whole.contact, &part, whole.context);
+    match send(attempt, &wording, &wording.latest, webhook) {
+        Ok(()) => NoticeOutcome::Delivered,
+        Err(failure) => NoticeOutcome::Failed(failure),
+    }
+}
+
+/// Sends one request, whose template variables are filled in from `notices`. These are either a
+/// single notice, or the latest notice of each incident in the message (`wording.latest`). The
+/// slice is never empty.
 pub(super) fn send(
     attempt: &Attempt<'_>,
     wording: &Wording<'_>,
     notices: &[&Notice],
     webhook: &Webhook,
 ) -> Result<(), SendFailure> {
+    // Use the webhook's recovery request, if it has one, when all notices report a recovery. A mix
+    // of notices is no concern, because `send_combined` has already separated the recoveries from
+    // the rest.
     let is_recovery = notices.iter().all(|notice| notice.kind == NoticeKind::Up);
     let request = match &webhook.recovery {
         Some(recovery) if is_recovery => recovery,
         Some(_) | None => &webhook.request,
     };
+
+    // These closures return the value of a template variable. `limit` is a length in bytes, which a
+    // template sets with the filter `max` (otherwise it is `usize::MAX`). `short_values`, for the
+    // URL and the headers, also cuts every value to `HEAD_VALUE_BYTES_MAX`.
     let values = |variable, limit| wording.value(notices, variable, limit);
     let short_values = |variable, limit: usize| {
         shortened(values(variable, limit.min(HEAD_VALUE_BYTES_MAX)), HEAD_VALUE_BYTES_MAX)
     };
+
     let id = values(Variable::Id, usize::MAX);
-    let seconds = (wording.now.0 / 1000).to_string();
+    let timestamp_s = (wording.now.0 / 1000).to_string();
     let url = attempt.reveal(&request.url.url)?;
     let head = attempt.request_at(&request.url, &url)?;
-    let mut head = head.with("webhook-id", &id).with("webhook-timestamp", &seconds);
+    let mut head = head.with("webhook-id", &id).with("webhook-timestamp", &timestamp_s);
     head.url.path = filled_path(&url, &short_values).unwrap_or(head.url.path);
     for (name, value) in &request.headers {
         let template = TextTemplate::embedded_in(&attempt.reveal(value)?);
         head = head.with(name, &template.fill(&short_values, Syntax::Header));
     }
+
     let body = match &request.body {
+        // The content type decides how the values in the body are escaped.
         Some(template) => {
             template.fill(&values, head.header("Content-Type").map_or(Syntax::Json, syntax_of))
         }
-        None if request.is_bare() => String::new(),
+        None if request.is_get_or_delete() => String::new(),
         None if wording.contact.is_combined => combined_format(wording),
+        // The contact does not combine notices, so there is exactly one.
         None => fixed_format(wording, notices[0]),
     };
+
     if let Some(secret) = &webhook.secret {
-        let signature = signature(&attempt.reveal(secret)?, &format!("{id}.{seconds}.{body}"));
+        let signature = signature(&attempt.reveal(secret)?, &format!("{id}.{timestamp_s}.{body}"));
         head = head.with("webhook-signature", &signature);
     }
+
     let confirmation =
         Confirmation::Text { expect: request.expect.clone(), absent: request.absent.clone() };
     attempt.send(ProviderRequest { method: request.method, head, body, confirmation }).map(drop)
 }
 
-/// The path and query of `url` with `values`, if they are a template. It is read from the text of
-/// the URL, whose parser encodes braces. No value reaches the host, or leaves its segment.
+/// Returns the path and query of `url` with their template variables filled in, or `None` if they
+/// contain no variables.
+///
+/// The function takes the URL as text, because the URL parser would percent-encode the braces of
+/// `{{variable}}`. An inserted value can neither change the host nor escape from its path segment.
 fn filled_path(url: &str, values: Values<'_>) -> Option<String> {
     let (_, rest) = url.trim().split('#').next()?.split_once("://")?;
-    let tail = &rest[rest.find(['/', '?'])?..];
-    let template = Some(TextTemplate::embedded_in(tail)).filter(|it| !it.is_literal())?;
+    let path_and_query = &rest[rest.find(['/', '?'])?..];
+    let template = TextTemplate::embedded_in(path_and_query);
+    if template.is_literal() {
+        return None;
+    }
+
     let values = |variable, limit| match values(variable, limit) {
-        // No encoding keeps these from being dot segments (RFC 3986, 6.2.2).
+        // Replace the values `.` and `..` by the harmless `...`. They would act as relative path
+        // segments even if they were percent-encoded (RFC 3986, 6.2.2).
         dots if dots == "." || dots == ".." => "...".to_owned(),
         value => value,
     };
-    let mut path = String::from(if tail.starts_with('/') { "" } else { "/" });
+
+    // `fill` escapes the values that it inserts, but not the template's literal text. So
+    // percent-encode any spaces and non-ASCII characters that remain.
+    let mut path = String::from(if path_and_query.starts_with('/') { "" } else { "/" });
     for c in template.fill(&values, Syntax::Url).chars() {
         match c.is_ascii_graphic() {
             true => path.push(c),
@@ -121,7 +189,8 @@ fn filled_path(url: &str, values: Values<'_>) -> Option<String> {
     Some(path)
 }
 
-/// Receivers depend on these fields.
+/// The default JSON body for one notice. Receivers depend on these fields, so they must stay
+/// compatible.
 #[derive(Serialize)]
 struct FixedFormat<'a> {
     schema: u32,
@@ -134,14 +203,15 @@ struct FixedFormat<'a> {
     seen_by: &'a [Name],
     cluster: &'a str,
     repetition: bool,
-    /// What the users of the services notice.
+    /// A description of the current state of the cluster's services, as their users experience it.
     #[serde(skip_serializing_if = "Option::is_none")]
     services: Option<&'a str>,
-    /// Those that have a value.
+    /// Further fields, such as `runbook` and `link`, which are present only if they have a value.
     #[serde(flatten)]
     optional: Map<String, Value>,
 }
 
+/// Returns the default JSON body for `notice`.
 pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
     let incident = &notice.incident;
     let cluster = &wording.context.settings.cluster;
@@ -154,25 +224,37 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
             incident.explanation()
         }
     };
+
+    // `since` is when the reported state began. For a recovery, that is the end of the incident.
     let since = match incident.ended {
         Some(ended) if notice.kind == NoticeKind::Up => ended,
         Some(_) | None => incident.began(),
     };
+
     let contact = wording.contact;
-    let has_words = (contact.subject.is_some() || contact.text.is_some()) && !contact.is_combined;
-    let optional = [
+    let has_templates =
+        (contact.subject.is_some() || contact.text.is_some()) && !contact.is_combined;
+    let mut optional_fields = vec![
         ("description", Variable::Description),
         ("runbook", Variable::Runbook),
         ("link", Variable::Link),
         ("acknowledged_by", Variable::AcknowledgedBy),
-        ("subject", Variable::Subject),
-        ("text", Variable::Text),
     ];
-    let optional =
-        optional[..if has_words { 6 } else { 4 }].iter().filter_map(|(name, variable)| {
-            let value = wording.value_of(notice, *variable);
-            (!value.is_empty()).then(|| ((*name).to_owned(), value.into()))
-        });
+    // If the contact has its own subject or text template, add the fields `subject` and `text`. A
+    // contact that combines notices gets these fields only once for the whole message, so
+    // `has_templates` is false for it.
+    if has_templates {
+        optional_fields.extend([("subject", Variable::Subject), ("text", Variable::Text)]);
+    }
+
+    let mut optional = Map::new();
+    for (name, variable) in optional_fields {
+        let value = wording.value_of(notice, variable);
+        if !value.is_empty() {
+            optional.insert(name.to_owned(), Value::from(value));
+        }
+    }
+
     let fields = FixedFormat {
         schema: SCHEMA,
         incident: incident.key(cluster),
@@ -180,22 +262,26 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
         state: notice.kind.word(),
         severity: phrases::severity(notice).word(),
         since: phrases::time(since),
-        reason: wording.marked(&reason),
+        reason: wording.with_purpose_prefix(&reason),
         seen_by: &incident.seen_by,
         cluster,
         repetition: wording.message.is_repetition,
         services: wording.impact(&[notice]).map(|it| it.text.as_str()),
-        optional: optional.collect(),
+        optional,
     };
     serde_json::to_string(&fields).expect("all keys are strings")
 }
 
-/// The words of the whole message, and each of its notices in the fixed format.
+/// Returns the default JSON body for a combined message. Its subject and text describe only the
+/// latest notice of each incident. Its list `notices` has every notice, as in `fixed_format`.
 fn combined_format(wording: &Wording<'_>) -> String {
-    let [cluster, subject, text] = [Variable::Cluster, Variable::Subject, Variable::Text]
-        .map(|it| Value::from(wording.value(&wording.latest, it, usize::MAX)));
+    let json_value = |variable| Value::from(wording.value(&wording.latest, variable, usize::MAX));
+    let cluster = json_value(Variable::Cluster);
+    let subject = json_value(Variable::Subject);
+    let text = json_value(Variable::Text);
     let notices: Vec<_> =
         wording.message.notices.iter().map(|it| fixed_format(wording, it)).collect();
+
     format!(
         "{{\"schema\":{SCHEMA},\"cluster\":{cluster},\"subject\":{subject},\"text\":{text},\
          \"repetition\":{},\"notices\":[{}]}}",
@@ -204,8 +290,9 @@ fn combined_format(wording: &Wording<'_>) -> String {
     )
 }
 
+/// Returns how values must be escaped in a body of the given content type.
 fn syntax_of(content_type: &str) -> Syntax {
-    let known = [
+    let syntaxes = [
         ("json", Syntax::Json),
         ("urlencoded", Syntax::Url),
         ("html", Syntax::Html),
@@ -213,11 +300,14 @@ fn syntax_of(content_type: &str) -> Syntax {
         ("markdown", Syntax::Markdown),
     ];
     let content_type = content_type.to_ascii_lowercase();
-    known.iter().find(|(word, _)| content_type.contains(word)).map_or(Syntax::Plain, |it| it.1)
+    let found = syntaxes.iter().find(|(word, _)| content_type.contains(word));
+    found.map_or(Syntax::Plain, |(_, syntax)| *syntax)
 }
 
-/// The standard writes a key as `whsec_` and Base64, whose padding its reference libraries do not
-/// require. Any other secret is the key itself.
+/// Returns the `webhook-signature` header for the text `signed`.
+///
+/// Standard Webhooks writes a key as `whsec_` followed by Base64, and its reference libraries
+/// accept that without padding. A secret in any other form is used as the key directly.
 fn signature(secret: &str, signed: &str) -> String {
     let encoded = secret.strip_prefix("whsec_").map(|key| key.trim_end_matches('='));
     let decoded = encoded.and_then(|key| Base64Unpadded::decode_vec(key).ok());

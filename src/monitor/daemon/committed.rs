@@ -1,4 +1,5 @@
-//! A committed document as monitoring needs it: its checks, and the incident record.
+//! Decodes the committed state for monitoring: the settings from cluster.yaml, and the incident
+//! record that is replicated with it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,20 +20,30 @@ use crate::daemon::stored_record::decode_record;
 use crate::daemon::windows::Windows;
 use crate::settings::{self, FullSections, Monitoring, cron};
 
-/// A committed document, decoded.
+/// The monitoring settings and the incident record of one committed `Document`.
 pub(super) struct CommittedState {
+    /// The replicated cluster.yaml, with the encoded incident record attached to it.
     pub(super) document: Document,
-    /// The members with the small build. They take no part in monitoring (M26).
+    /// The members that run the small build of quorate. That build has no monitoring, so these
+    /// members take no part in monitoring (M26).
     pub(super) small: Arc<[Name]>,
+    /// The monitoring settings with their maintenance windows, or `None` if cluster.yaml has none.
     pub(super) settings: Option<(Arc<Monitoring>, Arc<Windows>)>,
+    /// The incident record as it was committed.
     pub(super) record: Arc<Record>,
+    /// The settings and the incident record as reports and web pages present them.
     pub(super) shown: Arc<ShownState>,
 }
 
-/// A committed document as readers get it. Its record has the names of its settings, even before
-/// the master has recorded a rename (M16).
+/// The committed settings and incident record, as reports and web pages present them.
+///
+/// When a check or contact is renamed in cluster.yaml, the incident record keeps the old name until
+/// the master has updated it. In the copy held here, the new name is applied at once (M16).
 pub(super) struct ShownState {
+    /// The term and version of the committed state. Of two copies, the one with the greater
+    /// position is newer.
     pub(super) position: Position,
+    /// The revision of cluster.yaml.
     pub(super) revision: u64,
     pub(super) settings: Option<(Arc<Monitoring>, Arc<Windows>)>,
     pub(super) record: Arc<Record>,
@@ -46,8 +57,12 @@ impl ShownState {
         mut record: Arc<Record>,
         now: WallTime,
     ) -> Self {
-        if let Some((settings, _)) = settings.as_ref().filter(|it| !record.follows(&it.0.config)) {
-            Arc::make_mut(&mut record).follow_edits(&settings.config, now);
+        // The incident record may lag behind cluster.yaml, and for example still use the old name
+        // of a renamed check. Apply such edits to this copy of the record.
+        if let Some((settings, _)) = &settings
+            && !record.matches_config(&settings.config)
+        {
+            Arc::make_mut(&mut record).apply_config_edits(&settings.config, now);
         }
         Self { position, revision, settings, record }
     }
@@ -56,7 +71,9 @@ impl ShownState {
         self.settings.as_ref().map(|(settings, _)| settings)
     }
 
-    /// The later document of a peer. `body` is only read if its revision differs.
+    /// Returns the state that replaces `self` when a peer sends a newer committed state. `copy`
+    /// gives the position and revision of that state. `body` is its cluster.yaml, which is parsed
+    /// only if the revision has changed. `attached` is its encoded incident record.
     pub(super) fn succeeded_by(
         &self,
         copy: &RecordCopy,
@@ -72,6 +89,7 @@ impl ShownState {
                 .map_err(|problem| problem.to_string())?
                 .map(|it| in_effect(Arc::new(it), small))
         };
+
         let attached = (!attached.is_empty()).then(|| attached.into());
         let record = Arc::new(decode_record(attached.as_ref())?);
         Ok(Self::new(copy.position, copy.revision, settings, record, now))
@@ -79,7 +97,8 @@ impl ShownState {
 }
 
 impl CommittedState {
-    /// Decodes the parts of `document` that differ from `before`.
+    /// Decodes `document`, and reuses the settings and the record of `before` where they are
+    /// unchanged.
     pub(super) fn of(
         document: Document,
         small: Arc<[Name]>,
@@ -87,13 +106,20 @@ impl CommittedState {
         driver: &Driver,
         now: WallTime,
     ) -> Self {
-        let same_text = before
+        let with_same_settings = before
             .filter(|it| it.document.body_hash() == document.body_hash() && it.small == small);
         let parsed = &FullSections::of_revision(&document).monitoring;
-        let anew = || parsed.clone().map(|it| in_effect(it, &small));
-        let settings = same_text.map_or_else(anew, |it| it.settings.clone());
-        let same_record = before.filter(|it| it.document.attached() == document.attached());
-        let record = same_record.map_or_else(|| decode(&document, driver), |it| it.record.clone());
+        let settings = match with_same_settings {
+            Some(before) => before.settings.clone(),
+            None => parsed.clone().map(|it| in_effect(it, &small)),
+        };
+
+        let with_same_record = before.filter(|it| it.document.attached() == document.attached());
+        let record = match with_same_record {
+            Some(before) => Arc::clone(&before.record),
+            None => decode(&document, driver),
+        };
+
         let Document { position, revision, .. } = document;
         let shown = Arc::new(ShownState::new(
             position,
@@ -109,13 +135,15 @@ impl CommittedState {
         self.settings.as_ref().map(|(settings, _)| settings)
     }
 
-    /// The voters that take part in monitoring.
+    /// Returns the voters that take part in monitoring. That excludes those in `small`, which run
+    /// the small build of quorate without monitoring.
     pub(super) fn voters(&self) -> Vec<Name> {
         let voters = self.document.config.members.voters().map(|it| Name::from(it.id.as_str()));
         voters.filter(|it| !self.small.contains(it)).collect()
     }
 
-    /// The checks and contacts; none of either if the document has no monitoring.
+    /// Returns the checks and contacts. The result is empty if cluster.yaml has no monitoring
+    /// section.
     pub(super) fn config(&self) -> &MonitorConfig {
         static NONE: MonitorConfig = MonitorConfig {
             checks: BTreeMap::new(),
@@ -128,8 +156,11 @@ impl CommittedState {
     }
 }
 
-/// Adds what depends on the time zones of this machine, and on the builds of the other nodes. The
-/// settings are copied only if there is any such thing.
+/// Prepares `settings` for use on this node: loads the time zones of schedules, and computes the
+/// maintenance windows.
+///
+/// It also excludes the nodes in `small` from probing. Those nodes run the small build of quorate,
+/// which has no monitoring. The settings are cloned only if they may have to change.
 fn in_effect(mut settings: Arc<Monitoring>, small: &[Name]) -> (Arc<Monitoring>, Arc<Windows>) {
     if !small.is_empty() || settings.config.checks.values().any(|it| it.beat.schedule.is_some()) {
         let config = &mut Arc::make_mut(&mut settings).config;
@@ -140,6 +171,8 @@ fn in_effect(mut settings: Arc<Monitoring>, small: &[Name]) -> (Arc<Monitoring>,
     (settings, windows)
 }
 
+/// Decodes the incident record of `document`. If that fails, reports the error and returns an empty
+/// record.
 fn decode(document: &Document, driver: &Driver) -> Arc<Record> {
     Arc::new(decode_record(document.attached()).unwrap_or_else(|why| {
         driver.report_event(events::failure(format!(

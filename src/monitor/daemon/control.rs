@@ -1,5 +1,5 @@
-//! Control requests about monitoring, and their answers. A report is sent in parts, since 1,000 checks on nine
-//! nodes do not fit into one frame.
+//! Handles the monitoring requests that clients send over the control socket. A report is sent in
+//! several parts, because 1,000 checks on nine nodes do not fit into one frame.
 
 use std::sync::Arc;
 
@@ -20,30 +20,36 @@ use crate::daemon::{CommandError, Monitor, MonitorView, report};
 use crate::formats::{ChecksReport, IncidentsReport, ProbesReport, UptimesReport};
 use crate::settings::review;
 
-/// Most characters in one part. Within a JSON string, one of a report takes at most four bytes.
+/// The maximum number of characters in one part of a report. A part must fit into one frame of the
+/// control socket, which holds `CONTROL_FRAME_MAX` bytes. In a JSON string, a character takes at
+/// most 4 bytes. The divisor is twice that, as a safety margin.
 const PART_CHARS_MAX: usize = CONTROL_FRAME_MAX / 8;
 
-/// What a local program asks about monitoring.
+/// A client's request to the monitoring part of the daemon.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MonitorRequest {
-    /// A `ChecksReport`.
+    /// Requests a `ChecksReport`.
     Checks,
-    /// The `CheckDetailReport` of this check.
+    /// Requests the `CheckDetailReport` of the named check.
     Check(String),
-    /// An `IncidentsReport` with at most this many ended incidents.
+    /// Requests an `IncidentsReport` with at most this many ended incidents.
     Incidents(usize),
-    /// The `UptimesReport` from one time to another, in milliseconds since 1970.
+    /// Requests the `UptimesReport` between two times, in milliseconds since 1970.
     Uptimes(u64, u64),
-    /// The `ProbesReport` of a check: of this cluster.yaml, or else of the committed one.
+    /// Probes the named check, and returns a `ProbesReport`. The second field is the text of a
+    /// cluster.yaml that defines the check; without it, the committed cluster.yaml is used.
     Probe(String, Option<String>),
-    /// Send this contact a test message, or a rehearsal for a check. There is no report.
+    /// Sends a test message to the named contact. If the second field names a check, sends a
+    /// simulated alert about that check instead. Returns no report.
     Send(String, Option<(String, NoticeKind)>),
-    /// Send this contact the rehearsal of a warning of this check. There is no report.
+    /// Sends the contact (first field) a simulated warning about the check (second field). Returns
+    /// no report.
     SendWarning(String, String),
-    /// Send a test message to this contact of this cluster.yaml. There is no report.
+    /// Sends a test message to a contact (first field) that is defined in an unsaved cluster.yaml
+    /// (second field). Returns no report.
     SendUnsaved(String, String),
-    /// Change the incident record. The daemon fills in who asks. There is no report.
+    /// Changes the incident record. The daemon fills in the author. Returns no report.
     Record(MonitorCommand),
 }
 
@@ -54,7 +60,7 @@ impl From<MonitorRequest> for Request {
 }
 
 impl MonitorRequest {
-    /// The least permission that a remote operator needs.
+    /// Returns the permission that a remote operator needs for this request.
     pub fn permission(&self) -> Permission {
         match self {
             Self::Checks | Self::Check(_) | Self::Incidents(_) | Self::Uptimes(..) => {
@@ -63,12 +69,14 @@ impl MonitorRequest {
             Self::Probe(_, None) | Self::Send(..) | Self::SendWarning(..) | Self::Record(_) => {
                 Permission::Operate
             }
-            // With a document of its own, a client chooses targets, commands and secrets.
+            // These requests need the admin permission, because a client that supplies its own
+            // cluster.yaml can choose any target, command and secret file.
             Self::Probe(_, Some(_)) | Self::SendUnsaved(..) => Permission::Admin,
         }
     }
 
-    /// The request for the log. A document may contain secrets.
+    /// Describes the request for the log. A cluster.yaml in the request is left out, because it may
+    /// contain secrets.
     fn summary(&self) -> String {
         if let Self::Probe(check, _) = self {
             return format!("a probe of {}", quoted(check));
@@ -81,6 +89,8 @@ impl MonitorRequest {
 }
 
 impl Monitor {
+    /// Prepares `request` for the control server, which checks the permission and then runs the
+    /// call.
     pub(super) fn call(self: Arc<Self>, request: MonitorRequest) -> ExtensionCall {
         ExtensionCall {
             permission: request.permission(),
@@ -89,17 +99,20 @@ impl Monitor {
         }
     }
 
-    /// The report as JSON; empty if the request has none.
+    /// Executes `request`, and returns the report as JSON. Returns an empty string for requests
+    /// that have no report. `byline` identifies the client.
     fn report(
         self: &Arc<Self>,
         byline: Option<Byline>,
         request: MonitorRequest,
     ) -> Result<String, CommandError> {
+        // `view` is `None` if cluster.yaml has no monitoring settings. The reports are empty then.
         let view = self.view();
         let history = self.history();
         let view = view.as_ref();
         let master = || self.driver.status().master.map(|master| master.id.to_string());
         let author = byline.as_ref().map_or("an unknown user", Byline::author);
+
         Ok(match request {
             MonitorRequest::Checks => json::of(&match view {
                 Some(view) => report::checks(view, history),
@@ -116,7 +129,8 @@ impl Monitor {
             MonitorRequest::Uptimes(from, until) => json::of(&match view {
                 Some(view) => report::uptimes(view, history, WallTime(from), WallTime(until)),
                 None => {
-                    let [from, until] = [from, until].map(|ms| report::time(WallTime(ms)));
+                    let from = report::time(WallTime(from));
+                    let until = report::time(WallTime(until));
                     UptimesReport { schema: SCHEMA, from, until, checks: Vec::new() }
                 }
             }),
@@ -128,8 +142,9 @@ impl Monitor {
             }
             MonitorRequest::Send(contact, rehearsal) => {
                 let rehearsal = rehearsal.as_ref().map(|(check, kind)| {
-                    let is_end = *kind == NoticeKind::Up;
-                    (check.as_str(), if is_end { ProbeOutcome::Up } else { ProbeOutcome::Down })
+                    let is_recovery = *kind == NoticeKind::Up;
+                    let outcome = if is_recovery { ProbeOutcome::Up } else { ProbeOutcome::Down };
+                    (check.as_str(), outcome)
                 });
                 self.try_contact(&contact, rehearsal).map_err(CommandError::Refused)?;
                 String::new()
@@ -147,10 +162,12 @@ impl Monitor {
                 return Err(CommandError::Refused("only voters report a lost quorum".into()));
             }
             MonitorRequest::Record(command) => {
-                if let Some(known) = view
+                // Reject an unknown check here, where the error message can suggest the configured
+                // names.
+                if let Some(current) = view
                     && !self.is_about_service(&command)
                     && let Err(CommandRefusal::NoSuchCheck(name)) =
-                        command.validate(&known.settings.config)
+                        command.validate(&current.settings.config)
                 {
                     return Err(no_such_check(view, &name));
                 }
@@ -161,6 +178,8 @@ impl Monitor {
     }
 }
 
+/// Converts the result of a request to the responses for the client: the parts of the report
+/// followed by `Taken`, or a single error.
 fn answers(report: Result<String, CommandError>) -> Vec<Response> {
     let report = match report {
         Ok(report) => report,
@@ -169,6 +188,7 @@ fn answers(report: Result<String, CommandError>) -> Vec<Response> {
             return vec![Response::Error(ErrorReport { message, retry: true, denied: false })];
         }
     };
+
     let mut rest = report.chars();
     let mut answers = Vec::new();
     while !rest.as_str().is_empty() {
@@ -178,7 +198,8 @@ fn answers(report: Result<String, CommandError>) -> Vec<Response> {
     answers
 }
 
-/// The author is the authenticated client, whatever it has sent.
+/// Sets the author of `command` to the authenticated client, and overwrites any author that the
+/// client sent.
 fn with_author(mut command: MonitorCommand, byline: Option<Byline>) -> MonitorCommand {
     if let MonitorCommand::Acknowledge { by, .. }
     | MonitorCommand::Silence { by, .. }

@@ -1,4 +1,5 @@
-//! The events of monitoring. Every node derives the same ones from the records that it commits.
+//! Creates the daemon events of monitoring. Most are derived from changes of the committed incident
+//! record, so every node reports the same events.
 
 use std::time::Duration;
 
@@ -13,22 +14,46 @@ use quorate_system::clock;
 
 use crate::formats::NoticeState;
 
-/// Most events of one kind for one commit. An outage of everything must not push the elections out
-/// of the history.
+/// The maximum number of events of one kind for a single commit. The daemon keeps only its latest
+/// events, so an outage of all checks would otherwise displace the events about elections.
 const OF_ONE_KIND_MAX: usize = 10;
 
-/// The codes for the beginning and the end of an incident, and a noun for its subjects.
-type IncidentCodes = (Code, Code, &'static str);
-const OF_CHECKS: IncidentCodes = (Code::CheckDown, Code::CheckUp, "checks");
-const OF_WARNINGS: IncidentCodes = (Code::CheckWarning, Code::CheckWarningOver, "checks");
-const OF_MONITORING: IncidentCodes = (Code::CheckUnwatched, Code::CheckWatched, "probes");
-const OF_VOTERS: IncidentCodes = (Code::VoterDown, Code::VoterUp, "voters");
+/// The event codes for one kind of incident.
+#[derive(Clone, Copy, PartialEq)]
+struct IncidentCodes {
+    begin: Code,
+    end: Code,
+    /// The plural noun for what such incidents are about, such as `checks`.
+    noun: &'static str,
+}
 
-/// What has happened between two records.
+const OF_CHECKS: IncidentCodes =
+    IncidentCodes { begin: Code::CheckDown, end: Code::CheckUp, noun: "checks" };
+const OF_WARNINGS: IncidentCodes =
+    IncidentCodes { begin: Code::CheckWarning, end: Code::CheckWarningOver, noun: "checks" };
+const OF_MONITORING: IncidentCodes =
+    IncidentCodes { begin: Code::CheckUnwatched, end: Code::CheckWatched, noun: "probes" };
+const OF_VOTERS: IncidentCodes =
+    IncidentCodes { begin: Code::VoterDown, end: Code::VoterUp, noun: "voters" };
+
+/// Returns the events that describe how the incident record changed from `old` to `new`.
 pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
+    let mut events = of_incidents(old, new);
+    events.extend(of_silences(old, new));
+    events.extend(of_isolated_nodes(old, new));
+
+    for state in &new.contacts {
+        let before = old.contacts.iter().find(|before| before.name == state.name);
+        events.extend(of_contact(before.unwrap_or(&ContactState::default()), state));
+    }
+    events
+}
+
+/// Returns the events for the incidents that began, were acknowledged, or ended, in that order.
+fn of_incidents(old: &Record, new: &Record) -> Vec<DaemonEvent> {
     let mut begun = Vec::new();
     let mut ended = Vec::new();
-    let mut events = Vec::new();
+    let mut acknowledgements = Vec::new();
     for incident in new.incidents.iter().filter(|it| codes_of(it).is_some()) {
         let before = old.incident(incident.number);
         if before.is_none() {
@@ -42,39 +67,58 @@ pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
         {
             let state = if incident.is_warning { "has a warning" } else { "is down" };
             let message = format!("{by} has acknowledged that {} {state}", incident.subject);
-            events.push(DaemonEvent::new(Code::CheckAcknowledged, message));
+            acknowledgements.push(DaemonEvent::new(Code::CheckAcknowledged, message));
         }
     }
-    let mut first = Vec::new();
-    let mut last = Vec::new();
-    for kind @ &(down, up, noun) in [&OF_CHECKS, &OF_WARNINGS, &OF_MONITORING, &OF_VOTERS] {
-        let [bad, good] = match *kind == OF_WARNINGS {
-            true => ["have a warning", "no longer have a warning"],
-            false => ["are down", "are up again"],
+
+    let mut beginnings = Vec::new();
+    let mut endings = Vec::new();
+    for kind in [OF_CHECKS, OF_WARNINGS, OF_MONITORING, OF_VOTERS] {
+        let noun = kind.noun;
+        let (bad, good) = match kind == OF_WARNINGS {
+            true => ("have a warning", "no longer have a warning"),
+            false => ("are down", "are up again"),
         };
-        let [begun, ended] = [&begun, &ended].map(|all| {
-            all.iter().copied().filter(|it| codes_of(it) == Some(*kind)).collect::<Vec<_>>()
-        });
-        first.extend(
+        let is_of_kind = |incident: &&Incident| codes_of(incident) == Some(kind);
+        let begun: Vec<_> = begun.iter().copied().filter(is_of_kind).collect();
+        let ended: Vec<_> = ended.iter().copied().filter(is_of_kind).collect();
+
+        beginnings.extend(
             sentences(&begun, beginning, &format!("{noun} {bad}"))
-                .map(|it| DaemonEvent::new(down, it)),
+                .map(|it| DaemonEvent::new(kind.begin, it)),
         );
-        last.extend(
-            sentences(&ended, ending, &format!("{noun} {good}")).map(|it| DaemonEvent::new(up, it)),
+        endings.extend(
+            sentences(&ended, ending, &format!("{noun} {good}"))
+                .map(|it| DaemonEvent::new(kind.end, it)),
         );
     }
-    let mut events = [first, events, last].concat();
+    [beginnings, acknowledgements, endings].concat()
+}
+
+/// Returns the events for the silences that were added.
+fn of_silences(old: &Record, new: &Record) -> Vec<DaemonEvent> {
+    let mut events = Vec::new();
     let silences: Vec<_> = new.silences.iter().filter(|it| !old.silences.contains(it)).collect();
-    // The silences of a group are one event.
+
+    // Silencing a group adds one silence for each of its checks. Report these as a single event.
     for alike in silences.chunk_by(|a, b| (a.until, &a.by) == (b.until, &b.by)) {
         let what: Vec<_> =
             alike.iter().map(|it| it.check.as_deref().unwrap_or("all checks")).collect();
         let what = names::abridged(&what, what.len());
         let silence = alike[0];
+        // Cap the end of the silence, because a date that is too far in the future cannot be
+        // formatted. The cap is in milliseconds since 1970, and lies in the year 2554.
         let until = clock::wall_text_of_seconds(silence.until.0.min(u64::MAX / 1_000_000));
         let message = format!("{} has silenced {what} until {until}", silence.by);
         events.push(DaemonEvent::new(Code::CheckSilenced, message));
     }
+    events
+}
+
+/// Returns the events for the nodes that became isolated, or ceased to be. An isolated node reaches
+/// none of its targets.
+fn of_isolated_nodes(old: &Record, new: &Record) -> Vec<DaemonEvent> {
+    let mut events = Vec::new();
     for node in new.isolated.iter().filter(|node| !old.isolated.contains(node)) {
         let message = format!("{node} reaches none of its targets, although the other nodes do");
         events.push(DaemonEvent::new(Code::NodeIsolated, message));
@@ -85,14 +129,11 @@ pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
             format!("{node} is no longer isolated"),
         ));
     }
-    for state in &new.contacts {
-        let before = old.contacts.iter().find(|before| before.name == state.name);
-        events.extend(of_contact(before.unwrap_or(&ContactState::default()), state));
-    }
     events
 }
 
-/// None where delivery, services, jobs or the election have events of their own.
+/// Returns the event codes for `incident`. Returns `None` for subjects that produce their own
+/// events elsewhere, such as contacts, services, jobs and elections.
 fn codes_of(incident: &Incident) -> Option<IncidentCodes> {
     match incident.subject {
         Subject::Check(..) if incident.is_warning => Some(OF_WARNINGS),
@@ -108,46 +149,56 @@ fn codes_of(incident: &Incident) -> Option<IncidentCodes> {
     }
 }
 
+/// Returns the events for a change in the delivery state of one contact.
 fn of_contact(old: &ContactState, new: &ContactState) -> Vec<DaemonEvent> {
     let name = &new.name;
-    let change = match (&old.failures, &new.failures) {
+    let mut events = Vec::new();
+
+    match (&old.failures, &new.failures) {
         (None, Some(failures)) => {
             let message = format!("a message did not reach {name}: {}", failures.reason);
-            Some(DaemonEvent::new(Code::DeliveryFailed, message))
+            events.push(DaemonEvent::new(Code::DeliveryFailed, message));
         }
         (Some(_), None) => {
-            Some(DaemonEvent::new(Code::DeliveryResumed, format!("{name} is reachable again")))
+            let message = format!("{name} is reachable again");
+            events.push(DaemonEvent::new(Code::DeliveryResumed, message));
         }
-        (None, None) | (Some(_), Some(_)) => None,
-    };
-    let given_up = new.given_up.checked_sub(old.given_up).filter(|count| *count > 0).map(|count| {
-        DaemonEvent::new(
-            Code::DeliveryGivenUp,
-            format!("notices for {name} were given up: {count}"),
-        )
-    });
+        (None, None) | (Some(_), Some(_)) => {}
+    }
+
+    // `addresses` lists the mail addresses that the server did not accept.
     let is_new =
         |it: &&AddressFailure| old.addresses.iter().all(|known| known.address != it.address);
-    let refused = new.addresses.iter().filter(is_new).map(|it| {
+    for entry in new.addresses.iter().filter(is_new) {
         let message =
-            format!("a mail to {name} did not reach {}: {}", it.address, it.failures.reason);
-        DaemonEvent::new(Code::DeliveryFailed, message)
-    });
-    change.into_iter().chain(refused).chain(given_up).collect()
+            format!("a mail to {name} did not reach {}: {}", entry.address, entry.failures.reason);
+        events.push(DaemonEvent::new(Code::DeliveryFailed, message));
+    }
+
+    if new.given_up > old.given_up {
+        let count = new.given_up - old.given_up;
+        let message = format!("notices for {name} were given up: {count}");
+        events.push(DaemonEvent::new(Code::DeliveryGivenUp, message));
+    }
+    events
 }
 
-/// A sentence for each of the first incidents, and one for the rest.
+/// Returns one sentence for each incident, but at most `OF_ONE_KIND_MAX` sentences. If there are
+/// more incidents, the last sentence counts the rest, as in "12 more checks are down". `summary`
+/// supplies the closing words of that sentence.
 fn sentences(
     incidents: &[&Incident],
     sentence: fn(&Incident) -> String,
-    verb: &str,
+    summary: &str,
 ) -> impl Iterator<Item = String> {
-    let shown = if incidents.len() > OF_ONE_KIND_MAX { OF_ONE_KIND_MAX - 1 } else { usize::MAX };
-    let rest = incidents.len().checked_sub(shown);
-    let rest = rest.map(|count| format!("{count} more {verb}: see `quorate incidents`"));
+    let is_too_many = incidents.len() > OF_ONE_KIND_MAX;
+    let shown = if is_too_many { OF_ONE_KIND_MAX - 1 } else { incidents.len() };
+    let remaining = incidents.len() - shown;
+    let rest = is_too_many.then(|| format!("{remaining} more {summary}: see `quorate incidents`"));
     incidents.iter().take(shown).map(move |incident| sentence(incident)).chain(rest)
 }
 
+/// Returns the sentence that reports the start of `incident`.
 fn beginning(incident: &Incident) -> String {
     let Incident { subject, reason, seen_by, .. } = incident;
     let state = match (incident.is_warning, incident.is_flapping) {
@@ -160,16 +211,24 @@ fn beginning(incident: &Incident) -> String {
     format!("{subject} {state}{by}{}: {reason}", seen_by.join(", "))
 }
 
+/// Returns the sentence that reports the end of `incident`.
 fn ending(incident: &Incident) -> String {
     let seconds = incident.ended.unwrap_or(incident.began()).since(incident.began()).as_secs();
-    let over = if incident.is_warning { "no longer has a warning" } else { "is up again" };
-    let over = if incident.is_flapping { "has stopped flapping" } else { over };
-    let state = if incident.is_withdrawn { "is no longer checked" } else { over };
+    let state = if incident.is_withdrawn {
+        "is no longer checked"
+    } else if incident.is_flapping {
+        "has stopped flapping"
+    } else if incident.is_warning {
+        "no longer has a warning"
+    } else {
+        "is up again"
+    };
     let span = duration::show(Duration::from_secs(seconds.max(1)));
     format!("{} {state} after {span}", incident.subject)
 }
 
-/// Logs the outcome of an attempt. A failure becomes an event once all voters have failed.
+/// Logs the outcome of a delivery attempt. A failure is only logged here. It becomes an event once
+/// all voters have failed to deliver the message.
 pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
     let all = message.notices.iter().enumerate();
     let mut delivered = all.filter(|(index, _)| *outcome.of(*index) == NoticeOutcome::Delivered);
@@ -180,16 +239,20 @@ pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
         } else {
             first.kind.word()
         };
-        let more = Some(delivered.count()).filter(|count| *count > 0);
-        let more = more.map(|count| format!(", and {count} more"));
-        log::info!("sent to {}: {subject} {state}{}", message.contact, more.unwrap_or_default());
+        let more = match delivered.count() {
+            0 => String::new(),
+            count => format!(", and {count} more"),
+        };
+        log::info!("sent to {}: {subject} {state}{more}", message.contact);
     }
+
     if let Some(failure) = outcome.failure() {
         repeated(Level::Info, format!("not sent to {}: {}", message.contact, failure.reason));
     }
 }
 
-/// This node has no master, and has told `contact` so (M10).
+/// Returns the event for an alert that this node has sent to `contact` because there is no master
+/// (M10).
 pub(super) fn quorum_reported(contact: &str) -> DaemonEvent {
     DaemonEvent::new(
         Code::QuorumReported,
@@ -197,12 +260,12 @@ pub(super) fn quorum_reported(contact: &str) -> DaemonEvent {
     )
 }
 
-/// A probe could not run (M6).
+/// Returns the event for a probe that could not run (M6).
 pub(super) fn unusable_probe(check: &str, reason: &str) -> DaemonEvent {
     DaemonEvent::new(Code::ProbeUnusable, format!("this node cannot probe {check}: {reason}"))
 }
 
-/// Monitoring itself does not work.
+/// Returns the event for a failure of monitoring itself.
 pub(super) fn failure(message: String) -> DaemonEvent {
     DaemonEvent::new(Code::MonitoringFailed, message)
 }

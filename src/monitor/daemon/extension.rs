@@ -1,4 +1,4 @@
-//! Monitoring as an extension of the node.
+//! Connects monitoring to the daemon, by implementing the `Extension` trait for `Monitor`.
 
 use std::io;
 use std::sync::Arc;
@@ -25,11 +25,13 @@ use crate::daemon::http::MonitoringRoutes;
 use crate::daemon::{Monitor, missing_needs, obstacles, report, samples};
 use crate::settings::FullSections;
 
-/// Starts monitoring.
+/// The entry points through which the daemon starts monitoring and inspects its settings.
 pub const EXTENSION: ExtensionSpec =
     ExtensionSpec { start: |context| Monitor::start(context), inspect };
 
-/// Most checks that one edit with `operate` pauses or resumes. Each costs two parses of the document.
+/// The maximum number of checks that a user with only the `operate` permission can pause or resume
+/// in one edit. To verify such an edit, the daemon parses cluster.yaml twice for each of these
+/// checks. The limit bounds that cost.
 const PAUSES_MAX: usize = 16;
 
 impl Extension for Monitor {
@@ -44,7 +46,7 @@ impl Extension for Monitor {
     }
 
     fn override_removals(&self, old: &ClusterDocument, new: &ClusterDocument) -> Vec<YamlEdit> {
-        pauses(old, new)
+        pause_removals(old, new)
     }
 
     fn extend_status(&self, status: &mut StatusReport) -> Vec<ObstacleReport> {
@@ -54,7 +56,8 @@ impl Extension for Monitor {
         found
     }
 
-    /// `status` has the secret files that the other nodes lack.
+    /// Returns the problems that only `quorate doctor` reports. The secret files that other nodes
+    /// lack are taken from `status`.
     fn doctor_obstacles(&self, status: &StatusReport) -> Vec<ObstacleReport> {
         let Some(view) = self.view() else { return Vec::new() };
         let document = self.driver.committed();
@@ -62,6 +65,9 @@ impl Extension for Monitor {
         let mut found =
             obstacles::of_machine(&view.settings, &document.config.members, &view.node, context);
         found.extend(self.delivery_risks(&view.settings, &status.services));
+
+        // Find the checks that failed during an outage of a service. Suggest declaring that
+        // dependency with the key `needs`.
         let incidents = view.all_incidents(self.history());
         for service in &status.services {
             found.extend(missing_needs::of(
@@ -72,12 +78,15 @@ impl Extension for Monitor {
                 view.now.wall,
             ));
         }
-        let of_peers = status.findings.iter().filter(|it| !it.is_on(&status.node));
-        let secrets = of_peers.filter(|it| it.is(Code::SecretMissing));
-        found.extend(
-            secrets
-                .map(|it| ObstacleReport::new(Code::SecretMissing, it.effect, it.message.clone())),
-        );
+
+        // The other nodes have reported their missing secret files as findings.
+        for finding in &status.findings {
+            if !finding.is_on(&status.node) && finding.is(Code::SecretMissing) {
+                let message = finding.message.clone();
+                found.push(ObstacleReport::new(Code::SecretMissing, finding.effect, message));
+            }
+        }
+
         found
     }
 
@@ -100,6 +109,7 @@ impl Extension for Monitor {
     fn observe_cluster(&self, status: &StatusReport, reports: &SelfReports) {
         let sample = samples::sample(status, reports);
         let now = self.now().local;
+
         let mut roster = self.watch.roster();
         roster.findings.observe(sample, now);
         roster.downtimes = samples::downtimes(status, reports);
@@ -122,12 +132,14 @@ impl Extension for Monitor {
         self.await_outcomes();
     }
 
-    /// Announces the stop to the voters, if they watch this node (M8, M10).
+    /// Announces this node's stop to the other voters, if they monitor this node (M8, M10).
     fn announce_stop(&self) {
         let committed = self.committed();
         let watch = &committed.config().watch;
+        let alerts_on_lost_voters = watch.nodes.is_some() || watch.quorum.is_some();
+
         if committed.config().keeps_record()
-            && watch.nodes.or(watch.quorum).is_some()
+            && alerts_on_lost_voters
             && watch.voters.contains(&self.node)
         {
             let voters: Vec<_> = self.watch.roster().peers().cloned().collect();
@@ -140,7 +152,8 @@ impl Extension for Monitor {
     }
 }
 
-/// The secret files and time zones that the valid cluster.yaml `body` needs, and `node` lacks.
+/// Returns a message for each secret file and time zone that the cluster.yaml `body` needs and that
+/// `node` lacks. Returns nothing if `body` is invalid.
 fn inspect(node: &NodeSettings, body: &str) -> Vec<String> {
     let Ok(document) = ClusterDocument::committed(body) else { return Vec::new() };
     let Some(settings) = &FullSections::of(&document).monitoring else { return Vec::new() };
@@ -150,11 +163,16 @@ fn inspect(node: &NodeSettings, body: &str) -> Vec<String> {
     found.into_iter().map(|obstacle| obstacle.message).collect()
 }
 
-/// The edits that remove `paused` from the checks in which it differs.
-fn pauses(old: &ClusterDocument, new: &ClusterDocument) -> Vec<YamlEdit> {
-    let [Some(old), Some(new)] = [old, new].map(|it| &FullSections::of(it).monitoring) else {
-        return Vec::new();
-    };
+/// Returns edits that remove the key `paused` from each check that was paused or resumed between
+/// `old` and `new`.
+///
+/// They are used to decide which permission a change of cluster.yaml needs. The daemon applies
+/// them, and then compares the two versions. If no difference remains, the change only pauses or
+/// resumes checks, and the `operate` permission is enough.
+fn pause_removals(old: &ClusterDocument, new: &ClusterDocument) -> Vec<YamlEdit> {
+    let Some(old) = &FullSections::of(old).monitoring else { return Vec::new() };
+    let Some(new) = &FullSections::of(new).monitoring else { return Vec::new() };
+
     let changed = old.config.checks.iter().filter(|(name, check)| {
         new.config.checks.get(*name).is_some_and(|it| it.is_paused != check.is_paused)
     });

@@ -1,5 +1,29 @@
-//! Drives the coordinator while this node holds the lease: commits its record as the attachment of
-//! the document (N1), and sends what that announces while the lease lasts (N2).
+//! The master's part of monitoring, which runs while this node holds the lease.
+//!
+//! All decisions are made by the `Coordinator`. In each step, it updates a draft of the incident
+//! record. This module commits the draft as an attachment of cluster.yaml (N1), and then sends the
+//! messages that the committed record lists, as long as the lease lasts (N2).
+//!
+//! `advance` drives this cycle. A step runs once `next_step` has passed, but never while a proposal
+//! is pending. `earliest_step` is the rate limit, below which `next_step` never falls:
+//!
+//! | after | `earliest_step` | `next_step` |
+//! |---|---|---|
+//! | a step | in a quarter of `commit_pause` | in `STEP_INTERVAL`, or `earliest_step` if later |
+//! | the outcome of a proposal | in `commit_pause` | `earliest_step` |
+//! | a change (`request_step`) | unchanged | `earliest_step` |
+//!
+//! A client's command waits in `unproposed_clients` until the next step, and then in the pending
+//! proposal until the commit. If the commit fails, the client returns to `unproposed_clients`.
+//!
+//! A stopping daemon *drains* the deliveries, independently of that cycle:
+//!
+//! | `drain_waiter` | `resume_at` | state |
+//! |---|---|---|
+//! | `None` | `None` | deliveries are started as usual |
+//! | `Some` | `None` | a drain was requested, and begins in the next `advance` |
+//! | `Some` | `Some` | no delivery is started, and the daemon waits for those in progress |
+//! | `None` | `Some` | no delivery is started, and the daemon is free to stop |
 
 use std::mem;
 use std::sync::Arc;
@@ -30,45 +54,66 @@ use crate::daemon::service::Monitor;
 use crate::daemon::stored_record::encode_record;
 use crate::settings::Monitoring;
 
-/// The time between two steps of the coordinator if nothing has changed.
+/// How often the master re-evaluates checks and incidents (one step of the `Coordinator`) if
+/// nothing changes.
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
-/// A commit rewrites the state file, and sends the whole document to members of a release before
-/// 0.7; the others get a patch. Commits are spaced so that this takes about as many bytes per
-/// millisecond, however often checks change; edits get through in the pauses.
+/// The average rate of disk writes that commits may cause, in bytes per millisecond. Each commit
+/// rewrites the state file. The master pauses between commits to stay near this rate, even if
+/// checks change constantly. The pauses also leave time to commit edits of cluster.yaml.
 const WRITTEN_BYTES_PER_MS: usize = 500;
+/// The average network traffic that commits may cause, in bytes per millisecond. The master pauses
+/// between commits to stay near this rate.
+///
+/// Only the traffic to members older than release 0.7 is counted. They get all of cluster.yaml and
+/// the incident record with each commit, whereas newer members get a small patch.
 const SENT_BYTES_PER_MS: usize = 200;
 const COMMIT_PAUSE_MIN: Duration = Duration::from_millis(100);
 const COMMIT_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// How often a pending commit is looked at.
+/// How often the outcome of a pending commit is polled.
 const COMMIT_POLL: Duration = Duration::from_millis(20);
-/// How often open incidents are sent to receivers that forget them.
+/// How often open incidents are sent again to receivers that let alerts expire, such as
+/// Alertmanager.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
-/// How long a daemon that was told to stop holds new messages back for its successor.
+/// How long a master that is shutting down holds back new deliveries, in order to leave them to the
+/// next master.
 const DRAIN_FOR: Duration = Duration::from_secs(5);
-/// Most commands that wait for a commit.
+/// The maximum number of commands that may wait for a commit.
 const COMMANDS_MAX: usize = 1024;
 
-/// Monitoring during one term of this node.
+/// A version of the incident record that is waiting to be committed.
+struct PendingProposal {
+    outcome: Receiver<ClientReply>,
+    /// The clients whose commands are included in the proposed incident record.
+    clients: Vec<Sender<LinkAnswer>>,
+}
+
+/// The monitoring state of this node during one term as master.
 pub(super) struct MonitorMastership {
     monitor: Arc<Monitor>,
     coordinator: Coordinator,
-    /// The earliest time for the next step, and the time at which it is due.
-    may_step: LocalTime,
+    /// The earliest time at which the `Coordinator` may re-evaluate checks and incidents again.
+    earliest_step: LocalTime,
+    /// When the `Coordinator` is next due to re-evaluate checks and incidents.
     next_step: LocalTime,
     next_refresh: LocalTime,
-    /// The outcome of the pending proposal, and the clients whose commands are in it.
-    proposal: Option<(Receiver<ClientReply>, Vec<Sender<LinkAnswer>>)>,
-    /// The clients whose commands are only in the draft.
-    clients: Vec<Sender<LinkAnswer>>,
-    draining: Option<Sender<()>>,
-    /// When attempts begin again, if the daemon is still stopping its programs then.
+    proposal: Option<PendingProposal>,
+    /// The clients whose commands have been applied to the draft of the incident record, but have
+    /// not been proposed for a commit yet.
+    unproposed_clients: Vec<Sender<LinkAnswer>>,
+    /// The sender of the channel on which a stopping daemon waits. Once no delivery attempt is in
+    /// progress, the sender is dropped, which ends the wait.
+    drain_waiter: Option<Sender<()>>,
+    /// When to resume deliveries if this node is still master by then. It is `Some` while the
+    /// daemon is shutting down, during which the master starts no new deliveries.
     resume_at: Option<LocalTime>,
     periodic_sends: PeriodicSends,
+    /// The replicated record of job runs, which is decoded only when it changes.
     jobs: CachedRecord<JobRecord>,
 }
 
 impl MonitorMastership {
-    /// Begins with the committed document of this node's term.
+    /// Creates the master's monitoring state for a new term. `committed` must have been committed
+    /// in that term.
     pub(super) fn new(monitor: &Arc<Monitor>, committed: &CommittedState) -> Self {
         let term = committed.document.position.term;
         let now = monitor.now();
@@ -80,12 +125,12 @@ impl MonitorMastership {
                 Arc::clone(&committed.record),
                 now,
             ),
-            may_step: now.local,
+            earliest_step: now.local,
             next_step: now.local,
             next_refresh: now.local.after(REFRESH_INTERVAL / 2),
             proposal: None,
-            clients: Vec::new(),
-            draining: None,
+            unproposed_clients: Vec::new(),
+            drain_waiter: None,
             resume_at: None,
             periodic_sends: PeriodicSends::default(),
             jobs: CachedRecord::default(),
@@ -96,11 +141,14 @@ impl MonitorMastership {
         Term(self.coordinator.term())
     }
 
-    /// Something has changed: the next step comes as soon as it may.
+    /// Makes the master re-evaluate checks and incidents as soon as its rate limit allows. Call
+    /// this when something has changed.
     pub(super) fn request_step(&mut self) {
-        self.next_step = self.may_step;
+        self.next_step = self.earliest_step;
     }
 
+    /// Reacts to an edit of cluster.yaml. Failed deliveries to a changed contact are retried at
+    /// once.
     pub(super) fn reconfigure(&mut self, old: &CommittedState, new: &CommittedState) {
         for contact in new.monitoring().iter().flat_map(|settings| &settings.contacts) {
             if old.monitoring().and_then(|it| it.contact(&contact.name)) != Some(contact) {
@@ -110,76 +158,116 @@ impl MonitorMastership {
         self.request_step();
     }
 
+    /// Passes the outcome of a delivery attempt to the coordinator.
     pub(super) fn receive(&mut self, committed: &CommittedState, receipt: &Receipt) {
         self.coordinator.receive(committed.config(), receipt, self.monitor.now());
         self.request_step();
     }
 
+    /// Returns whether the voter `node` may begin or continue the delivery attempt in `request`.
     pub(super) fn permit(&mut self, node: &Name, request: PermitRequest) -> bool {
         self.coordinator.permit(node, request, self.monitor.now())
     }
 
+    /// Applies `command` to the draft of the incident record. `client` gets its response after the
+    /// commit. If too many commands are waiting, `client` is dropped without a response.
     pub(super) fn command(
         &mut self,
         committed: &CommittedState,
         command: MonitorCommand,
         client: Sender<LinkAnswer>,
     ) {
-        if self.clients.len() < COMMANDS_MAX {
-            self.coordinator.observe(&self.monitor.watch.roster());
-            match self.coordinator.command(committed.config(), command, self.monitor.now()) {
-                Ok(()) => self.clients.push(client),
-                Err(refusal) => answer(vec![client], &LinkAnswer::Refused(refusal.to_string())),
-            }
-            self.request_step();
+        if self.unproposed_clients.len() >= COMMANDS_MAX {
+            return;
         }
+
+        self.coordinator.observe(&self.monitor.watch.roster());
+        match self.coordinator.command(committed.config(), command, self.monitor.now()) {
+            Ok(()) => self.unproposed_clients.push(client),
+            Err(refusal) => answer(vec![client], &LinkAnswer::Refused(refusal.to_string())),
+        }
+        self.request_step();
     }
 
-    /// Begins no attempt for a while, and drops `waiter` once none is under way.
+    /// Suspends new delivery attempts for `DRAIN_FOR`, and drops `waiter` once no attempt is in
+    /// progress.
     pub(super) fn drain(&mut self, waiter: Sender<()>) {
-        self.draining = Some(waiter);
+        self.drain_waiter = Some(waiter);
     }
 
-    /// Does what is due. Returns when to call it again.
+    /// Does all work that is due, and returns when to call this method again.
     pub(super) fn advance(&mut self, committed: &CommittedState, now: Now) -> LocalTime {
-        let has_ended = self.collect_proposal(committed, now);
-        if self.draining.is_some() && self.resume_at.is_none() {
-            self.resume_at = Some(now.local.after(DRAIN_FOR));
-        }
-        self.draining.take_if(|_| self.coordinator.drain());
-        if self.resume_at.take_if(|at| now.local >= *at).is_some() {
-            self.draining = None;
-            self.coordinator.resume();
-        }
-        if !has_ended && self.proposal.is_none() && now.local >= self.next_step {
+        let proposal_finished = self.collect_proposal(committed, now);
+
+        self.advance_drain(now);
+
+        // Re-evaluate the checks (`step`) if that is due. The evaluation needs the latest incident
+        // record. So skip it while a commit of the record is pending, and also if that commit has
+        // only just finished, because `committed` was read before.
+        if !proposal_finished && self.proposal.is_none() && now.local >= self.next_step {
             self.step(committed, now);
         }
         if let Some(settings) = committed.monitoring() {
             self.start_periodic_sends(settings, now);
         }
+
         if self.proposal.is_some() { now.local.after(COMMIT_POLL) } else { self.next_step }
     }
 
+    /// Holds back new delivery attempts while the daemon is stopping, for at most `DRAIN_FOR`.
+    fn advance_drain(&mut self, now: Now) {
+        if self.drain_waiter.is_some() {
+            if self.resume_at.is_none() {
+                self.resume_at = Some(now.local.after(DRAIN_FOR));
+            }
+            let are_attempts_finished = self.coordinator.drain();
+            if are_attempts_finished {
+                self.drain_waiter = None;
+            }
+        }
+
+        // The daemon has announced that it will stop, so new deliveries were left to the next
+        // master. If this node is still master after `DRAIN_FOR`, resume the deliveries here.
+        if self.resume_at.is_some_and(|at| now.local >= at) {
+            self.resume_at = None;
+            self.drain_waiter = None;
+            self.coordinator.resume();
+        }
+    }
+
+    /// Runs one step of the coordinator, and proposes the incident record if it has changed.
     fn step(&mut self, committed: &CommittedState, now: Now) {
         let monitor = &self.monitor;
         let windows = committed.settings.as_ref().map(|(_, windows)| windows.active(now.wall));
         let windows = windows.unwrap_or_default();
+
         self.coordinator.set_voters(committed.voters());
         self.coordinator.observe(&monitor.watch.roster());
         let jobs = self.jobs.read(&committed.document, JOB_RECORD);
-        self.coordinator.follow_jobs(committed.config(), jobs, now);
+        self.coordinator.apply_job_reports(committed.config(), jobs, now);
         self.coordinator.step(committed.config(), &monitor.reports(), &windows, now);
-        self.may_step =
+
+        // Set the earliest time for the next evaluation of all checks. The master pauses for
+        // `commit_pause` after a commit. An evaluation alone is cheaper, so wait only a quarter of
+        // that. If this evaluation leads to a commit, `collect_proposal` extends the wait to the
+        // full pause.
+        self.earliest_step =
             now.local.after(commit_pause(&self.monitor.driver, &committed.document) / 4);
-        self.next_step = now.local.after(STEP_INTERVAL).max(self.may_step);
+        self.next_step = now.local.after(STEP_INTERVAL).max(self.earliest_step);
+
         let Some(record) = self.coordinator.propose(now) else {
+            // The record is unchanged, so the waiting commands need no commit.
             let recorded = LinkAnswer::Recorded(committed.document.position);
-            return answer(mem::take(&mut self.clients), &recorded);
+            return answer(mem::take(&mut self.unproposed_clients), &recorded);
         };
+
         match attachment::attach(&committed.document, encode_record(&record).as_ref()) {
             Ok(document) => {
                 let (_, outcome) = monitor.driver.ask(ClientRequest::Attach { document });
-                self.proposal = Some((outcome, mem::take(&mut self.clients)));
+                self.proposal = Some(PendingProposal {
+                    outcome,
+                    clients: mem::take(&mut self.unproposed_clients),
+                });
             }
             Err(error) => {
                 self.coordinator.proposal_too_large();
@@ -191,9 +279,11 @@ impl MonitorMastership {
         }
     }
 
-    /// Takes the outcome of the pending proposal. Returns whether there was one.
+    /// Handles the outcome of the commit that this master is waiting for. Returns false if the
+    /// outcome has not arrived yet. If the commit has succeeded, this responds to the waiting
+    /// clients and starts sending the committed messages.
     fn collect_proposal(&mut self, committed: &CommittedState, now: Now) -> bool {
-        let Some((outcome, clients)) = &mut self.proposal else { return false };
+        let Some(PendingProposal { outcome, clients }) = &mut self.proposal else { return false };
         match outcome.try_recv() {
             Err(TryRecvError::Empty) => return false,
             Ok(ClientReply::Edited(EditOutcome::Committed { position, .. })) => {
@@ -201,34 +291,47 @@ impl MonitorMastership {
                 self.coordinator.proposal_committed();
                 for (attempt, message) in self.coordinator.release(now) {
                     let master = self.monitor.driver.name();
-                    sending::begin(&self.monitor, &committed.shown, master, &attempt, message);
+                    sending::start_attempt(
+                        &self.monitor,
+                        &committed.shown,
+                        master,
+                        &attempt,
+                        message,
+                    );
                 }
             }
             Ok(_) | Err(TryRecvError::Disconnected) => {
-                self.clients.append(clients);
+                // The commit has failed. The clients keep waiting for the next proposal.
+                self.unproposed_clients.append(clients);
                 self.coordinator.proposal_failed();
             }
         }
+
         self.proposal = None;
-        self.may_step = now.local.after(commit_pause(&self.monitor.driver, &committed.document));
+        self.earliest_step =
+            now.local.after(commit_pause(&self.monitor.driver, &committed.document));
         self.request_step();
         true
     }
 
-    /// Tells the dead man's switch that the cluster is watching (N6), and receivers that forget
-    /// alerts which ones are open.
+    /// Starts the periodic sends that are due. These are the heartbeat, which shows an outside
+    /// service that monitoring works (N6), and the refreshes for receivers that let alerts expire.
     fn start_periodic_sends(&mut self, settings: &Monitoring, now: Now) {
         let mut due = Vec::new();
-        if settings.heartbeat.iter().any(|it| self.coordinator.take_heartbeat(it.every, now)) {
+        if let Some(heartbeat) = &settings.heartbeat
+            && self.coordinator.take_heartbeat(heartbeat.every, now)
+        {
             due.push(PeriodicSend::Heartbeat);
         }
+
         if now.local >= self.next_refresh {
             self.next_refresh = now.local.after(REFRESH_INTERVAL);
-            let forgetful = settings.contacts.iter().filter(|contact| {
+            let to_refresh = settings.contacts.iter().filter(|contact| {
                 contact.needs_refresh() && !settings.config.contacts[&contact.name].is_paused
             });
-            due.extend(forgetful.map(|contact| PeriodicSend::Refresh(contact.name.clone())));
+            due.extend(to_refresh.map(|contact| PeriodicSend::Refresh(contact.name.clone())));
         }
+
         let term = self.term();
         for periodic in due {
             self.periodic_sends.start(&self.monitor, term, self.coordinator.senders(), periodic);
@@ -236,18 +339,22 @@ impl MonitorMastership {
     }
 }
 
+/// Returns how long the master should pause after committing `document`. The pause limits the
+/// average rate of disk writes and network traffic that commits cause.
 fn commit_pause(driver: &Driver, document: &Document) -> Duration {
     let size = document.body.len() + document.attached().map_or(0, |content| content.len());
     let levels = driver.connections().into_values().filter_map(|peer| peer.peer_info.level);
-    let copies = levels.filter(|level| *level < FeatureLevel::RECORDS).count();
+    let old_peers = levels.filter(|level| *level < FeatureLevel::RECORDS).count();
+
     let pause_ms =
-        (size / WRITTEN_BYTES_PER_MS).max(size.saturating_mul(copies) / SENT_BYTES_PER_MS);
+        (size / WRITTEN_BYTES_PER_MS).max(size.saturating_mul(old_peers) / SENT_BYTES_PER_MS);
     Duration::from_millis(pause_ms as u64).clamp(COMMIT_PAUSE_MIN, COMMIT_PAUSE_MAX)
 }
 
 fn answer(clients: Vec<Sender<LinkAnswer>>, answer: &LinkAnswer) {
     for client in clients {
-        // One slot, one answer: this fails only if the client has stopped waiting.
+        // The channel has room for the one response, so this fails only if the client has stopped
+        // waiting.
         client.try_send(answer.clone()).ok();
     }
 }

@@ -1,5 +1,9 @@
-//! Checks that have failed together with a service, and whose reasons name its address. Each sends
-//! an alert of its own unless it has `needs`, so `quorate doctor` suggests that key.
+//! Makes `quorate doctor` suggest the `needs` key, which declares that a check depends on another
+//! one.
+//!
+//! When a service is down, all checks that connect to its address fail too, and each sends its own
+//! alert. `needs` would prevent these extra alerts. This module looks for checks that failed during
+//! an outage of a service, with an error message that names the service's address.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -14,10 +18,12 @@ use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
-/// For how long after an outage the suggestion is made.
+/// How long after a service's outage `quorate doctor` still suggests adding `needs` to the checks
+/// that failed with it.
 const SUGGESTED_FOR: Duration = Duration::from_secs(24 * 3600);
 
-/// The suggestion that follows from the last outage of `service`. `incidents` has the oldest first.
+/// Returns a suggestion to add `needs` to the checks that failed during the last outage of
+/// `service`, or `None` if there is nothing to suggest. `incidents` must be sorted oldest first.
 pub fn of(
     service: &str,
     addresses: &[String],
@@ -31,6 +37,9 @@ pub fn of(
     if now.since(end) > SUGGESTED_FOR {
         return None;
     }
+
+    // Find the checks without `needs` that had an incident during the outage, and whose error names
+    // an address of the service.
     let addresses: Vec<_> = addresses.iter().flat_map(|it| addresses_in(it)).collect();
     let checks: BTreeSet<&Name> = incidents
         .iter()
@@ -39,10 +48,14 @@ pub fn of(
         .filter_map(|it| it.subject.check())
         .filter(|name| config.checks.get(*name).is_some_and(|it| it.needs.is_empty()))
         .collect();
-    // One check has to test the address itself.
+
+    // The advice will be that the failed checks should depend on one check of the service's
+    // address. If only one check has failed, it probably is that very check, so there is nothing to
+    // advise.
     if checks.len() < 2 {
         return None;
     }
+
     let checks: Vec<&str> = checks.into_iter().map(|name| &**name).collect();
     let message = format!(
         "{} failed at the address of {} while that service was down, and each alerts by itself",
@@ -52,7 +65,7 @@ pub fn of(
     Some(ObstacleReport::new(Code::DependencyMissing, Effect::None, message))
 }
 
-/// The IP addresses in `text`, with or without a port.
+/// Returns the IP addresses that occur in `text`, with or without a port.
 fn addresses_in(text: &str) -> impl Iterator<Item = IpAddr> {
     text.split([' ', '/', ',', ';', '(', ')']).filter_map(|word| {
         let word = word.trim_end_matches(':');

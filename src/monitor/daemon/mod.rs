@@ -1,8 +1,11 @@
-//! The input and output of monitoring: probes, reports between nodes, commits of the incident
-//! record, and messages to contacts. [`quorate_alerting`] makes every decision.
+//! The I/O side of monitoring: it runs probes, exchanges results between nodes, commits the
+//! incident record, and sends messages to contacts. All decisions are made in [`quorate_alerting`].
 //!
-//! Probes, reports and messages share no thread, socket or lock with the election. Without checks
-//! and contacts none of these threads exists.
+//! Start reading at `service`, which has the shared state, and `event_loop`, which has the main
+//! thread.
+//!
+//! Probes, reports and messages share no thread, socket or lock with the election. In a cluster
+//! without checks and contacts, none of these threads is started.
 
 mod extension;
 mod service;
@@ -14,9 +17,11 @@ pub mod link;
 pub mod stored_record;
 mod mastership;
 mod sending;
+mod permit;
 mod periodic_sends;
 mod self_watch;
 mod requests;
+mod answers;
 pub mod control;
 pub mod http;
 pub mod samples;

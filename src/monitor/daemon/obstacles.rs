@@ -1,8 +1,15 @@
-//! What keeps a node from probing or the cluster from alerting, for the assessment and `config check`.
+//! Finds obstacles, which are problems that keep a node from probing or the cluster from alerting.
+//! They are shown in the cluster's assessment and by `config check`.
+//!
+//! Each obstacle has an `Effect`. From the least to the most serious, this file uses:
+//!
+//! - `Effect::None`: the obstacle is only advice, and `blind_spot` ignores it.
+//! - `Expected`: an operator has asked for the condition, or it will end soon.
+//! - `Risk`: an alert could fail.
 
 use std::cmp::Reverse;
 
-use quorate_alerting::config::MonitorConfig;
+use quorate_alerting::config::{CheckPolicy, MonitorConfig};
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_alerting::record::{CheckState, FailureStreak, Subject, WHOLE_CLUSTER};
 use quorate_config::settings::names;
@@ -16,16 +23,18 @@ use quorate_protocol::text::Name;
 use quorate_system::time_zone;
 
 use crate::daemon::MonitorView;
-use crate::daemon::report::{awaits_verdict_on_failure, current, time};
+use crate::daemon::report::{awaits_verdict_on_failure, current_result, time};
 use crate::daemon::windows::Windows;
 use crate::settings::cron;
 use crate::settings::secret_files::SecretFile;
 use crate::settings::{Monitoring, review};
 
-/// Most obstacles with one code. The rest is reported once those are removed.
+/// The maximum number of reported obstacles with the same code. Further obstacles appear once the
+/// reported ones are fixed.
 const PER_CODE_MAX: usize = 10;
 
-/// What the machine of `node` lacks for `settings`.
+/// Returns the secret files and time zones that `settings` need and that this machine, `node`,
+/// lacks.
 pub(crate) fn of_machine(
     settings: &Monitoring,
     members: &Membership,
@@ -33,6 +42,9 @@ pub(crate) fn of_machine(
     context: &ProbeContext,
 ) -> Vec<ObstacleReport> {
     let mut found = of_secrets(&settings.files_needed_by(node, members), node, context);
+
+    // Report the time zones that this machine lacks. Maintenance windows, contacts and the cron
+    // schedules of beat checks can each name one.
     for problem in Windows::new(settings).problems() {
         add(&mut found, Code::ZoneMissing, Effect::None, problem);
     }
@@ -43,6 +55,7 @@ pub(crate) fn of_machine(
         );
         add(&mut found, Code::ZoneMissing, Effect::None, problem);
     }
+
     let zones = settings.contacts.iter().filter_map(|it| Some((&it.name, it.time_zone.as_ref()?)));
     for (contact, zone) in zones.filter(|(_, zone)| time_zone::named(zone).is_none()) {
         let problem = format!(
@@ -54,7 +67,7 @@ pub(crate) fn of_machine(
     found
 }
 
-/// Those of `files` that `node` cannot read.
+/// Returns an obstacle for each of `files` that this machine, `node`, cannot read.
 pub(super) fn of_secrets(
     files: &[&SecretFile],
     node: &str,
@@ -73,23 +86,30 @@ pub(super) fn of_secrets(
     found
 }
 
-/// What is wrong with monitoring in the whole cluster.
+/// Returns the monitoring problems of the cluster as a whole.
 pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     let mut found = Vec::new();
     if let Some(message) = review::without_contacts(&view.settings) {
-        // Beside a default contact, or without any contact, silence is a choice.
+        // At least one check has no contact to alert. This is probably intentional in two cases:
+        // - The cluster has no contacts at all.
+        // - An active default contact exists. The check can then lack a contact only because its
+        //   own `notify` key overrides the default.
         let MonitorConfig { contacts, watch, .. } = &view.settings.config;
         let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
-        let is_chosen = contacts.is_empty() || watch.notify.iter().any(is_active);
-        add(&mut found, Code::NoContact, if is_chosen { Expected } else { Risk }, message);
+        let is_intentional = contacts.is_empty() || watch.notify.iter().any(is_active);
+        add(&mut found, Code::NoContact, if is_intentional { Expected } else { Risk }, message);
     }
+
     add_probe_errors(view, &mut found);
+
+    // All further obstacles come from the incident record, which may be outdated without a master.
     if view.master.is_none() {
         let message = format!("{} gets no verdicts from a master", view.node);
         let detail = "; without a master, no check is judged and no outage is reported";
         found.push(ObstacleReport::new(Code::NoAlerts, Risk, message).with_detail(detail));
         return found;
     }
+
     if let Some(message) = without_verdict(view) {
         add(&mut found, Code::NoVerdict, Risk, message);
     }
@@ -100,28 +120,41 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
         let message = "no contact is alerted about a lost node".to_owned();
         add_with_reason(&mut found, Code::NodesUnwatched, effect, message, why);
     }
+
     for node in &view.record.isolated {
         let message = format!("{node} reaches none of the targets that other nodes reach");
         add(&mut found, Code::ProbesIsolated, Risk, message);
     }
+
+    add_delivery_failures(view, &mut found);
+    found
+}
+
+/// Adds the obstacles for messages that have not reached a contact. Contacts that are paused or
+/// removed are skipped.
+fn add_delivery_failures(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
     for contact in &view.record.contacts {
         let name = &contact.name;
         if view.settings.config.contacts.get(name).is_none_or(|policy| policy.is_paused) {
             continue;
         }
+
         if let Some(FailureStreak { since, reason, .. }) = &contact.failures {
             let message = format!("messages to {name} have failed since {}", time(*since));
-            add_with_reason(&mut found, Code::ContactBroken, Risk, message, reason);
+            add_with_reason(found, Code::ContactBroken, Risk, message, reason);
         }
         for address in &contact.addresses {
             let FailureStreak { since, reason, .. } = &address.failures;
             let address = &address.address;
             let message =
                 format!("mail to {name} has not reached {address} since {}", time(*since));
-            add_with_reason(&mut found, Code::ContactBroken, Risk, message, reason);
+            add_with_reason(found, Code::ContactBroken, Risk, message, reason);
         }
-        let is_passed_on = contact.failures.is_none() && contact.messages.is_empty();
-        if is_passed_on {
+
+        // Even if all messages to this contact have arrived, some voters may have failed to send
+        // them before another voter took over. Report each of the voters that failed.
+        let is_delivered = contact.failures.is_none() && contact.messages.is_empty();
+        if is_delivered {
             for sender in &contact.unable {
                 let node = &sender.node;
                 let at = time(sender.at);
@@ -129,118 +162,168 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
                 let message = format!("{node} could not send to {name} at {at}");
                 let obstacle = ObstacleReport::new(Code::ContactBroken, Risk, message);
                 add_within_limit(
-                    &mut found,
+                    found,
                     obstacle.with_detail(&format!(", so other voters do: {reason}")),
                 );
             }
         }
+
         if contact.given_up > 0 {
             let count = names::count(contact.given_up.try_into().unwrap_or(usize::MAX), "notice");
-            add(
-                &mut found,
-                Code::NoticesLost,
-                Effect::None,
-                format!("{count} never reached {name}"),
-            );
+            add(found, Code::NoticesLost, Effect::None, format!("{count} never reached {name}"));
         }
+    }
+}
+
+/// Returns the most serious reason why an outage could go unnoticed or unreported. Returns `None`
+/// if there is no master.
+pub(super) fn blind_spot(view: &MonitorView, obstacles: &[ObstacleReport]) -> Option<String> {
+    if view.master.is_some() {
+        // `min_by_key` with `Reverse` picks the first of the most serious obstacles, whereas
+        // `max_by_key` would pick the last.
+        let relevant = obstacles.iter().filter(|it| it.effect != Effect::None);
+        relevant.min_by_key(|it| Reverse(it.effect)).map(|it| it.message.clone())
+    } else {
+        None
+    }
+}
+
+/// Returns a message that names the probed checks that are stuck in the state `unknown`. A check is
+/// not stuck if its first probe result or the master's verdict is expected soon.
+fn without_verdict(view: &MonitorView) -> Option<String> {
+    let mut unknown = Vec::new();
+    for (name, policy) in &view.settings.config.checks {
+        // Skip a check that no node probes. That is a beat check, which waits for reports from a
+        // job.
+        if policy.nodes.is_empty() {
+            continue;
+        }
+        for subject in Subject::all_of(name, policy) {
+            if is_stuck_unknown(view, name, policy, &subject) {
+                unknown.push(subject.to_string());
+            }
+        }
+    }
+    if unknown.is_empty() {
+        return None;
+    }
+
+    let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();
+    Some(format!("no node can judge {}", names::abridged(&unknown, unknown.len())))
+}
+
+/// Returns whether `subject`, which belongs to the check `name`, is in the state `unknown` and no
+/// verdict can be expected soon.
+fn is_stuck_unknown(
+    view: &MonitorView,
+    name: &Name,
+    policy: &CheckPolicy,
+    subject: &Subject,
+) -> bool {
+    let Some(recorded) = view.record.states.get(subject) else { return false };
+    if recorded.state != CheckState::Unknown || awaits_verdict_on_failure(view, subject) {
+        return false;
+    }
+
+    // The check is not stuck yet if a reachable node still has to send its first result. Wait for
+    // that result at most `policy.validity()` (the lifetime of a probe result), counted from when
+    // the check became `unknown`.
+    let is_overdue = view.now.wall.since(recorded.since) > policy.validity();
+    let awaits_first_result = policy.nodes.iter().any(|node| {
+        view.reports.is_reporting(node, view.now.local)
+            && view.reports.of(name).iter().all(|report| report.node != *node)
+    });
+    is_overdue || !awaits_first_result
+}
+
+/// Returns the silences and maintenance windows that suppress alerts about the cluster, its nodes
+/// or its services, each as a message and its reason. Silences of single checks are left out,
+/// because they are shown with the check.
+fn silences(view: &MonitorView) -> Vec<(String, &'static str)> {
+    let now = view.now.wall;
+    let mut found = Vec::new();
+
+    if let Some((from, end)) = view.windows.next(WHOLE_CLUSTER, now)
+        && from <= now
+    {
+        let message = format!("no alerts are sent until {}", time(end));
+        found.push((message, "a maintenance window covers everything"));
+    }
+
+    for silence in view.record.silences.iter().filter(|it| now < it.until) {
+        let end = time(silence.until);
+        found.push(match &silence.check {
+            Some(name) if view.settings.config.checks.contains_key(name) => continue,
+            // `name` is not a check, so it is a node or a service.
+            Some(name) => {
+                (format!("no alerts about {name} are sent until {end}"), "it is silenced")
+            }
+            None => (format!("no alerts are sent until {end}"), "everything is silenced"),
+        });
     }
     found
 }
 
-/// Why an outage could go unnoticed or unreported, for the status of a cluster that has a master.
-pub(super) fn blind_spot(view: &MonitorView, obstacles: &[ObstacleReport]) -> Option<String> {
-    let first =
-        obstacles.iter().filter(|it| it.effect != Effect::None).min_by_key(|it| Reverse(it.effect));
-    view.master.as_ref().and(first).map(|it| it.message.clone())
-}
-
-/// Names the probed checks that are `unknown`, unless a first probe or a verdict is still to come.
-fn without_verdict(view: &MonitorView) -> Option<String> {
-    let mut unknown = Vec::new();
-    for (name, policy) in view.settings.config.checks.iter().filter(|it| !it.1.nodes.is_empty()) {
-        let is_unknown = |subject: &Subject| {
-            let is_awaited = |node: &Name| {
-                view.reports.is_heard(node, view.now.local)
-                    && view.reports.of(name).iter().all(|report| report.node != *node)
-            };
-            let known =
-                view.record.states.get(subject).filter(|it| it.state == CheckState::Unknown);
-            let Some(known) = known else { return false };
-            if awaits_verdict_on_failure(view, subject) {
-                return false;
-            }
-
-            view.now.wall.since(known.since) > policy.validity()
-                || !policy.nodes.iter().any(is_awaited)
-        };
-        unknown.extend(Subject::all_of(name, policy).filter(is_unknown).map(|it| it.to_string()));
-    }
-    let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();
-    let listed = || names::abridged(&unknown, unknown.len());
-    (!unknown.is_empty()).then(|| format!("no node can judge {}", listed()))
-}
-
-/// What holds back alerts about the cluster, its nodes or its services. A check shows its own
-/// silence. Each entry is a message and its reason.
-fn silences(view: &MonitorView) -> Vec<(String, &'static str)> {
-    let now = view.now.wall;
-    let window = view.windows.next(WHOLE_CLUSTER, now).filter(|(from, _)| *from <= now);
-    let window = window.map(|(_, end)| {
-        (
-            format!("no alerts are sent until {}", time(end)),
-            "a maintenance window covers everything",
-        )
-    });
-    let is_check = |name: &Name| view.settings.config.checks.contains_key(name);
-    let silences = view.record.silences.iter();
-    let silences = silences.filter(|it| now < it.until && !it.check.as_ref().is_some_and(is_check));
-    let silences = silences.map(|it| match (&it.check, time(it.until)) {
-        (Some(name), end) => {
-            (format!("no alerts about {name} are sent until {end}"), "it is silenced")
-        }
-        (None, end) => (format!("no alerts are sent until {end}"), "everything is silenced"),
-    });
-    window.into_iter().chain(silences).collect()
-}
-
-/// Why a lost voter would go unreported, unless cluster.yaml asks for that.
+/// Returns the reason why the loss of a voter would not be reported. Returns `None` if it would be
+/// reported, or if cluster.yaml does not ask for such alerts.
 fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, &'static str)> {
     let MonitorConfig { contacts, watch, .. } = &view.settings.config;
+    if watch.nodes.is_none() || watch.voters.len() < 2 || contacts.is_empty() {
+        return None;
+    }
+
     let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
-    let (effect, why) = if watch.nodes.is_none() || watch.voters.len() < 2 || contacts.is_empty() {
-        return None;
-    } else if !watch.notify.iter().any(is_active) {
-        (Risk, "there is no default contact, or it is paused")
+    if !watch.notify.iter().any(is_active) {
+        Some((Risk, "there is no default contact, or it is paused"))
     } else if !view.record.watch.is_active {
-        (Expected, "that begins once the master has seen all voters with release 0.7 or later")
+        Some((
+            Expected,
+            "that begins once the master has seen all voters with release 0.7 or later",
+        ))
     } else {
-        return None;
-    };
-    Some((effect, why))
+        None
+    }
 }
 
-/// One obstacle for each reason, however many checks and nodes it affects.
+/// The nodes and checks whose probes could not run for the same reason.
+struct ProbeErrorGroup<'a> {
+    reason: &'a str,
+    nodes: Vec<&'a str>,
+    checks: Vec<&'a str>,
+}
+
+/// Adds one obstacle for each distinct reason why probes could not run, however many checks and
+/// nodes it affects.
 fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
-    let mut reasons: Vec<(&str, [Vec<&str>; 2])> = Vec::new();
+    let mut groups: Vec<ProbeErrorGroup<'_>> = Vec::new();
     for (name, policy) in &view.settings.config.checks {
-        let reports = policy.nodes.iter().filter_map(|it| current(view, name, policy, it).ok());
+        let reports =
+            policy.nodes.iter().filter_map(|it| current_result(view, name, policy, it).ok());
         for report in reports.filter(|report| report.outcome() == ProbeOutcome::Error) {
             let reason = report.observation.result.reason.as_str();
-            if reasons.len() < PER_CODE_MAX && reasons.iter().all(|(known, _)| *known != reason) {
-                reasons.push((reason, Default::default()));
+            if groups.len() < PER_CODE_MAX && groups.iter().all(|it| it.reason != reason) {
+                groups.push(ProbeErrorGroup { reason, nodes: Vec::new(), checks: Vec::new() });
             }
-            let Some((_, lists)) = reasons.iter_mut().find(|it| it.0 == reason) else { continue };
-            for (list, new) in lists.iter_mut().zip([&*report.node, name]) {
-                if !list.contains(&new) {
-                    list.push(new);
-                }
+
+            // There is no group for `reason` if `groups` had already reached its size limit. Skip
+            // this report then.
+            let Some(group) = groups.iter_mut().find(|it| it.reason == reason) else { continue };
+            let node: &str = &report.node;
+            let check: &str = name;
+            if !group.nodes.contains(&node) {
+                group.nodes.push(node);
+            }
+            if !group.checks.contains(&check) {
+                group.checks.push(check);
             }
         }
     }
-    for (reason, lists) in reasons {
-        let [nodes, checks] = lists.map(|list| names::abridged(&list, list.len()));
+
+    for group in groups {
+        let nodes = names::abridged(&group.nodes, group.nodes.len());
+        let checks = names::abridged(&group.checks, group.checks.len());
         let message = format!("{nodes} cannot probe {checks}");
-        add_with_reason(found, Code::CannotProbe, Effect::None, message, reason);
+        add_with_reason(found, Code::CannotProbe, Effect::None, message, group.reason);
     }
 }
 
@@ -248,7 +331,7 @@ pub(super) fn add(found: &mut Vec<ObstacleReport>, code: Code, effect: Effect, m
     add_within_limit(found, ObstacleReport::new(code, effect, message));
 }
 
-/// Adds an obstacle whose title is `message`. The `reason` follows it after a colon.
+/// Adds an obstacle with the title `message`, followed by a colon and `reason`.
 fn add_with_reason(
     found: &mut Vec<ObstacleReport>,
     code: Code,
@@ -260,6 +343,7 @@ fn add_with_reason(
     add_within_limit(found, obstacle.with_detail(&format!(": {reason}")));
 }
 
+/// Adds `obstacle`, unless there are already `PER_CODE_MAX` obstacles with its code.
 fn add_within_limit(found: &mut Vec<ObstacleReport>, obstacle: ObstacleReport) {
     if found.iter().filter(|it| it.code == obstacle.code).count() < PER_CODE_MAX {
         found.push(obstacle);

@@ -1,5 +1,9 @@
-//! Has one voter after another request the heartbeat, or refresh a receiver, until one succeeds
-//! (N6, N8). Both may be repeated at will, so nothing about them is committed.
+//! Sends the requests that recur at regular intervals. One is the heartbeat, which shows an outside
+//! service that monitoring works. The others repeat the open alerts to receivers such as
+//! Alertmanager, where an alert would otherwise expire.
+//!
+//! The master asks one voter after another to send the request, until one succeeds (N6, N8). A
+//! duplicate is harmless, so these requests are not tracked in the incident record.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -17,20 +21,27 @@ use crate::daemon::link::{LinkAnswer, LinkRequest, PeriodicSend};
 use crate::daemon::requests::failure_of;
 use crate::daemon::service::Monitor;
 
-/// How long the master waits for another voter to make a periodic send.
+/// How long the master waits for another voter to send a heartbeat or to repeat the open alerts.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
-/// Most threads for one periodic send. Further ones would hang as these do.
+/// The maximum number of threads that may work on the same periodic send at once, such as the
+/// heartbeat or the refresh of one contact's alerts. If this many threads are stuck, starting
+/// another one would not help.
 const RUNNING_MAX: usize = 4;
 
-/// The periodic sends of one mastership.
+/// Tracks the heartbeats and the repetitions of open alerts (the periodic sends) during one term as
+/// master.
 #[derive(Default)]
 pub(super) struct PeriodicSends {
-    /// The voters that have failed at each, the latest last. Each of its threads holds a copy.
+    /// For each periodic send (the heartbeat, or the refresh of one contact's alerts), the voters
+    /// that have failed to make it. The most recent failure comes last.
+    ///
+    /// Each thread that works on a send holds a clone of its `Arc`. So the reference count also
+    /// tells how many such threads are running.
     failed: BTreeMap<PeriodicSend, Arc<Mutex<Vec<Name>>>>,
 }
 
 impl PeriodicSends {
-    /// Starts `periodic` on a thread of its own. `senders` are the voters that can be asked.
+    /// Starts `periodic` on a new thread. `senders` are the voters that may be asked to send it.
     pub(super) fn start(
         &mut self,
         monitor: &Arc<Monitor>,
@@ -38,60 +49,83 @@ impl PeriodicSends {
         senders: &[Name],
         periodic: PeriodicSend,
     ) {
-        let what = match &periodic {
+        let warning = match &periodic {
             PeriodicSend::Heartbeat => "`heartbeat` was not sent".to_owned(),
             PeriodicSend::Refresh(contact) => format!("the alerts of {contact} were not refreshed"),
         };
+
         let failed = Arc::clone(self.failed.entry(periodic.clone()).or_default());
-        if Arc::strong_count(&failed) > RUNNING_MAX + 1 {
-            return repeated(Level::Warn, format!("{what}: earlier requests are still running"));
+        // Count the running threads by the references to the `Arc`, of which each thread holds one.
+        // Subtract the two other references: the map `self.failed`, and the local variable
+        // `failed`.
+        if Arc::strong_count(&failed) - 2 >= RUNNING_MAX {
+            return repeated(Level::Warn, format!("{warning}: earlier requests are still running"));
         }
+
         let monitor = Arc::clone(monitor);
+        // Sort the voters into the order in which they are asked. Voters that have not failed come
+        // first, because their `position` is `None`, which sorts before `Some`. The voter that
+        // failed most recently comes last.
         let mut senders = senders.to_vec();
         let order = lock(&failed).clone();
         senders.sort_by_key(|node| order.iter().position(|it| it == node));
+
         let started = spawn("alert", move || {
             let mut reasons = Vec::new();
             for (index, node) in senders.iter().enumerate() {
-                // Counted as failed meanwhile, so that a voter that hangs is asked last next time.
+                // Voters in `failed` are asked last next time. Add this voter before asking it, and
+                // remove it only on success. That way, it is also on the list if it hangs.
                 lock(&failed).retain(|it| it != node);
                 lock(&failed).push(node.clone());
+
+                // Set no connection time limit for the last voter, because there is no other voter
+                // to fall back on.
+                let is_last = index + 1 == senders.len();
                 let limit =
-                    (index + 1 < senders.len()).then(|| dispatch::reach_within(senders.len()));
+                    if is_last { None } else { Some(dispatch::reach_within(senders.len())) };
                 let request = LinkRequest::PeriodicSend {
                     term,
                     periodic: periodic.clone(),
                     reach_within_ms: limit.map(as_ms),
                 };
                 match ask(&monitor, node, &request) {
-                    Ok((LinkAnswer::Done, _)) => return lock(&failed).retain(|it| it != node),
+                    Ok((LinkAnswer::Done, _)) => {
+                        lock(&failed).retain(|it| it != node);
+                        return;
+                    }
                     other => reasons.push(format!("{node}: {}", failure_of(other))),
                 }
             }
-            repeated(Level::Warn, format!("{what}: {}", reasons.join("; ")));
+            repeated(Level::Warn, format!("{warning}: {}", reasons.join("; ")));
         });
+
         if let Err(error) = started {
             repeated(Level::Warn, format!("cannot send `heartbeat` or a refresh: {error}"));
         }
     }
 }
 
-/// Asks a voter: by way of the others, if only they reach it.
+/// Sends `request` to the voter `node`. If that voter is reachable only through other voters, tries
+/// each of them as a relay.
 fn ask(
     monitor: &Monitor,
     node: &Name,
     request: &LinkRequest,
 ) -> Result<(LinkAnswer, Vec<u8>), String> {
     let roster = monitor.watch.roster();
-    let peers =
+    let relays: Vec<_> =
         if roster.is_behind_peer(node) { roster.peers().cloned().collect() } else { Vec::new() };
     drop(roster);
-    let mut answer = None;
-    for peer in peers {
-        let last = answer.insert(monitor.ask_via(&peer, node, request, ANSWER_LIMIT));
-        if matches!(last, Ok((LinkAnswer::Done, _))) {
-            break;
+
+    let mut last_failure = None;
+    for relay in relays {
+        let answer = monitor.ask_via(&relay, node, request, ANSWER_LIMIT);
+        if matches!(answer, Ok((LinkAnswer::Done, _))) {
+            return answer;
         }
+        last_failure = Some(answer);
     }
-    answer.unwrap_or_else(|| monitor.ask(node, request, &[], ANSWER_LIMIT))
+
+    // If there was no relay to try, ask the voter directly.
+    last_failure.unwrap_or_else(|| monitor.ask(node, request, &[], ANSWER_LIMIT))
 }

@@ -1,5 +1,6 @@
-//! Every voter resolves the names of the contacts' servers and reads their secret files before there
-//! is anything to send: it may have to report that the name server or the file server is down.
+//! Prepares for sending alerts. Every voter resolves the host names of the contacts' servers and
+//! reads the contacts' secret files in advance. It can then send an alert even if the name server
+//! or the file server is down.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -23,24 +24,38 @@ use crate::daemon::service::Monitor;
 use crate::settings::Monitoring;
 use crate::settings::contacts::TIMEOUT_DEFAULT;
 
-/// The addresses in the state directory. After a power cut the name server may not come back.
+/// The file in the state directory that caches the resolved addresses of the contacts' servers.
+/// After a power cut, the node can then send alerts even if the name server is still down.
 const FILE: &str = "contact-addresses.json";
+/// The interval at which the contacts' secret files are read and their host names resolved, as long
+/// as that succeeds.
 const REFRESH_EVERY: Duration = Duration::from_secs(3600);
+/// How soon to try again if a contact's secret file could not be read or its host name could not be
+/// resolved.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
-/// When this node prepares next, and what it has stored.
+/// The state of this node's preparation for sending alerts. The node regularly reads the contacts'
+/// secret files and resolves their host names in advance. This struct records when that is next
+/// due, and which addresses are saved on disk.
 pub(super) struct DeliveryPreparation {
+    /// The revision of cluster.yaml for which the contacts' secret files were last read and their
+    /// host names resolved. A new revision causes that to be done again.
     revision: u64,
-    /// None while a thread is at it.
+    /// When to next read the contacts' secret files and resolve their host names. `None` while that
+    /// is in progress.
     due: Option<Deadline>,
     file: PathBuf,
+    /// The resolved addresses as they are currently saved in `file`.
     stored: LastAnswers,
-    /// Until then only a new name is stored: some services change their addresses with each answer.
+    /// The earliest time at which `file` may be rewritten just because the addresses of a host have
+    /// changed. Some hosts resolve to different addresses at every lookup, so this limits disk
+    /// writes. An added or removed host name is written at once.
     next_write: Deadline,
 }
 
 impl DeliveryPreparation {
-    /// Gives `fallbacks` the addresses that an earlier process has stored.
+    /// Loads the resolved addresses of the contacts' servers that an earlier run of the daemon
+    /// saved, and passes them to `fallbacks`.
     pub(super) fn load(state_dir: &Path, fallbacks: &DeliveryFallbacks) -> Self {
         let file = state_dir.join(FILE);
         let stored = match fs::read(&file) {
@@ -51,23 +66,27 @@ impl DeliveryPreparation {
             log::warn!("cannot read {}: {error}; the names are resolved again", file.display());
             LastAnswers::new()
         });
+
         fallbacks.addresses.restore(stored.clone());
         Self { revision: 0, due: Some(Deadline::now()), file, stored, next_write: Deadline::now() }
     }
 }
 
 impl Monitor {
-    /// Starts a preparation if one is due, or cluster.yaml has changed.
+    /// Starts reading the contacts' secret files and resolving their host names, if that is due or
+    /// if cluster.yaml has changed.
     pub(super) fn prepare_deliveries(self: &Arc<Self>) {
         let committed = self.committed();
         let Some(settings) = committed.monitoring() else { return };
         self.fallbacks.addresses.set_resolvers(&settings.resolvers);
+
         let mut state = lock(&self.preparation);
         let revision = committed.document.revision;
         let is_due = state.due.is_some_and(|due| due.has_passed() || state.revision != revision);
         if !is_due || !settings.config.watch.voters.contains(&self.node) {
             return;
         }
+
         let monitor = Arc::clone(self);
         let settings = Arc::clone(settings);
         let started = spawn("contact-names", move || {
@@ -76,24 +95,38 @@ impl Monitor {
             lock(&monitor.preparation).due = Some(Deadline::after(pause));
         });
         match started {
-            Ok(_) => (state.revision, state.due) = (revision, None),
+            Ok(_) => {
+                state.revision = revision;
+                state.due = None;
+            }
             Err(error) => repeated(Level::Warn, format!("cannot look the contacts up: {error}")),
         }
     }
 
-    /// Returns the pause before the next time.
+    /// Reads the contacts' secret files and resolves the host names of their servers. Returns how
+    /// long to wait before doing so again.
     fn prepare(&self, settings: &Monitoring) -> Duration {
         let context = &self.send_context(settings, SendPurpose::Probe);
+        // Compute the routes (the ways to reach the server) of each contact. As a side effect, this
+        // loads the contact's secret files into the cache. Do it for both `Down` and `Up`, because
+        // an alert and a recovery may go to different URLs.
         let of_contacts = settings.active_contacts().flat_map(|contact| {
             [NoticeKind::Down, NoticeKind::Up]
                 .map(|kind| routes::of_contact(contact, kind, context))
         });
         let of_heartbeat = settings.heartbeat.iter().map(|it| routes::of_heartbeat(it, context));
-        let all: Vec<_> = of_contacts.chain(of_heartbeat).collect();
+        let route_lists: Vec<_> = of_contacts.chain(of_heartbeat).collect();
         self.fallbacks.files.forget_unused();
-        // A missing secret has a finding of its own.
-        let mut pause = if all.iter().all(Result::is_ok) { REFRESH_EVERY } else { RETRY_AFTER };
-        let hosts: BTreeSet<_> = all.iter().flatten().flatten().map(|it| it.first_hop()).collect();
+
+        // Retry soon if any contact's routes (the ways to reach its server) could not be built, for
+        // example because a secret file is missing. The error is not logged here, because a missing
+        // secret is reported separately.
+        let mut pause =
+            if route_lists.iter().all(Result::is_ok) { REFRESH_EVERY } else { RETRY_AFTER };
+
+        // Resolve the first host of each route, which is a proxy or the server itself.
+        let hosts: BTreeSet<_> =
+            route_lists.iter().flatten().flatten().map(|it| it.first_hop()).collect();
         for host in hosts.into_iter().filter(|host| host.parse::<IpAddr>().is_err()) {
             let transport = &Transport::default();
             let deadline = Deadline::after(TIMEOUT_DEFAULT);
@@ -106,21 +139,27 @@ impl Monitor {
         pause
     }
 
+    /// Writes the resolved addresses to disk if they have changed. An added or removed host name is
+    /// written at once. A change of addresses alone is written at most once in `REFRESH_EVERY`.
     fn store_addresses(&self) {
         let answers = self.fallbacks.addresses.answers();
         let state = lock(&self.preparation);
         let has_same_names = answers.keys().eq(state.stored.keys());
-        if answers == state.stored || has_same_names && !state.next_write.has_passed() {
+        if answers == state.stored || (has_same_names && !state.next_write.has_passed()) {
             return;
         }
-        // The `monitor` thread takes this lock, and must not wait for the disk.
+
+        // Release the lock before writing. The `monitor` thread takes it too, and must not wait for
+        // the disk.
         let file = state.file.clone();
         drop(state);
+
         let bytes = serde_json::to_vec(&answers).expect("all keys are strings");
         match atomic_file::replace(&file, &bytes, 0o600) {
             Ok(()) => {
                 let mut state = lock(&self.preparation);
-                (state.stored, state.next_write) = (answers, Deadline::after(REFRESH_EVERY));
+                state.stored = answers;
+                state.next_write = Deadline::after(REFRESH_EVERY);
             }
             Err(error) => {
                 let effect = "after a restart, alerts need a name server";

@@ -1,5 +1,12 @@
-//! Reports on checks and incidents, for the command line and HTTP. Unless a master confirms the
-//! record, its states may be out of date, so they are reported as `unknown` (M13).
+//! Builds the reports on checks and incidents for the command line and for HTTP. If no master
+//! confirms that this node's incident record is current, its states may be outdated and are
+//! reported as `unknown` (M13).
+//!
+//! Throughout this file, `view.master.is_some()` is the test for that confirmation. It can be false
+//! although the cluster has a master, if the master's commits do not reach this node.
+//!
+//! A report has two sources. `view.record` has the master's verdicts, which give a check its state.
+//! `view.reports` has the probe results of the individual nodes, which explain that state.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,11 +33,12 @@ use crate::history::UptimeHistory;
 use crate::settings::Check;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Most ended incidents in the report on one check.
+/// The maximum number of ended incidents in the report on one check.
 const RECENT_INCIDENTS_MAX: usize = 10;
-/// Most names in each list of the status.
+/// The maximum number of names in each list of the status report.
 const NAMES_MAX: usize = 5;
 
+/// Returns the report that lists all checks.
 pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
     let planned = planned_work(view);
     let rows = subjects(view).map(|(check, it)| row(view, history, check, &it, &planned));
@@ -42,17 +50,44 @@ pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
     }
 }
 
-/// The check of that name in full.
+/// Returns the detailed report on the check `name`, or `None` if there is no such check.
 pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<CheckDetailReport> {
     let check = view.settings.check(name)?;
     let config = &view.settings.config;
     let policy = config.checks.get(name)?;
+
     let planned = planned_work(view);
     let states = Subject::all_of(&check.name, policy);
     let states = states.map(|it| row(view, history, check, &it, &planned));
+
     let mut notify = texts(&policy.notify);
     notify.retain(|name| config.contacts.get(name.as_str()).is_some_and(|it| !it.is_paused));
-    let latest = |node: &Name| match current(view, name, policy, node) {
+
+    let mut own_incidents = view.all_incidents(history);
+    own_incidents.retain(|incident| incident.subject.check() == Some(&check.name));
+    let recorded = view.record.states.get(&Subject::Check(check.name.clone(), None));
+
+    Some(CheckDetailReport {
+        schema: SCHEMA,
+        master: text(view.master.as_ref()),
+        states: states.collect(),
+        every_ms: as_ms(policy.every),
+        notify,
+        needs: texts(&policy.needs),
+        last_beat: recorded.and_then(|it| it.beat).map(time),
+        schedule: policy.beat.schedule.as_ref().map(ToString::to_string),
+        started: recorded.and_then(|it| it.beat_started).map(time),
+        log: text(recorded.and_then(|it| it.beat_log.as_ref())),
+        probes: policy.nodes.iter().map(|node| latest_probe(view, name, policy, node)).collect(),
+        last_failure: last_failure(view, name),
+        incidents: newest(view, &own_incidents, RECENT_INCIDENTS_MAX),
+    })
+}
+
+/// Returns the current result of `node` for the check `name`. If there is none, the outcome is
+/// `unknown`.
+fn latest_probe(view: &MonitorView, name: &str, policy: &CheckPolicy, node: &Name) -> ProbeReport {
+    match current_result(view, name, policy, node) {
         Ok(report) if is_outsider(view, name, report) => ProbeReport {
             reason: format!(
                 "{} (no vote: it has never reached the target)",
@@ -67,33 +102,25 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
             reason: why.to_owned(),
             ..ProbeReport::default()
         },
-    };
+    }
+}
+
+/// Returns the most recent failure of the check `name`, ongoing or past. Failures on nodes that
+/// have never reached the target are ignored.
+fn last_failure(view: &MonitorView, name: &str) -> Option<ProbeReport> {
     let voting = view.reports.of(name).iter().filter(|report| !is_outsider(view, name, report));
     let failures = voting.filter_map(|report| {
         let ongoing = (report.outcome() == ProbeOutcome::Down).then_some(&report.observation);
-        Some((&report.node, ongoing.or(report.earlier_failure.as_ref())?))
+        let failure = ongoing.or(report.earlier_failure.as_ref())?;
+        Some((&report.node, failure))
     });
-    let mut own = view.all_incidents(history);
-    own.retain(|incident| incident.subject.check() == Some(&check.name));
-    let recorded = view.record.states.get(&Subject::Check(check.name.clone(), None));
-    Some(CheckDetailReport {
-        schema: SCHEMA,
-        master: text(view.master.as_ref()),
-        states: states.collect(),
-        every_ms: as_ms(policy.every),
-        notify,
-        needs: texts(&policy.needs),
-        last_beat: recorded.and_then(|known| known.beat).map(time),
-        schedule: policy.beat.schedule.as_ref().map(ToString::to_string),
-        started: recorded.and_then(|known| known.beat_started).map(time),
-        log: text(recorded.and_then(|known| known.beat_log.as_ref())),
-        probes: policy.nodes.iter().map(latest).collect(),
-        last_failure: failures.max_by_key(|(_, it)| it.since).map(|(node, it)| observed(node, it)),
-        incidents: newest(view, &own, RECENT_INCIDENTS_MAX),
-    })
+
+    let (node, failure) = failures.max_by_key(|(_, failure)| failure.since)?;
+    Some(observed(node, failure))
 }
 
-/// All open incidents, at most `ended_max` ended ones, the silences and the notes.
+/// Returns the report with all open incidents, at most `ended_max` ended ones, the silences and the
+/// notes.
 pub fn incidents(view: &MonitorView, history: &UptimeHistory, ended_max: usize) -> IncidentsReport {
     let silences = view.record.silences.iter().filter(|it| view.now.wall < it.until);
     let silences = silences.map(|silence| SilenceReport {
@@ -107,6 +134,7 @@ pub fn incidents(view: &MonitorView, history: &UptimeHistory, ended_max: usize) 
         time: time(note.at),
         text: note.text.to_string(),
     });
+
     IncidentsReport {
         schema: SCHEMA,
         master: text(view.master.as_ref()),
@@ -117,6 +145,7 @@ pub fn incidents(view: &MonitorView, history: &UptimeHistory, ended_max: usize) 
 }
 
 pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
+    // `told` is the last notice that the contact got. Without one, the first alert is still due.
     let notice = |recipient: &Recipient| NoticeReport {
         contact: recipient.contact.to_string(),
         state: NoticeState::from(recipient.told.unwrap_or(NoticeKind::Down)).into(),
@@ -129,6 +158,7 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
         time: time(recipient.at),
         alerted: recipient.alerted.map(time),
     };
+
     IncidentReport {
         number: incident.number,
         key: incident.key(&view.settings.cluster),
@@ -150,29 +180,32 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
     }
 }
 
-/// The uptime of all checks in a period.
+/// Returns the uptime of all checks between `from` and `until`.
 pub(crate) fn uptimes(
     view: &MonitorView,
     history: &UptimeHistory,
     from: WallTime,
     until: WallTime,
 ) -> UptimesReport {
+    // Keep the incidents that overlap the period. Ignore the part of an incident that fell into
+    // planned work, such as a maintenance window.
     let mut incidents = view.all_incidents(history);
-    incidents.retain(|it| {
-        let span = it.unplanned_span();
+    incidents.retain(|incident| {
+        let span = incident.unplanned_span();
         span.is_some_and(|(since, ended)| since < until && ended.is_none_or(|ended| ended > from))
     });
+
     let rows = subjects(view).map(|(check, subject)| {
         let uptime = history.uptime(&view.history_of(&subject), from, until);
-        let own = incidents.iter().filter(|it| it.subject == subject);
-        let warnings = own.clone().filter(|it| it.is_warning).count();
+        let own_incidents = incidents.iter().filter(|it| it.subject == subject);
+        let warnings = own_incidents.clone().filter(|it| it.is_warning).count();
         UptimeReport {
             name: check.name.to_string(),
             node: text(subject.node()),
             uptime_ppm: uptime.up_ppm(),
             up_ms: uptime.up_s * 1000,
             down_ms: uptime.down_s * 1000,
-            incidents: own.count() - warnings,
+            incidents: own_incidents.count() - warnings,
             warnings,
             latency_us: uptime.latency_us,
         }
@@ -180,12 +213,13 @@ pub(crate) fn uptimes(
     UptimesReport { schema: SCHEMA, from: time(from), until: time(until), checks: rows.collect() }
 }
 
-/// The section of the status.
+/// Returns the monitoring section of `quorate status`.
 pub fn status(view: &MonitorView, obstacles: &[ObstacleReport]) -> MonitoringReport {
     let mut states = Vec::new();
     let mut down = Vec::new();
     let mut partly = Vec::new();
     let mut warned = Vec::new();
+
     for (_, subject) in subjects(view) {
         let state = state(view, &subject);
         states.push(state.word());
@@ -197,12 +231,15 @@ pub fn status(view: &MonitorView, obstacles: &[ObstacleReport]) -> MonitoringRep
             warned.push(subject);
         }
     }
-    // A finding is shown by itself.
-    let is_down = |it: &Subject| it.check().is_none() && !matches!(it, Subject::Finding(_));
+
+    // Add the open incidents that are not about checks, such as failing contacts, to `down`. Skip
+    // `Subject::Finding` incidents, because `quorate status` lists those problems elsewhere.
+    let is_listed = |it: &Subject| it.check().is_none() && !matches!(it, Subject::Finding(_));
     if view.master.is_some() {
-        let contacts = view.record.open_incidents().filter(|it| is_down(&it.subject));
-        down.extend(contacts.map(|it| it.subject.clone()));
+        let others = view.record.open_incidents().filter(|it| is_listed(&it.subject));
+        down.extend(others.map(|it| it.subject.clone()));
     }
+
     MonitoringReport {
         states: count_states(&states),
         down: down.len(),
@@ -220,35 +257,41 @@ fn first_names(subjects: &[Subject]) -> Vec<String> {
     subjects.iter().take(NAMES_MAX).map(Subject::to_string).collect()
 }
 
-/// Whether `subject` is `unknown` only because the master has yet to count a new failure. That
-/// waits for the probes of the other nodes, and of the dependencies.
+/// Returns whether `subject` is `unknown` only because a probe has just failed, and the master's
+/// verdict is still pending. The master first waits for the other nodes' probe results, and for the
+/// results of the checks that this check depends on.
 pub(super) fn awaits_verdict_on_failure(view: &MonitorView, subject: &Subject) -> bool {
-    let Some((name, known)) = subject.check().zip(view.record.states.get(subject)) else {
-        return false;
-    };
+    let Some(name) = subject.check() else { return false };
+    let Some(recorded) = view.record.states.get(subject) else { return false };
     let Some(policy) = view.settings.config.checks.get(name) else { return false };
+
+    // `confirmation_time` is the longest time that a node needs to confirm a changed outcome.
     let is_newly_unknown = view.master.is_some()
-        && known.state == CheckState::Unknown
-        && view.now.wall.since(known.since) < policy.confirmation_time();
+        && recorded.state == CheckState::Unknown
+        && view.now.wall.since(recorded.since) < policy.confirmation_time();
     let sees_failure = |node| {
-        current(view, name, policy, node).is_ok_and(|report| {
+        current_result(view, name, policy, node).is_ok_and(|report| {
             report.outcome() == ProbeOutcome::Down && !is_outsider(view, name, report)
         })
     };
     is_newly_unknown && subject.nodes(policy).iter().any(sees_failure)
 }
 
-/// The current state of `subject`.
+/// Returns the current state of `subject`. Without a master, every check that is not paused is
+/// `unknown`.
 pub fn state(view: &MonitorView, subject: &Subject) -> CheckState {
     let policy = subject.check().and_then(|name| view.settings.config.checks.get(name));
-    match view.master {
-        _ if policy.is_some_and(|policy| policy.is_paused) => CheckState::Paused,
-        Some(_) => view.record.state_of(subject),
-        None => CheckState::Unknown,
+    if policy.is_some_and(|policy| policy.is_paused) {
+        CheckState::Paused
+    } else if view.master.is_some() {
+        view.record.state_of(subject)
+    } else {
+        CheckState::Unknown
     }
 }
 
-/// The checks that are under planned work now (M22). A record that is not current adds none.
+/// Returns the checks that are under planned work, which is a maintenance window or a silence
+/// (M22). If the incident record is not current, only the maintenance windows are considered.
 pub fn planned_work(view: &MonitorView) -> BTreeSet<Name> {
     let windows = view.windows.active(view.now.wall);
     if view.master.is_some() {
@@ -258,7 +301,7 @@ pub fn planned_work(view: &MonitorView) -> BTreeSet<Name> {
     }
 }
 
-/// The result of a single probe.
+/// Returns the report on a single probe by `node`.
 pub fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
     ProbeReport {
         node: node.to_owned(),
@@ -271,38 +314,46 @@ pub fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
     }
 }
 
-/// A time as all reports have it.
+/// Formats `time` as all reports do: RFC 3339 in UTC, in whole seconds.
 pub fn time(time: WallTime) -> String {
     clock::wall_text_of_seconds(time.min(WallTime::LAST_PRINTABLE).0)
 }
 
-/// The report of `node` about a check, or why it has none that counts (M3).
-pub(super) fn current<'a>(
+/// Returns the current result of `node` for the check `name`, or the reason why that node has no
+/// result that counts (M3).
+pub(super) fn current_result<'a>(
     view: &'a MonitorView,
     name: &str,
     policy: &CheckPolicy,
     node: &Name,
 ) -> Result<&'a NodeReport, &'static str> {
+    if policy.is_paused {
+        return Err("the check is paused");
+    }
+    if !view.reports.is_reporting(node, view.now.local) {
+        return Err("its results do not reach this node");
+    }
     let is_isolated = view.master.is_some() && view.record.isolated.contains(node);
+    if is_isolated && policy.mode == CheckMode::Majority {
+        return Err("its own network is down");
+    }
+
     match view.reports.of(name).iter().find(|report| report.node == *node) {
-        _ if policy.is_paused => Err("the check is paused"),
-        _ if !view.reports.is_heard(node, view.now.local) => {
-            Err("its results do not reach this node")
-        }
-        _ if is_isolated && policy.mode == CheckMode::Majority => Err("its own network is down"),
         Some(report) if report.is_valid(policy, view.now.local) => Ok(report),
         Some(_) => Err("its last result is too old"),
         None => Err("no result yet"),
     }
 }
 
-/// Whether `report` does not count, because its node has never reached the target (M27).
+/// Returns whether `report` comes from a node that has never reached the target of the check
+/// `name`. Such a node's result is ignored (M27).
 fn is_outsider(view: &MonitorView, name: &str, report: &NodeReport) -> bool {
     let state = view.record.states.get(&Subject::Check(name.into(), None));
     state.is_some_and(|state| reach::is_outsider(state, &view.settings.config.checks[name], report))
 }
 
-/// All subjects with their checks, in the order of the document.
+/// Returns each check with its subjects, in the order of cluster.yaml. A check with `on: each` has
+/// one subject for each node, and any other check has a single subject.
 fn subjects(view: &MonitorView) -> impl Iterator<Item = (&Check, Subject)> {
     view.settings.checks.iter().flat_map(|check| {
         let policy = &view.settings.config.checks[&check.name];
@@ -310,6 +361,7 @@ fn subjects(view: &MonitorView) -> impl Iterator<Item = (&Check, Subject)> {
     })
 }
 
+/// Returns the summary of one subject, which is one row in the list of checks.
 fn row(
     view: &MonitorView,
     history: &UptimeHistory,
@@ -320,13 +372,23 @@ fn row(
     let now = view.now.wall;
     let state = state(view, subject);
     let recorded = view.record.states.get(subject);
+    // Report since when the check has been in its state. That time comes from the incident record.
+    // Leave it out if the record may be outdated (there is no master), or if the record has a
+    // different state than this row.
     let since = recorded.filter(|it| view.master.is_some() && it.state == state).map(|it| it.since);
+
+    // If both an outage and a warning are open, show the outage.
     let open = view.record.open_incidents().filter(|incident| incident.subject == *subject);
     let open = open.min_by_key(|incident| incident.is_warning);
+
     let window = view.windows.next(&check.name, now).filter(|(start, _)| *start <= now);
     let silence = view.record.silence_of(&check.name, now).map(|silence| silence.until);
-    let kept_as = view.history_of(subject);
-    let uptime = |days: u32| history.uptime(&kept_as, now.before(DAY * days), now).up_ppm();
+    // If both a silence and a maintenance window apply, the later end counts.
+    let silenced_until = silence.into_iter().chain(window.map(|(_, end)| end)).max();
+
+    let history_subject = view.history_of(subject);
+    let uptime = |days: u32| history.uptime(&history_subject, now.before(DAY * days), now).up_ppm();
+
     let mut row = CheckReport {
         name: check.name.to_string(),
         node: text(subject.node()),
@@ -345,83 +407,104 @@ fn row(
         incident: open.map(|incident| incident.number),
         acknowledged: open.is_some_and(|incident| incident.acknowledged.is_some()),
         flapping: open.is_some_and(|incident| incident.is_flapping),
-        silenced_until: silence.max(window.map(|(_, end)| end)).map(time),
+        silenced_until: silenced_until.map(time),
         planned: planned.contains(&check.name),
         severity: ReportedSeverity::from(view.settings.config.checks[&check.name].severity).into(),
         description: check.description.clone(),
         runbook: check.runbook.clone(),
         ..CheckReport::default()
     };
-    add_results(view, &check.name, &mut row);
-    if row.reason.is_none() && state == CheckState::Warning {
-        row.reason = text(open.map(|incident| &incident.reason));
-    } else if row.down_at.is_empty() && state == CheckState::Down {
-        let failure = recorded.and_then(|known| known.beat_failure.as_ref());
-        row.reason = text(failure.or(open.map(|incident| &incident.reason)));
-    } else if check.probe.is_none() && state == CheckState::Unknown && view.master.is_some() {
-        row.reason = Some("no beat yet".to_owned());
-    }
+
+    let probe_reason = add_results(view, &check.name, &mut row);
+
+    // Choose the reason to show for the check's state. It normally comes from the current probe
+    // results. If they do not explain the state, it comes from the incident record. For example, a
+    // beat check has no probe results at all.
+    let incident_reason = open.map(|incident| &incident.reason);
+    let is_beat = check.probe.is_none();
+    row.reason = if state == CheckState::Warning && probe_reason.is_none() {
+        text(incident_reason)
+    } else if state == CheckState::Down && row.down_at.is_empty() {
+        let beat_failure = recorded.and_then(|it| it.beat_failure.as_ref());
+        text(beat_failure.or(incident_reason))
+    } else if state == CheckState::Unknown && is_beat && view.master.is_some() {
+        Some("no beat yet".to_owned())
+    } else {
+        probe_reason
+    };
     row
 }
 
-/// Fills in which node sees what.
-fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) {
+/// Adds the probe results of the individual nodes to `row`, and returns a reason to show for the
+/// check. It returns the first of these that exists: the reason for a failure, the reason for a
+/// warning, or the reason why a node's result does not count.
+fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) -> Option<String> {
     let policy = &view.settings.config.checks[name];
+    // For a check with `on: each`, there is one row per node, so use only the result of this row's
+    // node.
     let is_concerned = |node: &&Name| row.node.as_deref().is_none_or(|own| *own == ***node);
     let mut total_us = 0_u64;
-    let mut warning = None;
+    let mut last_failure: Option<&String> = None;
+    let mut last_warning: Option<&String> = None;
+    let mut first_not_counted: Option<String> = None;
+
     for node in policy.nodes.iter().filter(is_concerned) {
-        let Ok(report) = current(view, name, policy, node) else {
+        let Ok(report) = current_result(view, name, policy, node) else {
             row.unknown_at.push(node.to_string());
             continue;
         };
+
+        // Keep the earliest expiry. The times are in RFC 3339 format, so they sort as text.
         let expires = report.observation.result.certificate_expiry.map(time);
         row.certificate_expires = row.certificate_expires.take().into_iter().chain(expires).min();
+
         let ProbeResult { outcome, reason, latency_us, .. } = &*report.observation.result;
         match outcome {
             ProbeOutcome::Up | ProbeOutcome::Warning => {
                 if *outcome == ProbeOutcome::Warning {
-                    warning = Some(reason);
+                    last_warning = Some(reason);
                     row.warning_at.push(node.to_string());
                 }
                 total_us = total_us.saturating_add(*latency_us);
                 row.up_at.push(node.to_string());
             }
             ProbeOutcome::Down if is_outsider(view, name, report) => {
-                row.reason
+                first_not_counted
                     .get_or_insert_with(|| format!("{node} has never reached it, and has no vote"));
                 row.unknown_at.push(node.to_string());
             }
             ProbeOutcome::Down => {
-                row.reason = Some(reason.clone());
+                last_failure = Some(reason);
                 row.down_at.push(node.to_string());
             }
             ProbeOutcome::Error => {
-                row.reason.get_or_insert_with(|| format!("{node} cannot probe: {reason}"));
+                first_not_counted.get_or_insert_with(|| format!("{node} cannot probe: {reason}"));
                 row.unknown_at.push(node.to_string());
             }
         }
     }
-    if row.down_at.is_empty()
-        && let Some(reason) = warning
-    {
-        row.reason = Some(reason.clone());
-    }
+
     row.latency_us = total_us.checked_div(row.up_at.len() as u64);
+    last_failure.or(last_warning).cloned().or(first_not_counted)
 }
 
+/// Returns the report on a confirmed probe result of `node`. The report includes when the node
+/// first saw this outcome.
 fn observed(node: &str, observation: &Observation) -> ProbeReport {
     ProbeReport { since: Some(time(observation.since)), ..probe(node, &observation.result) }
 }
 
+/// Returns the open incidents, followed by at most `ended_max` ended ones. Both groups are sorted
+/// newest first.
 fn newest(view: &MonitorView, all: &[Incident], ended_max: usize) -> Vec<IncidentReport> {
     let open = all.iter().rev().filter(|it| it.ended.is_none());
     let ended = all.iter().rev().filter(|it| it.ended.is_some() && !is_continued(it, all));
     open.chain(ended.take(ended_max)).map(|it| incident(view, it)).collect()
 }
 
-/// Whether `incident` began as flapping, but was one lasting outage. That outage has an incident of
-/// its own, which covers the same time (R255).
+/// Returns whether `incident` is a flapping incident that a later incident in `all` has taken over
+/// (R255). What looks like flapping can turn out to be one lasting outage. A new incident is then
+/// opened for the outage, and is dated back to cover the flapping.
 pub fn is_continued(incident: &Incident, all: &[Incident]) -> bool {
     if !incident.is_flapping {
         return false;

@@ -1,6 +1,8 @@
-//! Sends this node's observations and receipts to every voter and every node that probes (M2), on
-//! one thread for each. Nothing is queued: a thread sends what is newer than what it has sent, and
-//! everything after it has reconnected.
+//! Sends this node's probe results and delivery receipts to every voter and every probing node
+//! (M2), with one thread for each peer.
+//!
+//! There is no queue. Each thread sends the items that are newer than the last one it sent, and
+//! sends everything again after it reconnects.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -25,24 +27,32 @@ use crate::daemon::committed::CommittedState;
 use crate::daemon::link::LinkRequest;
 use crate::daemon::service::Monitor;
 
-/// How many receipts a node remembers.
+/// How many delivery receipts a node remembers. A receipt is the outcome of one attempt to send a
+/// message. There is room for one receipt for each message that can be in flight, across all
+/// contacts.
 pub(super) const RECEIPTS_KEPT: usize = MESSAGES_MAX * CONTACTS_MAX;
-/// Most observations in one frame.
+/// The maximum number of probe results in one frame.
 const BATCH_MAX: usize = 100;
 
-/// The outgoing reports. Each item has a number, which is higher for later ones.
+/// The probe results and delivery receipts that this node publishes. Each item has a sequence
+/// number, so that a sending thread can tell which items it has not sent yet.
 #[derive(Default)]
 struct OwnReports {
+    /// The sequence number of the newest probe result or delivery receipt.
     last_number: u64,
+    /// The revision of cluster.yaml that the probe results belong to.
     revision: u64,
+    /// The latest probe result of each check, with its sequence number.
     observations: BTreeMap<Name, (u64, Observation)>,
+    /// The recent receipts, newest first.
     receipts: VecDeque<(u64, Receipt)>,
 }
 
-/// The threads that send reports. They end when this is dropped.
+/// The threads that send this node's reports to its peers. They end when this value is dropped.
 pub(super) struct ReportLinks {
     monitor: Arc<Monitor>,
     own: Arc<Mutex<OwnReports>>,
+    /// The channel that wakes each peer's thread. Dropping it ends the thread.
     wakers: Vec<(NodeId, Sender<()>)>,
 }
 
@@ -51,26 +61,43 @@ impl ReportLinks {
         Self { monitor: Arc::clone(monitor), own: Arc::default(), wakers: Vec::new() }
     }
 
-    /// Follows another revision, which has changed or removed the checks `changed`.
+    /// Applies a new revision of cluster.yaml. Drops the results of the `changed` checks, and
+    /// starts or stops threads to match the set of peers.
     pub(super) fn configure(&mut self, committed: &CommittedState, changed: &[Name]) {
         let mut own = lock(&self.own);
         own.revision = committed.document.revision;
-        changed.iter().for_each(|name| drop(own.observations.remove(name)));
+        for name in changed {
+            own.observations.remove(name);
+        }
         drop(own);
+
         let checks = &committed.config().checks;
         let mut probing: Vec<&str> = Vec::new();
         for node in checks.values().flat_map(|check| check.nodes.iter()) {
-            probing.extend(Some(&**node).filter(|node| !probing.contains(node)));
+            let node: &str = node;
+            if !probing.contains(&node) {
+                probing.push(node);
+            }
         }
-        let takes_part = |it: &&Member| {
-            it.votes() && committed.config().keeps_record() || probing.contains(&it.id.as_str())
+
+        // Find the members that exchange probe results: the voters, and the nodes that probe a
+        // check. Leave out the members in `committed.small`, which run a build of quorate without
+        // monitoring.
+        let takes_part = |member: &&Member| {
+            (member.votes() && committed.config().keeps_record())
+                || probing.contains(&member.id.as_str())
         };
-        let all = committed.document.config.members.all().filter(takes_part);
-        let all = all.filter(|it| committed.small.iter().all(|small| **small != *it.id.as_str()));
+        let participants = committed.document.config.members.all().filter(takes_part);
+        let participants = participants
+            .filter(|it| committed.small.iter().all(|small| **small != *it.id.as_str()));
+
         let (me, mut peers): (Vec<_>, Vec<_>) =
-            all.partition(|member| member.id == *self.monitor.driver.name());
-        // Observers have no connections to each other.
+            participants.partition(|member| member.id == *self.monitor.driver.name());
+        // Non-voting members have no connection to each other. So keep a peer only if at least one
+        // side, the peer or this node, is a voter. `me` is empty if this node takes no part in
+        // monitoring, and then no peer is kept.
         peers.retain(|peer| me.iter().any(|me| me.votes() || peer.votes()));
+
         self.wakers.retain(|(known, _)| peers.iter().any(|peer| peer.id == *known));
         for peer in peers {
             if !self.wakers.iter().any(|(known, _)| *known == peer.id) {
@@ -79,6 +106,7 @@ impl ReportLinks {
         }
     }
 
+    /// Starts the thread that sends reports to `peer`.
     fn start(&mut self, peer: &NodeId) {
         let (waker, wakeups) = bounded(1);
         let monitor = Arc::clone(&self.monitor);
@@ -90,14 +118,16 @@ impl ReportLinks {
         }
     }
 
-    /// Sends an observation with the next batch.
+    /// Publishes a probe result, which is sent with the next batch.
     pub(super) fn publish(&self, check: &Name, observation: Observation) {
         let own = &mut *lock(&self.own);
         own.last_number += 1;
         own.observations.insert(check.clone(), (own.last_number, observation));
     }
 
-    /// Sends a receipt at once. It spares a repetition if this master cannot commit it (N2).
+    /// Sends `receipt`, the outcome of a delivery attempt, at once to the master and to the other
+    /// voters. If the master fails before it commits the outcome, the next master already knows it,
+    /// and does not send the message again (N2).
     pub(super) fn publish_receipt(&self, receipt: Receipt) {
         let own = &mut *lock(&self.own);
         own.last_number += 1;
@@ -108,40 +138,67 @@ impl ReportLinks {
 
     /// Sends the next batch now.
     pub(super) fn flush(&self) {
-        // One slot: if it is full, the thread is about to wake anyway.
+        // The channel holds one wakeup. If it is full, the thread is about to wake anyway.
         self.wakers.iter().for_each(|(_, waker)| waker.try_send(()).unwrap_or_default());
     }
 }
 
+/// An open session with a peer.
+struct Link {
+    session: Session,
+    /// The sequence number of the last item that was sent on this session.
+    last_sent: u64,
+}
+
+/// Sends batches to `peer`, and reconnects as needed, until `wakeups` is closed.
 fn run(monitor: &Monitor, own: &Mutex<OwnReports>, peer: &NodeId, wakeups: &Receiver<()>) {
     let mut link = None;
     loop {
-        let opened = link.take().map_or_else(|| monitor.peers.connect(peer).map(|it| (it, 0)), Ok);
-        let outcome = opened.and_then(|(mut session, sent)| {
-            let sent =
-                send_news(monitor, &mut session, own, sent).map_err(|error| error.to_string())?;
-            Ok((session, sent))
-        });
-        match outcome {
+        // After an error the session is dropped, so the next round reconnects.
+        match send_on_link(monitor, own, peer, link.take()) {
             Ok(open) => link = Some(open),
             Err(why) => {
                 repeated(Level::Info, format!("cannot send check results to {peer}: {why}"))
             }
         }
+
         if wakeups.recv_timeout(BATCH_INTERVAL) == Err(RecvTimeoutError::Disconnected) {
             return;
         }
     }
 }
 
-/// Sends all items after number `sent`, and at least an empty batch. Returns the last number.
+/// Sends the probe results and receipts that `peer` has not got yet. Uses the connection `link`, or
+/// connects anew if that is `None`. Returns the connection for the next call.
+fn send_on_link(
+    monitor: &Monitor,
+    own: &Mutex<OwnReports>,
+    peer: &NodeId,
+    link: Option<Link>,
+) -> Result<Link, String> {
+    let mut link = match link {
+        Some(link) => link,
+        None => Link { session: monitor.peers.connect(peer)?, last_sent: 0 },
+    };
+
+    let sent = send_news(monitor, &mut link.session, own, link.last_sent);
+    link.last_sent = sent.map_err(|error| error.to_string())?;
+    Ok(link)
+}
+
+/// Sends all probe results and receipts whose sequence number is above `sent`, and returns the
+/// highest number. Always sends at least one batch, even an empty one, to show that this node is
+/// alive.
 fn send_news(
     monitor: &Monitor,
     session: &mut Session,
     own: &Mutex<OwnReports>,
     sent: u64,
 ) -> Result<u64, SessionError> {
+    // Fail if the peer has closed the session. The peer never sends anything on it.
     session.check_silent()?;
+
+    // Copy the new items, so that the lock is not held while sending.
     let own = lock(own);
     let receipts = own.receipts.iter().rev().filter(|(number, _)| *number > sent);
     let receipts: Vec<_> = receipts.map(|(_, it)| LinkRequest::Receipt(it.clone())).collect();
@@ -149,6 +206,7 @@ fn send_news(
     let mut news: Vec<_> = news.map(|(name, (_, it))| (name.clone(), it.clone())).collect();
     let OwnReports { last_number, revision, .. } = *own;
     drop(own);
+
     let mut send = |request: &LinkRequest| session.send_bytes(&peer_link::encode(request, &[]));
     receipts.iter().try_for_each(&mut send)?;
     loop {

@@ -1,4 +1,17 @@
-//! The findings and services of the cluster, as the rules of incidents take them.
+//! Converts the cluster's status into samples, which are the input from which `quorate_alerting`
+//! opens and closes incidents about nodes and services.
+//!
+//! A *finding* is a problem that `quorate status` reports. One finding can cause others. A root
+//! cause and its consequences form a *family*, and only the root cause opens an incident.
+//!
+//! These predicates of `quorate_config` classify a finding:
+//!
+//! | predicate | the finding |
+//! |---|---|
+//! | `needs_action` | is a risk or an outage, and not merely expected or advice |
+//! | `awaits_pull` | would be resolved by `quorate service pull` on its node |
+//! | `is_about_obstacle` | reports an obstacle that a service runner has found |
+//! | `is_about_probe` | is about a service's probe whose failure neither stops nor moves the service |
 
 use std::time::Duration;
 
@@ -18,84 +31,134 @@ use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_system::clock;
 
-/// How long a node may take to pull a service before that is an incident. Routine work must not alert.
+/// How long a node may go without fetching a changed service definition (`quorate service pull`)
+/// before an incident is opened. The delay keeps a routine update from causing an alert.
 const PULL_WITHIN: Duration = Duration::from_secs(600);
-/// A service outlives its failures by working for a minute. One that takes longer keeps failing.
+/// How long a restarted service may remain marked as failed before an incident is opened. The mark
+/// is removed once the service has run for 60 s without a failure. If it is still there after 90 s,
+/// the service has failed again in the meantime.
 const TRIAL_WITHIN: Duration = Duration::from_secs(90);
 
-/// A command that is cut short is of no use, so advice has more room than a reason.
+/// The length limit for the advice in an alert. It is twice `REASON_BYTES_MAX`, because advice may
+/// contain a command, which is useless if truncated.
 const ADVICE_BYTES_MAX: usize = 2 * REASON_BYTES_MAX;
 
-/// The findings that can become incidents, and the voters whose findings are known (M25).
+/// Collects the findings in `status` that can become incidents. A finding is a problem that
+/// `quorate status` reports.
+///
+/// The result also lists the voters for which the findings are up to date (M25): this node, and
+/// each reachable voter that has sent a report about itself.
 pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
     let all = &status.findings;
     let causes = Causes::of(all);
     let voters = status.peers.iter().filter(|it| it.votes());
     let is_observer = |id: &String| status.peers.iter().any(|it| it.id == *id && !it.votes());
-    // An older master would withdraw an incident whose subject it does not know.
+
+    // Whether every voter runs a release that can open incidents for the problems in `quorate
+    // status`. Until then, no such incident is opened, because an older voter would close it on
+    // becoming master. A voter whose release is still unknown (`protocol` is `None`) is ignored.
     let is_upgraded =
         voters.clone().all(|it| it.said.shares_findings || it.said.protocol.is_none());
-    let sample = |finding: &Finding| {
-        let root = causes.root_of(finding);
-        let mut family = causes.family(root).iter().copied();
-        let is_lost = |it: &Finding| {
-            it.node == finding.node && (it.is(Code::CannotVote) || it.is(Code::NodeSilent))
-        };
-        let subject = if root.id == finding.id && family.clone().any(is_lost) {
-            // A voter that is only silent is judged with the times of reboots (M8).
-            if finding.is(Code::NodeSilent) {
-                return None;
-            }
-            Subject::Node(finding.node.as_deref()?.into())
-        } else if let Some(service) = &finding.service {
-            // One service that fails on several nodes has one incident.
-            let topic = if awaits_pull(finding) { "/definition" } else { "" };
-            Subject::Finding(format!("{}{topic} of {service}", finding.code).into())
-        } else {
-            Subject::Finding(finding.id.as_str().into())
-        };
-        let is_excused = status.has_maintenance()
-            || finding.node.as_ref().is_some_and(|id| status.may_be_stopping(id))
-            || status.overrides.iter().any(|it| it.node.is_some() && it.node == finding.node);
-        let is_reported = matches!(subject, Subject::Node(_))
-            || is_upgraded && !family.clone().any(has_own_incident);
-        Some(FindingSample {
-            subject,
-            cause: cause_of(status, finding),
-            title: one_line(finding.title(), REASON_BYTES_MAX).into(),
-            reason: one_line(&causes.explanation(finding), REASON_BYTES_MAX).into(),
-            advice: one_line(&finding.advice, ADVICE_BYTES_MAX).into(),
-            is_cause: root.id == finding.id && is_reported && !is_excused,
-            is_outage: family.any(|it| it.effect == Effect::Outage),
-            delay_min: delay_of(status, finding),
-            is_failed_run: finding.is(Code::StartFailed),
-        })
-    };
-    let troubles = all.iter().filter(|it| it.needs_action() && !it.node.iter().any(is_observer));
-    let known = voters.clone().filter(|it| it.heard && reports.contains_key(&it.id));
+
+    // Leave out the problems of observers (non-voting members), which cause no alerts.
+    let problems = all.iter().filter(|it| it.needs_action() && !it.node.iter().any(is_observer));
+    let reporting = voters.clone().filter(|it| it.heard && reports.contains_key(&it.id));
     FindingsSample {
-        findings: troubles.filter_map(sample).collect(),
-        known: known.map(|it| &it.id).chain([&status.node]).map(|it| it.as_str().into()).collect(),
+        findings: problems
+            .filter_map(|it| finding_sample(status, &causes, it, is_upgraded))
+            .collect(),
+        known: reporting
+            .map(|it| &it.id)
+            .chain([&status.node])
+            .map(|it| it.as_str().into())
+            .collect(),
     }
 }
 
-/// What distinguishes `finding` from the others of its incident (M32).
+/// Converts `finding`, a problem in the cluster's status, into input for the alerting logic.
+/// Returns `None` if the finding belongs to no incident. `is_upgraded` says whether all voters run
+/// a release that supports incidents about findings.
+fn finding_sample<'a>(
+    status: &StatusReport,
+    causes: &Causes<'a>,
+    finding: &'a Finding,
+    is_upgraded: bool,
+) -> Option<FindingSample> {
+    let root = causes.root_of(finding);
+    let family = causes.family(root);
+    let is_root = root.id == finding.id;
+
+    // Decide what the incident is about. `family` holds all findings with the same root cause as
+    // `finding`. `loses_node` is true if one of them says that the node of `finding` is silent or
+    // cannot vote. If `finding` is the root cause of that, the incident is about the node.
+    let loses_node = family.iter().any(|other| {
+        other.node == finding.node && (other.is(Code::CannotVote) || other.is(Code::NodeSilent))
+    });
+    let subject = if is_root && loses_node {
+        // Open no incident here for a voter that has merely stopped responding. Other code reports
+        // such a voter, after a delay that allows for a reboot (M8).
+        if finding.is(Code::NodeSilent) {
+            return None;
+        }
+        Subject::Node(finding.node.as_deref()?.into())
+    } else if let Some(service) = &finding.service {
+        // Leave the node out of the incident's subject, so that a service that fails on several
+        // nodes has only one incident.
+        let topic = if awaits_pull(finding) { "/definition" } else { "" };
+        Subject::Finding(format!("{}{topic} of {service}", finding.code).into())
+    } else {
+        Subject::Finding(finding.id.as_str().into())
+    };
+
+    // A problem is expected, and so opens no incident, in three cases: the cluster is in
+    // maintenance mode, the affected node may be shutting down, or an operator has set an override,
+    // such as standby, for that node.
+    let is_expected = status.has_maintenance()
+        || finding.node.as_ref().is_some_and(|id| status.may_be_stopping(id))
+        || status.overrides.iter().any(|it| it.node.is_some() && it.node == finding.node);
+    // Even a finding that may not open an incident is returned, with `is_cause` false. It can then
+    // keep an existing incident open.
+    let is_covered_elsewhere = family.iter().copied().any(has_own_incident);
+    let may_open_incident =
+        matches!(subject, Subject::Node(_)) || (is_upgraded && !is_covered_elsewhere);
+
+    Some(FindingSample {
+        subject,
+        cause: cause_of(status, finding),
+        title: one_line(finding.title(), REASON_BYTES_MAX).into(),
+        reason: one_line(&causes.explanation(finding), REASON_BYTES_MAX).into(),
+        advice: one_line(&finding.advice, ADVICE_BYTES_MAX).into(),
+        is_cause: is_root && may_open_incident && !is_expected,
+        is_outage: family.iter().any(|it| it.effect == Effect::Outage),
+        delay_min: delay_of(status, finding),
+        is_failed_run: finding.is(Code::StartFailed),
+    })
+}
+
+/// Returns a key for the cause of `finding`. An incident can have several causes, and the key tells
+/// them apart. When a new cause appears in an open incident, the contacts get a reminder (M32).
 fn cause_of(status: &StatusReport, finding: &Finding) -> IncidentCause {
     let node = finding.node.as_deref().map(Into::into);
-    // The node of a finding about an address has only noticed it.
+    // Findings that are not about a service all get the same key on one node, and so count as a
+    // single cause. The same goes for findings about a service's IP address. Other findings about a
+    // service get separate keys below.
     let is_about_address = finding.is(Code::AddressTaken) || finding.is(Code::AddressUnanswered);
     if finding.service.is_none() || is_about_address {
         return IncidentCause::new("", "", node);
     }
-    // The time of the outage before it does not count.
+    // The service has been restarted and is running, but is still marked as failed. That should
+    // cause an alert only if the mark remains for `TRIAL_WITHIN` after the restart. Each cause has
+    // its own timer, so use a new cause, "trial", to start a timer at the restart.
     if is_on_trial(status, finding) {
         return IncidentCause::new(&finding.id, "trial", node);
     }
-    // All probes of a node share one finding.
+    // All failing probes of the service on one node have the same finding id, so add the message
+    // text to tell them apart.
     let text = if is_about_probe(finding) { finding.message.as_str() } else { "" };
     IncidentCause::new(&finding.id, text, node)
 }
 
+/// Returns the minimum time that `finding` must persist before it opens an incident.
 fn delay_of(status: &StatusReport, finding: &Finding) -> Duration {
     if awaits_pull(finding) {
         return PULL_WITHIN;
@@ -103,7 +166,8 @@ fn delay_of(status: &StatusReport, finding: &Finding) -> Duration {
     if is_on_trial(status, finding) { TRIAL_WITHIN } else { Duration::ZERO }
 }
 
-/// Whether `finding` is about the earlier failures of a service that runs again on that node.
+/// Returns whether `finding` is about a service that is on trial: it is running again on the
+/// finding's node, but is still marked as failed there.
 fn is_on_trial(status: &StatusReport, finding: &Finding) -> bool {
     let service = status.services.iter().find(|it| finding.service.as_ref() == Some(&it.name));
     let node = service.and_then(|it| it.on(finding.node.as_deref()?));
@@ -111,17 +175,21 @@ fn is_on_trial(status: &StatusReport, finding: &Finding) -> bool {
         && node.is_some_and(|it| it.has_failed_run && it.state == Some(ServiceState::Running))
 }
 
-/// Services, the quorum and contacts have incidents of their own, or none that could be delivered.
+/// Returns whether `finding` is about a service outage, a lost quorum or a failing contact. No
+/// generic `Subject::Finding` incident is opened for these. Each either has a dedicated kind of
+/// incident, or would itself prevent the delivery of the alert.
 fn has_own_incident(finding: &Finding) -> bool {
     let codes = [Code::ServiceDown, Code::NoQuorum, Code::ContactBroken, Code::ContactUnreachable];
     codes.iter().any(|code| finding.is(*code))
 }
 
-/// When this node and the voters that it hears were last off (R272).
+/// Returns the most recent period in which a node was switched off, for this node and for each
+/// reachable voter (R272).
 pub(super) fn downtimes(status: &StatusReport, reports: &SelfReports) -> Vec<Downtime> {
     let is_known = |id: &String| {
         *id == status.node || status.peers.iter().any(|it| it.id == *id && it.votes() && it.heard)
     };
+
     let known = reports.iter().filter(|(id, _)| is_known(id)).filter_map(|(id, report)| {
         let (from, until) = report.downtime?;
         Some(Downtime { node: id.as_str().into(), from, until })
@@ -129,17 +197,20 @@ pub(super) fn downtimes(status: &StatusReport, reports: &SelfReports) -> Vec<Dow
     known.collect()
 }
 
-/// The master's next step for an alert. That may be read much later, so it has the time of day.
+/// Returns what the master will do next, as text for an alert. The text gives the time of day
+/// rather than a delay, because the alert may be read much later.
 pub(super) fn next_step(status: &StatusReport) -> Option<String> {
     let next = status.ranking.next_step.as_ref()?;
     let Some(left_ms) = next.left_ms else { return Some(next.message.clone()) };
-    // Each change of this text costs a commit, so it has no seconds.
+    // Leave out the seconds. This text is stored in the replicated incident record, so every change
+    // of it causes a commit.
     let time = clock::wall_seconds(Duration::from_millis(left_ms));
     let (minute, _) = time.rsplit_once(':')?;
     Some(format!("{} at {} UTC", next.message, minute.replace('T', " ")))
 }
 
-/// The first reason for which this node is held back from being master.
+/// Returns the first reason that keeps this node from becoming master, with advice, or `None` if
+/// there is none.
 pub(super) fn own_obstacle(status: &StatusReport) -> Option<OwnObstacle> {
     let mut findings = status.findings.iter();
     let held_back = findings.find(|it| it.is(Code::HeldBack) && it.is_on(&status.node))?;
@@ -156,10 +227,17 @@ pub(super) fn service_samples(
     services.iter().map(|service| service_sample(service, config.maintenance.as_ref())).collect()
 }
 
+/// Returns the condition of `service`. `maintenance` is the cluster's maintenance mode, if it is
+/// on.
 pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -> ServiceSample {
     let is_suspended = maintenance.is_some_and(|it| it.stops);
-    // A new master has not begun the start yet. An alert of this moment could name no cause.
+    // An idle service normally has a `reason` that says why it is not running. Without one, it is
+    // merely waiting for a new master to start it. That is not reported as an outage, because the
+    // alert could not name any cause.
     let awaits_start = service.state == ServiceState::Idle && service.reason.is_none();
+
+    // The order of the arms matters. A service is not reported as down if it was stopped
+    // deliberately, is under maintenance, or has yet to be started.
     let condition = match service.outage() {
         _ if is_suspended || service.pending || service.state == ServiceState::Stopped => {
             ServiceCondition::Stopped

@@ -1,4 +1,25 @@
-//! The state of monitoring that all threads share, and the start of its own thread.
+//! `Monitor`, the monitoring state that all threads share. It tracks the committed document, and
+//! starts the `monitor` thread when there is something to monitor.
+//!
+//! The committed state exists in several forms:
+//!
+//! | form | content | written by |
+//! |---|---|---|
+//! | `latest` | this node's committed document, not yet decoded | `follow`, at each commit |
+//! | `decoded` | the decoded form of `latest` | `committed`, on demand |
+//! | `relayed` | a peer's copy, while the master's commits do not arrive | the module `relay` |
+//!
+//! `committed` returns this node's own state, on which probes and the master's decisions rely.
+//! `newest_state` returns the relayed copy instead if that is newer. It serves reports, the uptime
+//! history and the sending of messages.
+//!
+//! Locks are nested only in these orders:
+//!
+//! - `decoded`, then the driver's lock, then `latest`. `committed` holds `decoded` while it reads
+//!   `latest`, and while it reports a damaged record to the driver. The driver holds its lock while
+//!   it calls `follow`, so `follow` must never call `committed`.
+//! - `decoded` or `reports`, then `clock`. Note that `now` locks `clock`.
+//! - The two locks in `watch`, as `WatchState` describes.
 
 use std::fmt;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, Weak};
@@ -36,71 +57,95 @@ use crate::daemon::windows::Windows;
 use crate::history::UptimeHistory;
 use crate::settings::Monitoring;
 
-/// Most inputs that wait for the `monitor` thread, apart from the results of its own threads.
+/// The maximum length of the input queue of the `monitor` thread. Further inputs are dropped,
+/// except for results from the worker threads that it has started.
 const INPUTS_MAX: usize = 1024;
-/// Its stack, in bytes: the compressor of the record builds its tables there.
+/// The stack size of the `monitor` thread, in bytes. It is large because the compressor for the
+/// incident record builds its tables on the stack.
 pub(super) const STACK: usize = 1 << 20;
 
-/// Monitoring on this node.
+/// The shared state of monitoring on this node.
 pub struct Monitor {
     pub(super) driver: Arc<Driver>,
     pub(super) peers: Arc<PeerRequests>,
-    /// The source of this node's status, once it can answer clients.
+    /// The control server, which is asked for this node's status. It is set once the daemon accepts
+    /// clients.
     pub(super) control: OnceLock<Weak<Control>>,
     pub(super) node: Name,
     probe_context: Arc<ProbeContext>,
-    /// The same for contacts, with `fallbacks`.
+    /// The context for sending to contacts, like `probe_context` for probes. When a name lookup
+    /// fails or a secret file is unreadable, this context uses the addresses or the secret cached
+    /// in `fallbacks`.
     pub(super) delivery_context: ProbeContext,
     pub(super) fallbacks: Arc<DeliveryFallbacks>,
     pub(super) preparation: Mutex<DeliveryPreparation>,
     history: UptimeHistory,
     pub(super) watch: WatchState,
-    /// The driver takes this lock under its own, so it is held only to copy.
+    /// The latest committed document (cluster.yaml with the incident record).
+    ///
+    /// Hold this mutex only long enough to copy a value. The election code takes this mutex while
+    /// it holds its own lock, so the whole election stalls for as long as the mutex is busy.
     latest: Mutex<LatestDocument>,
+    /// Wakes `await_position` when `follow` has stored a document.
     latest_changed: Condvar,
+    /// The decoded form of `latest`, which is cached. It is `None` until `committed` is first
+    /// called.
     decoded: Mutex<Option<Arc<CommittedState>>>,
-    /// A later state than the committed one, or a later confirmation, from a peer.
+    /// A copy of the committed state that was fetched from a peer, because this node does not get
+    /// it from the master. The copy may be newer than this node's own state, or the master may have
+    /// confirmed it more recently.
     pub(super) relayed: Mutex<Option<RelayedState>>,
     clock: Mutex<ClusterClock>,
+    /// The probe results of all nodes. A view keeps a clone of the `Arc`, so writers use
+    /// `Arc::make_mut`, which copies the table while a view shares it.
     reports: Mutex<Arc<ReportTable>>,
+    /// The simulated incidents of recent `--rehearse` requests.
     pub(super) rehearsals: Mutex<Rehearsals>,
     pub(super) contact_evidence: Mutex<ContactEvidence>,
+    /// Both ends of the input queue of the `monitor` thread.
     pub(super) inputs: (Sender<LoopInput>, Receiver<LoopInput>),
 }
 
 struct LatestDocument {
     document: Document,
+    /// The members that run the small build, which has no monitoring.
     small: Arc<[Name]>,
-    /// Whether the `monitor` thread runs, and will look at it.
+    /// Whether the `monitor` thread is running, and so will process this document. `follow` sets
+    /// this when it starts the thread, and the thread clears it in `try_mark_thread_stopped`. It
+    /// shares a lock with `document`, so that no commit is missed while the thread exits.
     has_thread: bool,
 }
 
-/// Monitoring at one moment, for people.
+/// A snapshot of the monitoring state, from which reports and pages are built.
 #[derive(Clone)]
 pub struct MonitorView {
     /// The checks and contacts of the latest committed document that this node knows.
     pub settings: Arc<Monitoring>,
     pub record: Arc<Record>,
-    /// What each node sees. An observer that probes nothing gets no reports.
+    /// The latest probe results of each node. The table is empty on an observer (a non-voting
+    /// member) that runs no probes.
     pub reports: Arc<ReportTable>,
     /// The maintenance windows.
     pub windows: Arc<Windows>,
     pub node: Name,
-    /// The master, while it confirms that `record` is current (M13). Otherwise every state is
-    /// unknown: there is no master, or this node does not get what it commits.
+    /// The name of the master that confirms `record` as current (M13). `None` if there is no
+    /// master, or if this node does not receive its commits. The states of the checks are then
+    /// shown as unknown.
     pub master: Option<Name>,
-    /// When it last did.
+    /// When the master last confirmed that `record` is current.
     pub(super) confirmed: LocalTime,
     pub now: Now,
 }
 
 impl MonitorView {
-    /// The subject under which the uptime history has `subject` (M16).
+    /// Returns the key under which the uptime history stores the samples of `subject`. A renamed
+    /// check keeps the key that it had before the rename (M16).
     pub fn history_of(&self, subject: &Subject) -> Subject {
         self.record.history_of(subject)
     }
 
-    /// The incidents of the history and of the record, each once, oldest first.
+    /// Returns all incidents from the history and from the record, without duplicates, oldest
+    /// first.
     pub fn all_incidents(&self, history: &UptimeHistory) -> Vec<Incident> {
         self.record.with_archived(history.incidents(WallTime(0), WallTime(u64::MAX)))
     }
@@ -113,11 +158,13 @@ impl fmt::Debug for Monitor {
 }
 
 impl Monitor {
-    /// Follows the documents that the node commits, and monitors whenever they ask for it.
+    /// Creates the monitor and subscribes to committed documents. Monitoring begins once a document
+    /// has monitoring settings.
     pub(super) fn start(context: &ExtensionContext<'_>) -> Arc<Self> {
         let ExtensionContext { driver, peers, settings, limits, state_dir, .. } = *context;
         let probes = ProbeContext::new(settings, limits);
         let fallbacks = Arc::<DeliveryFallbacks>::default();
+
         let monitor = Arc::new(Self {
             driver: Arc::clone(driver),
             node: driver.name().as_str().into(),
@@ -144,23 +191,28 @@ impl Monitor {
             contact_evidence: Mutex::default(),
             inputs: unbounded(),
         });
-        let theirs = Arc::clone(&monitor);
+
+        let subscriber = Arc::clone(&monitor);
         driver.subscribe(move |notice| {
             if let Notice::Committed(document) = notice {
-                theirs.follow(document);
+                subscriber.follow(document);
             }
         });
-        let theirs = Arc::clone(&monitor);
-        peers.register(move |peer, request, bytes| theirs.answer(peer, request, bytes));
+
+        let handler = Arc::clone(&monitor);
+        peers.register(move |peer, request, bytes| handler.answer(peer, request, bytes));
         monitor
     }
 
-    /// Everything at this moment; none if cluster.yaml has no monitoring.
+    /// Returns a snapshot of the current state, or `None` if cluster.yaml has no monitoring.
     pub fn view(&self) -> Option<MonitorView> {
-        // In this order: a confirmation is about the state that this node had by then.
+        // `confirmation` is the master's assurance that this node's state is up to date. Read it
+        // before the state. In the opposite order, a commit could arrive in between, and the old
+        // state would be shown as current on the strength of the new state's confirmation.
         let confirmation = self.confirmation();
-        let shown = self.shown();
+        let shown = self.newest_state();
         let (settings, windows) = shown.settings.clone()?;
+
         Some(MonitorView {
             settings,
             record: Arc::clone(&shown.record),
@@ -173,19 +225,22 @@ impl Monitor {
         })
     }
 
-    /// Whether a master has lately confirmed this node's own cluster.yaml.
+    /// Returns whether a master has recently confirmed that this node has the latest cluster.yaml.
+    /// Unlike in `is_behind`, a confirmation that a peer has relayed does not count, because it
+    /// covers only the peer's copy.
     pub fn knows_latest_document(&self) -> bool {
         let now = machine_time().local;
         self.own_confirmation(now).is_some_and(|it| it.is_current(now))
     }
 
-    /// Whether there are checks whose states this node does not know (M13). It does not block.
+    /// Returns whether this node's check states may be outdated: monitoring is configured, but no
+    /// master confirms that the states are current (M13). Never blocks.
     pub fn is_behind(&self) -> bool {
         let is_monitoring = lock(&self.latest).document.config.is_monitoring;
         is_monitoring && self.confirmation().is_none()
     }
 
-    /// Cluster time, and this machine's monotonic time (M14).
+    /// Returns the cluster time, together with this machine's monotonic time (M14).
     pub fn now(&self) -> Now {
         let mut clock = self.clock();
         let machine = machine_time();
@@ -194,13 +249,13 @@ impl Monitor {
         now
     }
 
-    /// Whether this node knows enough clocks to judge by cluster time.
-    pub(super) fn has_time(&self) -> bool {
+    /// Returns whether this node has samples from enough clocks to rely on the cluster time.
+    pub(super) fn has_reliable_time(&self) -> bool {
         let now = self.now().local;
         self.clock().is_settled(now)
     }
 
-    /// How far this machine's clock is from cluster time.
+    /// Returns how far this machine's clock is from the cluster time.
     pub(super) fn clock_error(&self) -> Duration {
         let ClockSample { machine, cluster, .. } = self.clock_sample();
         Duration::from_millis(machine.0.abs_diff(cluster.0))
@@ -210,13 +265,14 @@ impl Monitor {
         self.clock().sample(machine_time())
     }
 
-    /// It is held only to compute.
+    /// Locks the cluster clock. Do not block while holding the guard.
     pub(super) fn clock(&self) -> MutexGuard<'_, ClusterClock> {
         lock(&self.clock)
     }
 
-    /// The latest confirmation, first-hand or through a peer, if it still holds. This is the only
-    /// place that decides whether readers may take the record for the present state (M13).
+    /// Returns the master's latest confirmation that this node's incident record is up to date, or
+    /// `None` if it has expired. The confirmation may have arrived directly or through a peer. The
+    /// record may be shown as the current state only while this returns `Some` (M13).
     fn confirmation(&self) -> Option<Confirmation> {
         let now = machine_time().local;
         let relayed = lock(&self.relayed).as_ref().map(|copy| copy.confirmation.clone());
@@ -224,36 +280,48 @@ impl Monitor {
         all.max_by_key(|it| it.at).filter(|it| it.is_current(now))
     }
 
-    /// When this node last knew first-hand that its committed document was the latest.
+    /// Returns the master's latest confirmation that this node has the current cluster.yaml and
+    /// incident record. Only a confirmation that came directly from the master counts. If this node
+    /// is the master, it confirms its own state as of `now`.
     pub(super) fn own_confirmation(&self, now: LocalTime) -> Option<Confirmation> {
         let heartbeat = self.heartbeat();
         if self.driver.lease().term_at(clock::now()).is_some() {
             return Some(Confirmation { master: self.node.clone(), at: now, heartbeat });
         }
+
+        // `received` came with the heartbeat of a node that claims to be master. Accept it only if
+        // that claim is certain: the sender is already running the services (`is_acting`), or is
+        // known to hold the lease.
         let holder = self.driver.snapshot().lease_holder.clone();
-        let heard = self.driver.last_confirmation()?;
-        (heard.is_acting || holder.as_ref() == Some(&heard.master)).then_some(())?;
-        let at = LocalTime(heard.at.boot_ns / 1_000_000);
-        Some(Confirmation { master: heard.master.as_str().into(), at, heartbeat })
+        let received = self.driver.last_confirmation()?;
+        if !received.is_acting && holder.as_ref() != Some(&received.master) {
+            return None;
+        }
+
+        let at = LocalTime(received.at.boot_ns / 1_000_000);
+        Some(Confirmation { master: received.master.as_str().into(), at, heartbeat })
     }
 
+    /// Returns the interval at which the master sends the election protocol's heartbeats to the
+    /// other nodes.
     pub(super) fn heartbeat(&self) -> Duration {
         self.driver.snapshot().place.heartbeat
     }
 
-    /// The latest committed state that this node knows: its own, or that of a peer.
-    pub(super) fn shown(&self) -> Arc<ShownState> {
+    /// Returns the latest committed state that this node knows, which is its own or a newer copy
+    /// from a peer.
+    pub(super) fn newest_state(&self) -> Arc<ShownState> {
         let relayed = lock(&self.relayed).as_ref().map(|copy| Arc::clone(&copy.state));
         let own = Arc::clone(&self.committed().shown);
         relayed.filter(|copy| copy.position > own.position).unwrap_or(own)
     }
 
-    /// The other voters that take part in monitoring.
+    /// Returns the other voters that take part in monitoring.
     pub(super) fn other_voters(&self) -> Vec<Name> {
         self.committed().voters().into_iter().filter(|it| *it != self.node).collect()
     }
 
-    /// Takes the members that are known to run the small build.
+    /// Stores the members that are known to run the small build, which has no monitoring.
     pub(super) fn set_small_nodes(&self, small: &[Name]) {
         let mut latest = lock(&self.latest);
         if *latest.small != *small {
@@ -261,28 +329,34 @@ impl Monitor {
         }
     }
 
-    /// Uptime, latency and ended incidents, as this node keeps them.
+    /// Returns this node's history of uptime, latency and ended incidents.
     pub fn history(&self) -> &UptimeHistory {
         &self.history
     }
 
-    /// What probes need from this node's settings.
+    /// Returns the parts of this node's settings that probes need.
     pub(crate) fn probe_context(&self) -> Arc<ProbeContext> {
         Arc::clone(&self.probe_context)
     }
 
-    /// The committed document, decoded by the first thread that asks for it.
+    /// Returns the decoded committed document. The first caller after a commit decodes it, and
+    /// later callers get the cached result.
     pub(super) fn committed(&self) -> Arc<CommittedState> {
         let mut decoded = lock(&self.decoded);
         let latest = lock(&self.latest);
         let document = latest.document.clone();
         let small = Arc::clone(&latest.small);
         drop(latest);
+
         let current = match decoded.take() {
-            Some(known) if known.document.position == document.position && known.small == small => {
-                known
+            Some(cached)
+                if cached.document.position == document.position && cached.small == small =>
+            {
+                cached
             }
             before => {
+                // Decode the document. The parts that have not changed are reused from `before`,
+                // the previously decoded state.
                 let now = machine_time().wall;
                 let new = CommittedState::of(document, small, before.as_deref(), &self.driver, now);
                 self.clock().follow(new.voters(), new.record.latest_time());
@@ -298,51 +372,66 @@ impl Monitor {
         drop(self.latest_changed.wait_timeout_while(lock(&self.latest), limit, is_behind));
     }
 
-    /// The reports of all nodes.
+    /// Locks the table with the probe results of all nodes.
     pub(super) fn reports(&self) -> MutexGuard<'_, Arc<ReportTable>> {
         lock(&self.reports)
     }
 
-    /// Passes `input` to the `monitor` thread. It is dropped if there is none, or that is behind.
-    pub(super) fn offer(&self, input: LoopInput) {
-        if lock(&self.latest).has_thread && self.inputs.0.len() < INPUTS_MAX {
-            self.deliver(input);
+    /// Passes `input` to the `monitor` thread. The input is dropped if that thread is not running
+    /// or its queue is full.
+    pub(super) fn try_send_input(&self, input: LoopInput) {
+        let (sender, _) = &self.inputs;
+        if lock(&self.latest).has_thread && sender.len() < INPUTS_MAX {
+            self.send_input(input);
         }
     }
 
-    /// Passes the result of one of its own threads to the `monitor` thread.
-    pub(super) fn deliver(&self, input: LoopInput) {
-        self.inputs.0.send(input).expect("the receiver lives as long as the sender");
+    /// Passes `input` to the `monitor` thread, even if its queue is full. Worker threads use this
+    /// for their results, which must not be dropped.
+    pub(super) fn send_input(&self, input: LoopInput) {
+        let (sender, _) = &self.inputs;
+        sender.send(input).expect("the receiver lives as long as the sender");
     }
 
-    /// The `monitor` thread has nothing to do under the document at `position`. Returns whether it
-    /// may end, because there is no later one.
-    pub(super) fn retire(&self, position: Position) -> bool {
+    /// Marks the `monitor` thread as stopped, and returns true if the thread may exit. The thread
+    /// calls this when it finds nothing to do in the committed document at `position`. If a newer
+    /// document has arrived since, there may be new work, so nothing is marked and the result is
+    /// false.
+    pub(super) fn try_mark_thread_stopped(&self, position: Position) -> bool {
         let mut latest = lock(&self.latest);
-        latest.has_thread = latest.document.position != position;
-        !latest.has_thread
+        let may_end = latest.document.position == position;
+        latest.has_thread = !may_end;
+        may_end
     }
 
-    /// Takes a committed document, under the driver's lock.
+    /// Stores a newly committed document, and starts the `monitor` thread if it is needed. Runs
+    /// under the driver's lock.
     fn follow(self: &Arc<Self>, document: &Document) {
         let mut latest = lock(&self.latest);
         latest.document = document.clone();
+
+        // Start the `monitor` thread. It is also needed if monitoring was removed from cluster.yaml
+        // but an incident record remains.
         if !latest.has_thread && (document.config.is_monitoring || has_incident_record(document)) {
-            let theirs = Arc::clone(self);
-            match spawn_with_stack("monitor", STACK, Box::new(move || event_loop::run(&theirs))) {
+            let monitor = Arc::clone(self);
+            match spawn_with_stack("monitor", STACK, Box::new(move || event_loop::run(&monitor))) {
                 Ok(_) => latest.has_thread = true,
                 Err(error) => log::error!("{error}; restart this node"),
             }
         }
+
         drop(latest);
         self.latest_changed.notify_all();
-        self.offer(LoopInput::Committed);
+        self.try_send_input(LoopInput::Committed);
     }
 }
 
-/// The clocks of this machine. Its time of day may be wrong: see [`Monitor::now`].
+/// Reads this machine's own clocks. Its wall clock may be wrong; see [`Monitor::now`] for the
+/// cluster time.
 fn machine_time() -> Now {
     let reading = clock::read();
-    let [wall, local] = [reading.wall_ns, reading.moment.boot_ns].map(|ns| ns / 1_000_000);
-    Now { wall: WallTime(wall), local: LocalTime(local) }
+    Now {
+        wall: WallTime(reading.wall_ns / 1_000_000),
+        local: LocalTime(reading.moment.boot_ns / 1_000_000),
+    }
 }

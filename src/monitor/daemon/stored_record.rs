@@ -1,5 +1,5 @@
-//! The incident record as the attachment of a document has it (R78): JSON, compressed with zlib, in
-//! base64.
+//! Encodes and decodes the incident record, which is replicated as an attachment of cluster.yaml
+//! (R78). The format is JSON, compressed with zlib and then encoded in Base64.
 
 use base64ct::{Base64, Encoding};
 use miniz_oxide::deflate::core::{
@@ -12,16 +12,19 @@ use quorate_config::wire::chunks::chunks;
 use quorate_config::wire::codec::quoted;
 use quorate_protocol::types::Label;
 
-/// The largest record as JSON, in bytes: all incidents that it may have, each for all contacts.
+/// The size limit for a record as JSON, in bytes. It allows for the maximum number of incidents,
+/// each with all contacts as recipients.
 const RECORD_JSON_MAX: usize = 24 << 20;
 const COMPRESSION_LEVEL: i32 = 3;
+/// The base-2 logarithm of the zlib window size. A positive value also selects the zlib header.
 const WINDOW_BITS: i32 = 15;
-/// The incident record is compressed in independent blocks of about 8 KiB of JSON.
+/// The base-2 logarithm of the size of a block. The incident record is compressed in independent
+/// blocks of about 8 KiB of JSON.
 const BLOCK_BITS: u32 = 13;
-/// A stored block without content (RFC 1951, section 3.2.4).
+/// An empty, uncompressed deflate block, which serves as padding (RFC 1951, section 3.2.4).
 const EMPTY_BLOCK: [u8; 5] = [0, 0, 0, 0xff, 0xff];
 
-/// The encoding of `record`; none for an empty one.
+/// Encodes `record`. Returns `None` for an empty record.
 pub(crate) fn encode_record(record: &Record) -> Option<Label> {
     (*record != Record::default()).then(|| {
         let json = serde_json::to_vec(record).expect("a record always serializes");
@@ -29,17 +32,28 @@ pub(crate) fn encode_record(record: &Record) -> Option<Label> {
     })
 }
 
-/// One zlib stream, in which a change of `json` changes only the blocks that it touches, so that a
-/// patch stays small. Each block is padded to whole groups of base64.
+/// Compresses `json` into one zlib stream of independent blocks. A small change of `json` then
+/// changes only a small part of the result, and only that part has to be sent to the other nodes.
+///
+/// The result is later encoded in Base64, which works on groups of three bytes. Each block is
+/// padded to a multiple of three bytes, so that its Base64 text does not depend on the blocks
+/// before it.
 fn compress_in_blocks(json: &[u8]) -> Vec<u8> {
     let flags = create_comp_flags_from_zip_params(COMPRESSION_LEVEL, WINDOW_BITS, 0);
     let mut compressor = CompressorOxide::new(flags);
     let mut packed = Vec::new();
+
+    // Compress each block with a full flush, so that the next block does not refer to earlier data.
+    // The final, empty block ends the stream.
+    //
+    // Before each block, append `EMPTY_BLOCK` until the output is a multiple of three bytes. The
+    // block then starts at the boundary of a Base64 group.
     let blocks = chunks(json, BLOCK_BITS).map(|block| (block, TDEFLFlush::Full));
     for (block, flush) in blocks.chain([(&[][..], TDEFLFlush::Finish)]) {
         while packed.len() % 3 != 0 {
             packed.extend(EMPTY_BLOCK);
         }
+        // The callback returns true to accept the output.
         let (_, taken) = compress_to_output(&mut compressor, block, flush, |bytes| {
             packed.extend_from_slice(bytes);
             true

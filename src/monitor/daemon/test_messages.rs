@@ -1,4 +1,5 @@
-//! Test messages and rehearsals. This node sends them at once, on the caller's thread.
+//! Sends test messages and rehearsals, which are simulated alerts. This node sends them
+//! immediately, on the caller's thread.
 
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::config::CheckPolicy;
@@ -18,11 +19,13 @@ use crate::settings::{self, Contact, Monitoring, review};
 
 const REHEARSALS_KEPT: usize = 128;
 
-/// The latest rehearsals, each with its contact and its check.
+/// The latest simulated incidents (rehearsals), newest first. Each is stored under the key
+/// `[contact, check]`.
 pub(super) type Rehearsals = Vec<([Name; 2], Rehearsal)>;
 
 impl Monitor {
-    /// Sends a test message, or what the contact would get if a check had this outcome now.
+    /// Sends a test message to the contact `name`. If `rehearsal` names a check and an outcome,
+    /// sends the alert that this outcome would cause instead.
     pub(super) fn try_contact(
         &self,
         name: &str,
@@ -34,24 +37,30 @@ impl Monitor {
             Some(change) => (self.rehearse(settings, contact, change)?, SendPurpose::Rehearsal),
             None => (self.test_notices(), SendPurpose::Test),
         };
+
         let sent = self.send_now(settings, contact, notices, purpose);
         self.note_test(&contact.name, sent.as_ref().err().map(String::as_str));
         sent?;
+
+        // The message was delivered, so clear any failures that are recorded for the contact.
         let mut states = committed.record.contacts.iter().filter(|it| it.name == contact.name);
-        if states.any(|it| {
-            it.failures.is_some()
-                || !it.addresses.is_empty()
-                || !it.unable.is_empty()
-                || it.given_up > 0
-        }) && let Err(error) = self.command(MonitorCommand::ContactWorks(contact.name.clone()))
+        let has_failures = states.any(|state| {
+            state.failures.is_some()
+                || !state.addresses.is_empty()
+                || !state.unable.is_empty()
+                || state.given_up > 0
+        });
+        if has_failures
+            && let Err(error) = self.command(MonitorCommand::ContactWorks(contact.name.clone()))
         {
             log::warn!("{name} works, but still counts as failing: {error}");
         }
         Ok(())
     }
 
-    /// Sends a test message to a contact of the cluster.yaml `body`. The outcome is no evidence
-    /// about a saved contact of that name.
+    /// Sends a test message to the contact `name` as defined in `body`, an unsaved cluster.yaml.
+    /// The outcome is not recorded, because the saved contact of that name may have different
+    /// settings.
     pub(super) fn try_unsaved_contact(
         &self,
         body: &str,
@@ -61,14 +70,19 @@ impl Monitor {
         let body = masks::restored(body, &self.committed().document.body);
         let settings = settings::parse(&body).map_err(|problem| problem.to_string())?;
         let (settings, contact) = find(settings.as_ref(), name)?;
-        // It leaves no revision, and its client has chosen server and files (N16).
+
+        // Log which secret files this test reads, as an audit trail (N16). The client has defined
+        // the contact without saving it in cluster.yaml. Such a contact can send any secret file to
+        // any server, and would otherwise leave no trace.
         let files = settings.files_named_by(&SecretOwner::Contact(name.into()));
         if !files.is_empty() {
             log::warn!("{author} tests the unsaved contact {name}, which reads {files:?}");
         }
+
         self.send_now(settings, contact, self.test_notices(), SendPurpose::Test)
     }
 
+    /// Returns the notices of a test message, which simulate an outage of a check named `test`.
     fn test_notices(&self) -> Vec<Notice> {
         let mut outage = Rehearsal::default();
         outage.push(ProbeOutcome::Down, self.now().wall);
@@ -76,6 +90,8 @@ impl Monitor {
         outage.notices(&"test".into(), &policy, &self.node, SendPurpose::Test)
     }
 
+    /// Adds `outcome` to the simulated incident (the rehearsal) of `check` for `contact`, and
+    /// returns the notices that this causes.
     fn rehearse(
         &self,
         settings: &Monitoring,
@@ -84,15 +100,25 @@ impl Monitor {
     ) -> Result<Vec<Notice>, String> {
         let unknown = || review::unknown_name("check", check, &review::check_names(Some(settings)));
         let (check, policy) = settings.config.checks.get_key_value(check).ok_or_else(unknown)?;
+
+        // Continue the earlier rehearsal of this contact and check, if there is one. It is taken
+        // out of the list here, and reinserted at the front below, so that the list stays sorted
+        // newest first.
         let key = [contact.name.clone(), check.clone()];
         let now = self.now().wall;
         let mut rehearsals = lock(&self.rehearsals);
-        let begun = rehearsals.iter().position(|it| it.0 == key);
-        let mut rehearsal = begun.map(|index| rehearsals.remove(index).1).unwrap_or_default();
+        let mut rehearsal = match rehearsals.iter().position(|(known, _)| *known == key) {
+            Some(index) => {
+                let (_, earlier) = rehearsals.remove(index);
+                earlier
+            }
+            None => Rehearsal::default(),
+        };
         rehearsal.push(outcome, now);
         let mut notices = rehearsal.notices(check, policy, &self.node, SendPurpose::Rehearsal);
         rehearsals.truncate(REHEARSALS_KEPT - 1);
         rehearsals.insert(0, (key, rehearsal));
+
         let wants_recovery = settings.config.contacts[&contact.name].wants_recovery;
         notices.retain(|it| wants_recovery || it.kind != NoticeKind::Up);
         if notices.is_empty() {
@@ -115,6 +141,8 @@ impl Monitor {
     }
 }
 
+/// Looks up the contact `name` in `settings`, and returns both. Fails if there are no settings, or
+/// no such contact.
 fn find<'a>(
     settings: Option<&'a Monitoring>,
     name: &str,

@@ -1,6 +1,10 @@
-//! How nodes fill each other's gaps. The request `list` is answered with the clock in seconds, and
-//! a line `NAME DIGEST` for each file; the name of a file with its content; anything else with
-//! nothing.
+//! The protocol by which nodes copy missing uptime history from each other.
+//!
+//! | request | response |
+//! |---|---|
+//! | `list` | the node's Unix time in seconds, then a line `NAME DIGEST` for each file |
+//! | the name of a file | the content of that file |
+//! | anything else | empty |
 
 use quorate_protocol::time::WallTime;
 
@@ -9,17 +13,19 @@ use crate::history::block::{Block, BlockId};
 use crate::history::incident_log::INCIDENTS_FILE;
 
 const LIST: &str = "list";
-/// Most files that are fetched from one peer in one round: all that a node keeps.
+/// The maximum number of files to fetch from one peer in one round. This is enough for all the
+/// files that a node keeps.
 const FILES_MAX: usize = 400;
 
-/// Sends a request to a peer, and returns its answer.
+/// A function that sends a request to a peer, and returns the response.
 pub type AskPeer<'a> = &'a dyn Fn(&[u8]) -> Result<Vec<u8>, String>;
 
-/// The files of a peer.
+/// A peer's response to the `list` request.
 #[derive(Debug)]
 pub struct PeerListing {
-    /// The peer's clock.
+    /// The time on the peer's clock.
     pub now: WallTime,
+    /// A line `NAME DIGEST` for each history file of the peer.
     files: String,
 }
 
@@ -34,7 +40,7 @@ impl PeerListing {
 }
 
 impl UptimeHistory {
-    /// Answers the request of a peer.
+    /// Returns the response to a peer's `request`.
     pub fn answer(&self, request: &[u8], now: WallTime) -> Vec<u8> {
         match &*String::from_utf8_lossy(request) {
             LIST => {
@@ -46,34 +52,52 @@ impl UptimeHistory {
         }
     }
 
-    /// Fetches and merges the files of a peer that differ from those here.
+    /// Fetches the peer's files whose digests differ from the local ones, and merges them into the
+    /// local history.
     pub fn fill(&self, peer: &PeerListing, ask: AskPeer<'_>) -> Result<(), String> {
         let own = self.listing();
         let differing = peer.files.lines().filter(|line| !own.lines().any(|it| it == *line));
+
         for (name, _) in differing.filter_map(|line| line.split_once(' ')).take(FILES_MAX) {
             if name == INCIDENTS_FILE {
                 let bytes = ask(name.as_bytes())?;
                 self.store().incidents.merge(&bytes);
             }
+
+            // Skip unknown files, and blocks that are in the future or have expired according to
+            // the peer's clock.
             let Some(id) = BlockId::parse(name) else { continue };
-            let age = id.tier.at(peer.now.0 / 1000).period.checked_sub(id.period);
-            let Some(age) = age.filter(|age| *age <= id.tier.past().into()) else { continue };
+            let current = id.tier.at(peer.now.0 / 1000).period;
+            let Some(age) = current.checked_sub(id.period) else { continue };
+            if age > u64::from(id.tier.past()) {
+                continue;
+            }
+
+            // Damaged rows are skipped, and the intact ones are merged.
             let (block, _) = Block::decode(id, ask(name.as_bytes())?);
             self.store().change(id, &mut |own| own.merge(&block));
             drop(block);
-            // Only a few blocks fit into memory. The current ones are saved at their usual time.
+
+            // If the block covers a past hour or day, save it right away, because only a saved
+            // block can leave the small cache. The block for the current time is left to the next
+            // periodic save.
             if age > 0 {
-                self.save_blocks(id.tier, &|it| it == id).map_err(|it| self.refusal(&it))?;
+                self.save_blocks(id.tier, &|it| it == id)
+                    .map_err(|it| self.write_error_message(&it))?;
             }
         }
         Ok(())
     }
 
+    /// Returns a line `NAME DIGEST` for each local history file.
     fn listing(&self) -> String {
-        let mut store = self.settled();
+        let mut store = self.summed_store();
         store.minutes.reindex();
+
         let mut text = format!("{INCIDENTS_FILE} {}\n", store.incidents.digest());
-        // The oldest days are last: a peer that keeps fewer must not spend its round on them.
+        // List the blocks of each tier newest first. A peer considers only the first `FILES_MAX`
+        // listed files that differ from its own. Old blocks that the peer has already deleted count
+        // as different, and would crowd out the recent ones if they came first.
         for (id, digest) in store.minutes.digests().chain(store.hours.digests()) {
             text += &format!("{} {digest}\n", id.name());
         }

@@ -1,4 +1,5 @@
-//! Ended incidents, which the record soon forgets: one line of JSON for each.
+//! The archive of ended incidents. The replicated incident record drops an incident soon after it
+//! ends, so each node keeps a copy in a file, as one line of JSON per incident.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,16 +11,17 @@ use quorate_protocol::time::WallTime;
 
 use crate::history::block::{HASH_START, hash};
 
-/// The name of the file.
+/// The name of the archive file.
 pub(super) const INCIDENTS_FILE: &str = "incidents.v1";
-/// How many are kept (M18).
+/// The maximum number of incidents in the archive (M18).
 const KEPT_MAX: usize = 2000;
-/// Without room, incidents that ended this long before the latest ones are the first to go.
+/// Incidents that ended this much earlier than the newest incident count as old. When the archive
+/// is full, the old ones are dropped first.
 const OF_INTEREST: Duration = Duration::from_secs(90 * 86_400);
-/// Longest file; it fits into one answer to a peer.
+/// The maximum size of the archive file, which must fit into one response to a peer.
 const BYTES_MAX: usize = 900_000;
 
-/// Ended incidents in the order of their numbers, without their recipients.
+/// The ended incidents, sorted by number. Their lists of recipients are not kept.
 #[derive(Debug, Default)]
 pub(super) struct IncidentLog(Vec<Incident>);
 
@@ -28,13 +30,27 @@ impl IncidentLog {
         &self.0
     }
 
-    /// Takes the incidents that have ended in `record`. When many end at once, the record drops
-    /// some of them immediately: those were still open in `before`.
+    /// Archives the incidents that have ended in `record`. `before` is the previous version of the
+    /// record.
     pub(super) fn follow(&mut self, before: &Record, record: &Record, now: WallTime) {
+        // Archive the incidents that were open in `before` and have vanished from `record`. This
+        // happens when many incidents end at once: `record` has no room to list them all as ended,
+        // and drops some right away.
         for incident in before.open_incidents().filter(|it| record.incident(it.number).is_none()) {
+            // Find the current state of the incident's subject. If the subject was renamed, look it
+            // up by the key of its uptime history (`history_of`), which stays the same across
+            // renames.
             let history = before.history_of(&incident.subject);
-            let renamed = || record.states.iter().find(|it| record.history_of(it.0) == history);
-            let state = record.states.get(&incident.subject).or_else(|| Some(renamed()?.1));
+            let state = record.states.get(&incident.subject).or_else(|| {
+                let (_, state) = record
+                    .states
+                    .iter()
+                    .find(|(subject, _)| record.history_of(subject) == history)?;
+                Some(state)
+            });
+
+            // As the incident's end, use the time at which its subject entered its current state. A
+            // subject without a state was removed from cluster.yaml, so use the current time.
             let ended = Some(state.map_or(now, |state| state.since).max(incident.since));
             self.add(Incident {
                 ended,
@@ -42,12 +58,14 @@ impl IncidentLog {
                 ..before.archived(incident)
             });
         }
-        let ended = record.incidents.iter().filter(|incident| incident.ended.is_some());
-        ended.for_each(|incident| self.add(record.archived(incident)));
+
+        for incident in record.incidents.iter().filter(|incident| incident.ended.is_some()) {
+            self.add(record.archived(incident));
+        }
         self.prune();
     }
 
-    /// Takes the incidents of a file. Returns how many lines are damaged.
+    /// Adds the incidents from the archive file `bytes`. Returns the number of damaged lines.
     pub(super) fn merge(&mut self, bytes: &[u8]) -> usize {
         let mut damaged = 0;
         for line in bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
@@ -56,11 +74,13 @@ impl IncidentLog {
                 Err(_) => damaged += 1,
             }
         }
+
         self.prune();
         damaged
     }
 
-    /// The file. If it cannot hold all incidents, it has those that are most worth keeping.
+    /// Returns the content of the archive file. If the incidents exceed the size limit, the least
+    /// important ones are left out.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut text = String::new();
         for line in self.by_priority().into_iter().map(|index| json::of(&self.0[index])) {
@@ -72,22 +92,30 @@ impl IncidentLog {
         text.into_bytes()
     }
 
+    /// Returns a hash of the incidents' numbers and end times, by which nodes compare their
+    /// archives.
     pub(super) fn digest(&self) -> u64 {
         let words = self.0.iter().flat_map(|it| [it.number, it.ended.unwrap_or_default().0]);
         words.fold(HASH_START, |state, word| hash(state, &word.to_le_bytes()))
     }
 
-    /// Of two accounts of one incident the earlier end counts: a node that was away sees it late.
+    /// Adds `incident` to the archive if it has ended. If the archive already has a copy of it, the
+    /// copy with the earlier end time is kept. The later time is less accurate, because it may come
+    /// from a node that was offline and noticed the end late.
     fn add(&mut self, mut incident: Incident) {
+        if incident.ended.is_none() {
+            return;
+        }
+
         incident.recipients = Vec::new();
         match self.0.binary_search_by_key(&incident.number, |known| known.number) {
-            _ if incident.ended.is_none() => {}
             Ok(place) if incident.ended < self.0[place].ended => self.0[place] = incident,
             Ok(_) => {}
             Err(place) => self.0.insert(place, incident),
         }
     }
 
+    /// Drops the least important incidents if there are more than `KEPT_MAX`.
     fn prune(&mut self) {
         if self.0.len() > KEPT_MAX {
             let dropped = self.by_priority().split_off(KEPT_MAX);
@@ -96,9 +124,13 @@ impl IncidentLog {
         }
     }
 
+    /// Returns the indices of all incidents, with the most important first.
     fn by_priority(&self) -> Vec<usize> {
         let latest = self.0.last().and_then(|incident| incident.ended).unwrap_or_default();
         let mut order = retention::by_priority(&self.0);
+        // Move the old incidents to the back of `order`. An incident is old if it ended more than
+        // `OF_INTEREST` before `latest`. The sort is stable, so the old and the recent incidents
+        // each stay ordered by priority.
         order.sort_by_key(|index| self.0[*index].ended < Some(latest.before(OF_INTEREST)));
         order
     }

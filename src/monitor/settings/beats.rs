@@ -1,4 +1,5 @@
-//! The keys of a `beat` check: a period or a cron schedule, and the time limits of its job.
+//! The settings of a `beat` check, which alerts if an external job does not report in time. The
+//! check has either a period or a cron schedule, and time limits for the job.
 
 use std::time::Duration;
 
@@ -60,41 +61,52 @@ keys! {
     }
 }
 
-/// The policy and the token of the check in `table`, whose `beat` is `field`.
+/// Parses the beat check `table`, and returns its policy and its token. `field` is the value of the
+/// check's `beat` key.
 pub(super) fn read(
     table: &Table<'_>,
     field: &Field<'_>,
 ) -> Result<(CheckPolicy, Option<Secret>), ConfigError> {
     let BeatKeys { grace, max_run, scheduler, token } = BeatKeys::read(table)?;
+
+    // `limit` is how long the check waits for the job's report. With a cron schedule, the wait
+    // begins at the scheduled time. With a fixed period, it begins at the previous report.
     let (every, limit, schedule) = match field.as_text().filter(|text| is_schedule(text)) {
         Some(text) => {
             let (schedule, every) = schedule(field, text, scheduler)?;
             field.names_zone(&schedule.zone);
-            let usual = (every / 2).clamp(seconds(1), hours(1));
-            (every, grace.unwrap_or(usual), Some(Box::new(schedule)))
+            let default_grace = (every / 2).clamp(seconds(1), hours(1));
+            (every, grace.unwrap_or(default_grace), Some(Box::new(schedule)))
         }
         None => {
             let every = PERIOD.parse(field).map_err(|problem| match problem.hint {
                 Some(_) => problem,
                 None => problem.hint("write a period like 26h, or a schedule like \"0 2 * * *\""),
             })?;
-            (every, every + grace.unwrap_or((every / 10).clamp(seconds(1), seconds(300))), None)
+            let default_grace = (every / 10).clamp(seconds(1), seconds(300));
+            (every, every + grace.unwrap_or(default_grace), None)
         }
     };
-    // As in healthchecks.io, the grace also limits a run.
+
+    // `run_max` is how long the job may run after it has reported its start. It is `max_run` if
+    // that is set. Otherwise it is `grace`, as in healthchecks.io. If `grace` is unset or zero, it
+    // is one hour.
     let run_max = max_run.or(grace.filter(|it| !it.is_zero())).unwrap_or(hours(1));
     let beat = BeatPolicy { schedule, run_max, is_run_max_stated: max_run.is_some() };
-    let plain = CheckPolicy::new([].into());
-    Ok((CheckPolicy { mode: CheckMode::Beat(limit), every, beat, ..plain }, token))
+    let defaults = CheckPolicy::new([].into());
+    Ok((CheckPolicy { mode: CheckMode::Beat(limit), every, beat, ..defaults }, token))
 }
 
-/// A duration may have several words too, but the second of them is a unit or has one.
+/// Returns whether `text` is a cron schedule rather than a duration. A schedule contains `*` or
+/// `@`, or has a second word without letters, as in `0 3 1 1 0`. If a duration has a second word,
+/// that word contains a unit, as in `2 hours` or `1h 30m`.
 fn is_schedule(text: &str) -> bool {
     let second = text.split_whitespace().nth(1).unwrap_or_default();
-    text.contains(['*', '@']) || !second.is_empty() && !second.contains(char::is_alphabetic)
+    let has_second_field = !second.is_empty() && !second.contains(char::is_alphabetic);
+    text.contains(['*', '@']) || has_second_field
 }
 
-/// The schedule, and its shortest interval.
+/// Parses the cron schedule `text`. Also returns the shortest interval between two of its runs.
 fn schedule(
     field: &Field<'_>,
     text: &str,

@@ -1,4 +1,5 @@
-//! The keys of `checks`: names, schedules, nodes, dependencies and contacts.
+//! Parses the `checks` list of cluster.yaml: the name, schedule, probing nodes, dependencies and
+//! contacts of each check.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,9 +22,10 @@ use quorate_protocol::text::{Name, one_line};
 
 use super::{ENTRY_NAME, NAME, beats, definition};
 
-/// Most checks that one depends on, directly or through others.
+/// The maximum number of checks that a check may depend on, directly or indirectly.
 const NEEDS_MAX: usize = 32;
-/// Longest `description` and `runbook`, in bytes. Both have to fit into a short message.
+/// The maximum length of `description` and of `runbook`, in bytes. Both must fit into a short alert
+/// message.
 const TEXT_BYTES_MAX: usize = 400;
 
 pub(super) const KEY: Key = entries(&CHECK, CHECKS_MAX).key("checks", "What the nodes monitor.");
@@ -34,19 +36,26 @@ pub(super) const DEFAULT_WARNING: Key = WARNING_IS.since(Release::V0_10).or("war
      response or a near expiry is an outage, also in the metrics.",
 );
 
-/// An entry of `checks`.
+/// The keys of an entry of `checks`.
 pub const CHECK: Mapping = Mapping::new("checks", GROUPS).with_kinds(&KINDS).about(
     "Each check has exactly one of the keys from `http` to `beat`, which is its kind. The keys \
      after those apply to some kinds only. checks.md has an example of each kind, and explains \
      secrets.",
 );
 
-/// The keys of all checks, and then those of all but beats.
-const GROUPS: &[&[Key]] =
-    &[CheckKeys::KEYS, &[definition::WAS, NEEDS, CONTACTS], Schedule::KEYS, &[ON]];
+/// The keys that do not belong to one particular kind of check.
+const GROUPS: &[&[Key]] = &[CheckKeys::KEYS, REFERENCE_KEYS, Schedule::KEYS, &[ON]];
+/// The keys that hold names: the check's former name, the checks that it depends on, and its
+/// contacts. Every kind of check accepts them.
+const REFERENCE_KEYS: &[Key] = &[definition::WAS, NEEDS, CONTACTS];
+/// The groups of keys that control probing. They are a subset of `GROUPS`, and apply to every kind
+/// of check except `beat`.
+const PROBING_GROUPS: &[&[Key]] = &[Schedule::KEYS, &[ON]];
+/// All kinds of check: the kinds of probe, followed by `beat`.
 const KINDS: [Kind; probes::KINDS.len() + 1] = {
     let mut kinds = [beats::KIND; probes::KINDS.len() + 1];
-    kinds.split_at_mut(probes::KINDS.len()).0.copy_from_slice(&probes::KINDS);
+    let (probe_slots, _) = kinds.split_at_mut(probes::KINDS.len());
+    probe_slots.copy_from_slice(&probes::KINDS);
     kinds
 };
 
@@ -143,67 +152,87 @@ keys! {
     }
 }
 
-/// An entry of `checks`. Its schedule and contacts are in [`CheckPolicy`].
+/// A parsed entry of `checks`. The check's schedule and contacts are stored separately, in its
+/// [`CheckPolicy`].
 #[derive(Clone, PartialEq, Debug)]
 pub struct Check {
     pub name: Name,
-    /// What is probed; nothing for a beat.
+    /// The probe to run. `None` for a `beat` check, which waits for a job to report instead.
     pub probe: Option<Probe>,
     /// The time limit of a probe.
     pub timeout: Duration,
-    /// The heading under which pages show it.
+    /// The heading under which the web pages list the check.
     pub group: Option<Name>,
-    /// Its `public`, if that is written: see [`super::Monitoring::checks_on`].
+    /// The value of the `public` key, if it is set. [`super::Monitoring::checks_on`] applies the
+    /// default.
     pub is_public: Option<bool>,
-    /// What a beat over HTTP has to present.
+    /// The token that a job must present when it reports to a `beat` check over HTTP.
     pub token: Option<Secret>,
-    /// What it is, in one line.
+    /// A one-line description of the check.
     pub description: Option<String>,
-    /// The URL of instructions for its incidents.
+    /// The URL of the instructions for handling an incident of this check.
     pub runbook: Option<String>,
 }
 
 impl Check {
-    /// A check with none of the optional keys.
+    /// Creates a check in which none of the optional keys are set.
     pub(super) fn new(name: Name, probe: Option<Probe>, timeout: Duration) -> Self {
-        let (group, token, description, runbook) = Default::default();
-        Self { name, probe, timeout, group, is_public: None, token, description, runbook }
+        Self {
+            name,
+            probe,
+            timeout,
+            group: None,
+            is_public: None,
+            token: None,
+            description: None,
+            runbook: None,
+        }
     }
 
-    /// The key that names its target, such as `http`.
+    /// Returns the kind of the check, which is the key that holds its target, such as `http`.
     pub fn kind(&self) -> &'static str {
         self.probe.as_ref().map_or("beat", |probe| probe.target.kind())
     }
 
-    /// Whether its target is on the node that probes it.
+    /// Returns whether the target is a process or systemd unit on the probing node itself.
     pub(super) fn is_local(&self) -> bool {
         let target = self.probe.as_ref().map(|probe| &probe.target);
         matches!(target, Some(ProbeTarget::Process(_) | ProbeTarget::Unit(_)))
     }
 
-    /// Its target, without a query or arguments, which may be secret. Empty for a beat.
+    /// Returns the target for display, without a URL query or command arguments, because those may
+    /// be secret. The result is empty for a `beat` check.
     pub fn target(&self) -> String {
         self.probe.as_ref().map(|probe| probe.target.to_string()).unwrap_or_default()
     }
 }
 
-/// The keys of [`CHECK`] that a check of this kind cannot have, although they belong to no kind.
+/// Returns the common keys of [`CHECK`] that a check of this `kind` cannot have. For `beat`, these
+/// are the keys about probing. For every other kind, the list is empty.
 pub fn keys_excluded_by(kind: &str) -> Vec<&'static str> {
-    let groups = if kind == beats::KEY.name { &GROUPS[2..] } else { &[] };
+    let groups = if kind == beats::KEY.name { PROBING_GROUPS } else { &[] };
     groups.iter().copied().flatten().map(|key| key.name).collect()
 }
 
-/// What the entries refer to.
+/// The nodes and contacts that an entry of `checks` can refer to.
 struct Scope<'a> {
     members: Vec<&'a str>,
     voters: Arc<[Name]>,
+    /// The configuration so far, which contains the contacts but no checks.
     config: &'a MonitorConfig,
+    /// The default contacts, from the top-level `notify`.
     notify: Vec<Name>,
-    /// Whether `on` may name nodes that are not members: `quorate recover` removes all but one.
+    /// Whether the cluster was recovered with `quorate recover`, which removes all nodes but one.
+    /// If so, `on` may name nodes that are not members.
     is_recovered: bool,
 }
 
-/// Reads `checks` and `notify`, and adds the policies to `config`, which has the contacts.
+/// Parses the top-level keys `checks` and `notify`, and adds the policy of each check to `config`.
+/// `config` must already contain the contacts.
+///
+/// Normally, a part that cannot be parsed is an error. But if cluster.yaml is already committed, a
+/// later release may have written that part, so it is skipped (R44). The helpers `tolerate` and
+/// `if_understood` implement this.
 pub(super) fn read(
     top: &Table<'_>,
     members: &Membership,
@@ -220,18 +249,25 @@ pub(super) fn read(
     };
     let warning = top.field(&DEFAULT_WARNING).map(|field| WARNING_IS.parse(&field));
     let warning = top.tolerate(warning.transpose())?;
+
     let mut checks = Vec::new();
+    // Collects the name and the `needs` field of each check that has such a field. The names in
+    // `needs` are looked up later, once all checks are known.
     let mut dependents = Vec::new();
     for item in top.list(&KEY)? {
-        let Some((table, mut check, policy)) = item.if_understood(|| entry(&item, &scope))? else {
+        let Some((table, mut check, policy)) = item.if_understood(|| read_entry(&item, &scope))?
+        else {
             continue;
         };
+
+        // Apply the top-level defaults.
         if let Some(probe) = &mut check.probe {
             if table.find("resolvers").is_none() {
                 probe.transport.resolvers = resolvers.to_vec();
             }
             probe.warning = probe.warning.or(warning);
         }
+
         if config.checks.insert(check.name.clone(), policy).is_some() {
             let problem = item.problem(format!("two checks are named `{}`", check.name));
             top.tolerate::<()>(Err(problem.hint("names must be unique: rename or remove one")))?;
@@ -240,45 +276,71 @@ pub(super) fn read(
         dependents.extend(table.field(&NEEDS).map(|field| (check.name.clone(), field)));
         checks.push(Arc::new(check));
     }
+
     let defaults = scope.notify.clone();
-    // First the direct dependencies of all, then those through others.
-    for step in [|_: &Name, field: &Field<'_>, config: &_| names(field, config), all_needs] {
-        for (name, field) in &dependents {
-            let needs = top.tolerate(step(name, field, config))?;
-            config.checks.get_mut(name).expect("it was inserted above").needs = needs;
-        }
+
+    // Resolve the direct dependencies of every check first, and then add the indirect ones.
+    for (name, field) in &dependents {
+        let needs = top.tolerate(names(field, config))?;
+        config.checks.get_mut(name).expect("it was inserted above").needs = needs;
     }
+    for (name, field) in &dependents {
+        let needs = top.tolerate(all_needs(name, field, config))?;
+        config.checks.get_mut(name).expect("it was inserted above").needs = needs;
+    }
+
+    // Unless configured otherwise, the default contacts are notified when another contact fails.
     for (_, contact) in config.contacts.iter_mut().filter(|(name, _)| defaults.contains(name)) {
         contact.wants_failing_contacts.get_or_insert(true);
     }
     Ok(checks)
 }
 
-fn entry<'a>(
+/// Parses one entry of `checks`. Also returns the entry's table, for the keys that the caller
+/// reads.
+fn read_entry<'a>(
     item: &Field<'a>,
     scope: &Scope<'_>,
 ) -> Result<(Table<'a>, Check, CheckPolicy), ConfigError> {
     let table = item.table(&CHECK)?;
     let CheckKeys { name, group, public, paused, severity, description, runbook } =
         CheckKeys::read(&table)?;
+
+    // Parse the entry as a beat check if it has the key `beat` and no probe target, such as `http`.
+    // An entry with both goes to `probes::read`, which reports the conflict.
     let (probe, mut policy, token) = match table.field(&beats::KEY) {
         Some(period) if !probes::has_target(&table) => {
-            let (policy, token) = beat(&table, &period)?;
+            let (policy, token) = read_beat(&table, &period)?;
             (None, policy, token)
         }
         Some(_) | None => (Some(probes::read(&table)?), read_policy(&table, scope)?, None),
     };
+
     policy.notify = table.tolerate(notify(&table, scope.config, &scope.notify))?;
     policy.is_paused |= paused;
-    (policy.severity, policy.group) = (severity, group.clone());
-    let plain = Check::new(name, probe, policy.timeout);
-    let is_inverted = plain.probe.as_ref().is_some_and(|probe| probe.is_inverted);
-    policy.target =
-        (!plain.is_local() && !is_inverted).then(|| definition::fingerprint(&plain.target()));
-    Ok((table, Check { group, is_public: public, token, description, runbook, ..plain }, policy))
+    policy.severity = severity;
+    policy.group = group.clone();
+
+    let check = Check::new(name, probe, policy.timeout);
+
+    // The master ignores the failed probes of a node that has never reached the check's target
+    // (M27). `policy.target` holds the fingerprint of that target, or `None` if the rule does not
+    // apply.
+    //
+    // The rule does not apply to a check of the local machine, or to an inverted check, which
+    // expects its probe to fail. Such a check can succeed without reaching anything over the
+    // network.
+    let is_inverted = check.probe.as_ref().is_some_and(|probe| probe.is_inverted);
+    if check.is_local() || is_inverted {
+        policy.target = None;
+    } else {
+        policy.target = Some(definition::fingerprint(&check.target()));
+    }
+
+    Ok((table, Check { group, is_public: public, token, description, runbook, ..check }, policy))
 }
 
-/// Text in several lines, as YAML's `|` gives it, becomes one line.
+/// Parses a `description`. Multi-line text, such as a YAML `|` block, is joined into one line.
 fn description(field: &Field<'_>) -> Result<String, ConfigError> {
     let words = field.text()?.split_whitespace().collect::<Vec<_>>().join(" ");
     if words.len() > TEXT_BYTES_MAX {
@@ -288,7 +350,8 @@ fn description(field: &Field<'_>) -> Result<String, ConfigError> {
     Ok(one_line(&words, TEXT_BYTES_MAX))
 }
 
-/// The link as it was written, with its fragment.
+/// Validates a `runbook` URL. Returns the original text instead of the parsed URL, so that a
+/// `#fragment` is kept.
 fn runbook(field: &Field<'_>) -> Result<String, ConfigError> {
     Url::read(field)?;
     let link = field.text()?.trim().replace(' ', "%20");
@@ -299,22 +362,27 @@ fn runbook(field: &Field<'_>) -> Result<String, ConfigError> {
     Ok(link)
 }
 
-fn beat(
+/// Parses a `beat` check, and rejects keys that only apply to probes.
+fn read_beat(
     table: &Table<'_>,
     period: &Field<'_>,
 ) -> Result<(CheckPolicy, Option<Secret>), ConfigError> {
-    // A beat never warns, but a script may set `warning` on every check.
+    // Accept the key `warning`, although it has no effect on a `beat` check. A script that
+    // generates cluster.yaml may set it on every check.
     probe_kinds::warning(table)?;
-    let valid = [&[beats::KEY], GROUPS[0], GROUPS[1], beats::KIND.options[0], WARNING];
+
+    let valid = [&[beats::KEY], CheckKeys::KEYS, REFERENCE_KEYS, beats::KIND.options[0], WARNING];
     table.refuse_others(valid.into_iter().flatten().map(|key| key.name), beats::KEY.name)?;
     beats::read(table, period)
 }
 
+/// Parses the schedule and the probing nodes of a check that has a probe.
 fn read_policy(table: &Table<'_>, scope: &Scope<'_>) -> Result<CheckPolicy, ConfigError> {
     let Schedule { every, timeout, fails, rises, confirm, each, alert_partly } =
         Schedule::read(table)?;
-    let is_usual_domain = table.find("domain").is_some() && table.find("every").is_none();
-    let every = if is_usual_domain { seconds(600) } else { every };
+    let uses_domain_interval = table.find("domain").is_some() && table.find("every").is_none();
+    let every = if uses_domain_interval { seconds(600) } else { every };
+
     let default = CheckPolicy::new(scope.voters.clone());
     let mut policy = CheckPolicy {
         mode: if each { CheckMode::EachNode } else { CheckMode::Majority },
@@ -326,12 +394,15 @@ fn read_policy(table: &Table<'_>, scope: &Scope<'_>) -> Result<CheckPolicy, Conf
         alerts_if_partly: alert_partly,
         ..default
     };
+
     match table.field(&ON) {
         Some(on) if on.as_text().is_some_and(|word| suggest::is_same(word, "each")) => {
             policy.mode = CheckMode::EachNode;
         }
         Some(on) => {
             policy.nodes = nodes(&on, scope)?;
+            // `quorate recover` may have removed all nodes that `on` names. In that case, pause the
+            // check.
             policy.is_paused = policy.nodes.is_empty();
         }
         None => {}
@@ -339,7 +410,7 @@ fn read_policy(table: &Table<'_>, scope: &Scope<'_>) -> Result<CheckPolicy, Conf
     Ok(policy)
 }
 
-/// The members among the nodes of `on`, in the order of their names.
+/// Parses the `on` list, and returns the cluster members that it names, sorted by name.
 fn nodes(on: &Field<'_>, scope: &Scope<'_>) -> Result<Arc<[Name]>, ConfigError> {
     let mut named = Vec::new();
     for item in on.one_or_more() {
@@ -352,40 +423,55 @@ fn nodes(on: &Field<'_>, scope: &Scope<'_>) -> Result<Arc<[Name]>, ConfigError> 
                 .problem(message)
                 .hint("`on` takes `each` or names of nodes; take a removed node out of `on`"));
         }
+
         named.push(name);
     }
+
     if named.is_empty() {
         return Err(on.problem("`on` names no node").hint("remove it, or write `paused: true`"));
     }
     Ok(scope.members.iter().filter(|name| named.contains(name)).map(|&name| name.into()).collect())
 }
 
-/// The contacts of `table`. A list with only `+name` and `-name` changes the default.
+/// Parses the `notify` key of `table`, and returns the resulting contacts.
+///
+/// A list of plain names replaces `default`. A list that has only `+name` and `-name` items adds to
+/// and removes from `default`.
 pub(super) fn notify(
     table: &Table<'_>,
     config: &MonitorConfig,
     default: &[Name],
 ) -> Result<Vec<Name>, ConfigError> {
     let Some(field) = table.field(&CONTACTS) else { return Ok(default.to_vec()) };
+
     let known: Vec<&str> = config.contacts.keys().map(|name| &**name).collect();
     let items = field.one_or_more();
+
+    // An item is either a plain contact name, or a name prefixed with `+` (add) or `-` (remove). If
+    // the list is empty or has a plain name, it replaces the default contacts. A contact's own name
+    // may begin with `+` or `-`, so an exact match with a contact always counts as plain.
     let is_plain = |item: &Field<'_>| item.as_text().is_some_and(|it| known.contains(&it));
     let replaces = items.is_empty() || items.iter().any(is_plain);
     let mut contacts = if replaces { Vec::new() } else { default.to_vec() };
+
     for item in &items {
         let text = item.text()?;
         let name = match text.strip_prefix(['+', '-']) {
             Some(unsigned) if !is_plain(item) => unsigned,
             Some(_) | None => text,
         };
+
         if !known.contains(&name) {
-            return Err(unknown(item, "contact", name, &known));
+            return Err(unknown_name_error(item, "contact", name, &known));
         }
-        if replaces && name != text {
+        let has_sign = name != text;
+        if replaces && has_sign {
             return Err(item.problem("`notify` has names with and without a sign").hint(
                 "list all contacts, as in [ops, phone], or change the default: [+phone, -ops]",
             ));
         }
+
+        // Remove any earlier occurrence of the contact. Then append it, unless the item is `-name`.
         contacts.retain(|other| **other != *name);
         if replaces || text.starts_with('+') {
             contacts.push(name.into());
@@ -394,30 +480,33 @@ pub(super) fn notify(
     Ok(contacts)
 }
 
-/// One or more names of checks.
+/// Parses a check name or a list of check names, and verifies that those checks exist.
 pub(super) fn names(field: &Field<'_>, config: &MonitorConfig) -> Result<Vec<Name>, ConfigError> {
     let mut names = Vec::new();
     for item in field.one_or_more() {
         let text = item.text()?;
         match config.checks.get_key_value(text) {
             Some((name, _)) => names.push(name.clone()),
+            // A committed cluster.yaml may contain checks that only a later release can parse. The
+            // parser has skipped those, so ignore an unknown name in such a file.
             None if item.ignores_unknown() => {}
             None => {
                 let known: Vec<_> = config.checks.keys().map(|name| &**name).collect();
-                return Err(unknown(&item, "check", text, &known));
+                return Err(unknown_name_error(&item, "check", text, &known));
             }
         }
     }
     Ok(names)
 }
 
-fn unknown(item: &Field<'_>, what: &str, name: &str, known: &[&str]) -> ConfigError {
+fn unknown_name_error(item: &Field<'_>, what: &str, name: &str, known: &[&str]) -> ConfigError {
     let meant = suggest::did_you_mean(name, known);
     item.problem(format!("there is no {what} `{}`{meant}", name.escape_debug()))
         .hint(format!("add it to `{what}s`, or remove it here"))
 }
 
-/// All that the check `name` depends on.
+/// Returns all checks that the check `name` depends on, directly or indirectly. Rejects a cycle,
+/// and more than `NEEDS_MAX` dependencies.
 fn all_needs(
     name: &Name,
     field: &Field<'_>,

@@ -1,4 +1,4 @@
-//! The keys `contacts` and `heartbeat` of cluster.yaml.
+//! Parses the `contacts` and `heartbeat` keys of cluster.yaml.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,15 +22,16 @@ use super::text_template::{TEMPLATE, TextTemplate};
 use super::window_time::is_zone;
 use super::{ENTRY_NAME, NAME, definition};
 
-/// The time limit of one request, unless a contact sets another.
+/// The timeout of one request to a contact, unless the contact sets `timeout`.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
-/// The same for a mail. Servers delay their greeting on purpose, and look up the addresses.
+/// The default timeout for sending a mail. It is longer because mail servers deliberately delay
+/// their greeting, and take time to verify addresses.
 const MAIL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 pub(super) const KEY: Key =
     entries(&CONTACT, CONTACTS_MAX).key("contacts", "The recipients of alerts.");
 
-/// An entry of `contacts`.
+/// The keys of an entry of `contacts`.
 pub(crate) const CONTACT: Mapping = Mapping::new(
     "contacts",
     &[
@@ -141,65 +142,74 @@ keys! {
     }
 }
 
-/// How a contact is reached. When it gets messages is in its [`ContactPolicy`].
+/// A recipient of alerts, and how to deliver messages to it. When the contact is notified is
+/// defined separately, by its [`ContactPolicy`].
 #[derive(Clone, PartialEq, Debug)]
 pub struct Contact {
     pub name: Name,
     kind: &'static str,
     pub channel: ContactChannel,
-    /// Replaces the built-in subject.
+    /// A template that replaces the built-in message subject.
     pub subject: Option<TextTemplate>,
-    /// Replaces the built-in text.
+    /// A template that replaces the built-in message text.
     pub text: Option<TextTemplate>,
-    /// Whether it gets one text for all the notices of a message (N4).
+    /// Whether notices about several incidents are combined into a single text for this contact
+    /// (N4).
     pub is_combined: bool,
-    /// The name of the zone of its times; none for that of the sending machine.
+    /// The name of the time zone for times in messages. `None` means the time zone of the sending
+    /// machine.
     pub time_zone: Option<String>,
-    /// The time limit of one request, mail or run.
+    /// The time limit for one HTTP request, one mail, or one run of the contact's command.
     pub timeout: Duration,
-    /// How connections are made.
+    /// The connection settings, such as trusted certificates and the proxy.
     pub transport: Transport,
-    /// What output masks of its entry, and no failure may quote (N16).
+    /// The secrets in the contact's settings. They are masked in output, and must not appear in any
+    /// error message (N16).
     pub secrets: Vec<Secret>,
 }
 
 impl Contact {
-    /// The key that selects its provider, such as `email`.
+    /// Returns the key that selects the contact's provider, such as `email`.
     pub fn kind(&self) -> &'static str {
         self.kind
     }
 
-    /// Whether it is a program of the operator's that gets each notice.
+    /// Returns whether the contact is a webhook or a command that receives each notice separately.
     pub(crate) fn is_program(&self) -> bool {
         matches!(self.channel, ContactChannel::Webhook(_) | ContactChannel::Command(_))
             && !self.is_combined
     }
 
-    /// Whether its receiver forgets open incidents unless they are sent again each minute.
+    /// Returns whether open incidents must be sent to this contact again every minute. Alertmanager
+    /// forgets an alert that is not repeated.
     pub(crate) fn needs_refresh(&self) -> bool {
         matches!(self.channel, ContactChannel::Alertmanager(_))
     }
 }
 
-/// The dead man's switch that the acting master keeps from going off (N6).
+/// The settings of an external dead man's switch (N6). The acting master sends it periodic
+/// requests, and the service raises an alarm when they stop.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Heartbeat {
-    /// Where the requests go.
+    /// The URL and the credentials for the requests.
     pub receiver: HttpReceiver,
-    /// Whether that is a topic of ntfy.
+    /// Whether `receiver` is an ntfy topic.
     pub is_ntfy: bool,
-    /// The interval of the requests.
+    /// The interval between requests.
     pub every: Duration,
-    /// How connections are made.
+    /// The connection settings, such as trusted certificates and the proxy.
     pub transport: Transport,
 }
 
-/// The contacts of a document, in its order. Adds their `definitions`.
+/// Parses the `contacts` list of cluster.yaml, and returns the contacts in the same order. Also
+/// adds each contact to `definitions`, which is used to detect renames.
 pub(super) fn read(
     document: &Table<'_>,
     definitions: &mut BTreeMap<Name, Definition>,
 ) -> Result<Vec<(Contact, ContactPolicy)>, ConfigError> {
     let items = document.list(&KEY)?;
+
+    // Collect all names first, because `otherwise` may refer to a later contact.
     let mut named: Vec<(Name, Table<'_>)> = Vec::new();
     for item in &items {
         let table = item.table(&CONTACT)?;
@@ -211,11 +221,12 @@ pub(super) fn read(
         named.push((name, table));
     }
     let names: Vec<&str> = named.iter().map(|(name, _)| &**name).collect();
+
     let default_zone = TIME_ZONE.read(document, DEFAULT_ZONE.name)?;
     let mut contacts = Vec::new();
     for (name, table) in &named {
-        let mut contact = contact(name, table)?;
-        let policy = policy(&contact, table, &names)?;
+        let mut contact = read_contact(name, table)?;
+        let policy = read_policy(&contact, table, &names)?;
         contact.is_combined = policy.combine.is_some();
         contact.time_zone = contact.time_zone.or_else(|| default_zone.clone());
         definition::add(name, table, definitions)?;
@@ -224,21 +235,27 @@ pub(super) fn read(
     Ok(contacts)
 }
 
-fn contact(name: &Name, table: &Table<'_>) -> Result<Contact, ConfigError> {
-    let mut kinds =
-        PROVIDERS.iter().filter_map(|it| Some((it.kind.key.name, it, table.field(&it.kind.key)?)));
-    let Some((kind, provider, field)) = kinds.next() else {
+/// Parses the provider and the message settings of a contact. The caller sets `is_combined` and the
+/// default time zone.
+fn read_contact(name: &Name, table: &Table<'_>) -> Result<Contact, ConfigError> {
+    // A contact must have exactly one provider key.
+    let mut present = PROVIDERS.iter().filter_map(|it| Some((it, table.field(&it.kind.key)?)));
+    let Some((provider, field)) = present.next() else {
         let names: Vec<_> = PROVIDERS.iter().map(|it| it.kind.key.name).collect();
         let hint = format!("add one of these keys: {}", names.join(", "));
         return Err(table.problem(format!("contact `{name}` has no provider")).hint(hint));
     };
-    if let Some((second, _, field)) = kinds.next() {
+    let kind = provider.kind.key.name;
+    if let Some((other, field)) = present.next() {
+        let second = other.kind.key.name;
         let message = format!("contact `{name}` has both `{kind}` and `{second}`");
         return Err(field.problem(message).hint("write a contact for each"));
     }
+
     let channel = provider.value.parse(&field)?;
     let MessageKeys { subject, text, time_zone, timeout } = MessageKeys::read(table)?;
     let is_mail = matches!(channel, ContactChannel::Email(_));
+
     Ok(Contact {
         name: name.clone(),
         kind,
@@ -253,7 +270,8 @@ fn contact(name: &Name, table: &Table<'_>) -> Result<Contact, ConfigError> {
     })
 }
 
-fn policy(
+/// Parses the keys that determine when `contact` is notified. `names` lists all contacts.
+fn read_policy(
     contact: &Contact,
     table: &Table<'_>,
     names: &[&str],
@@ -261,6 +279,11 @@ fn policy(
     let keys = PolicyKeys::read(table)?;
     let is_for_people = contact.channel.is_for_people();
     let webhook = if let ContactChannel::Webhook(it) = &contact.channel { Some(it) } else { None };
+
+    // Validate the key `combine`, the time for which notices are collected into one message:
+    // - Mail and chat (`is_for_people`) always combine notices, so there is nothing to validate.
+    // - A webhook combines notices only if the time is set and nonzero.
+    // - Other providers cannot combine notices, so a nonzero time is an error.
     let combine =
         if is_for_people || keys.combine.is_zero() { None } else { table.find("combine") };
     if let Some(field) = &combine {
@@ -270,10 +293,12 @@ fn policy(
         }
         field.requires(Release::V0_9);
     }
+
     if keys.acknowledgements == Some(true) && contact.needs_refresh() {
         let message = "Alertmanager has no acknowledgements";
         return Err(table.problem_with("acknowledgements", message).hint("remove this key"));
     }
+
     match &keys.otherwise {
         Some(name) if *name == contact.name => {
             let message = "`otherwise` names this contact itself";
@@ -286,8 +311,13 @@ fn policy(
         }
         Some(_) | None => {}
     }
+
     let is_pagerduty = matches!(contact.channel, ContactChannel::PagerDuty(_));
+    // Whether the receiver presumably keeps each alert open until it gets a recovery message. This
+    // is assumed for a webhook that has a separate `recovery` request and does not combine several
+    // alerts into one message.
     let closes_alerts = combine.is_none() && webhook.is_some_and(|it| it.recovery.is_some());
+
     Ok(ContactPolicy {
         after: keys.after,
         repeat: keys.repeat,
@@ -310,17 +340,20 @@ fn zone(field: &Field<'_>) -> Result<String, ConfigError> {
     Ok(name.to_owned())
 }
 
+/// Parses the `heartbeat` key. Returns `None` if the key is absent.
 pub(super) fn heartbeat(document: &Table<'_>) -> Result<Option<Heartbeat>, ConfigError> {
     let Some(field) = document.field(&HEARTBEAT) else { return Ok(None) };
     let table = field.table(&HEARTBEAT_KEYS)?;
     let HeartbeatKeys { url, ntfy, every } = HeartbeatKeys::read(&table)?;
+
     let is_ntfy = ntfy.is_some();
     let receiver =
         url.xor(ntfy).ok_or_else(|| table.problem("`heartbeat` needs either `url` or `ntfy`"))?;
     Ok(Some(Heartbeat {
         receiver: receiver.authenticated(&table)?,
         is_ntfy,
-        // ntfy.sh accepts 250 messages a day from one address (<https://docs.ntfy.sh/publish/>).
+        // The default for ntfy is longer, because ntfy.sh accepts only 250 messages a day from one
+        // address (<https://docs.ntfy.sh/publish/>).
         every: every.unwrap_or(seconds(if is_ntfy { 600 } else { 60 })),
         transport: Transport::of(&table)?,
     }))

@@ -1,14 +1,19 @@
-//! Cron schedules in a time zone, by croner on tz-rs.
+//! Cron schedules of `beat` checks, which expect a report from each run of an external job. The
+//! `croner` crate parses and evaluates the expressions, and `tz-rs` supplies the time zones.
 //!
-//! When the clocks change, a beat is due only if the job's scheduler is sure to start the job:
+//! A daylight saving change skips or repeats an hour, and schedulers differ in how they handle
+//! that. A check expects a report only if the job's scheduler is certain to start the job. The
+//! table shows whether and when a job runs:
 //!
-//! | scheduler | a skipped time | a repeated time | source |
+//! | scheduler | if its time is skipped | if its time is repeated | source |
 //! |---|---|---|---|
 //! | cron | after the gap, unless the minute or hour begins with `*` | twice if the hour is `*` | Debian's cron(8); cronie's src/entry.c |
-//! | BusyBox | never | the same | miscutils/crond.c |
+//! | BusyBox | never | twice if the hour is `*` | miscutils/crond.c |
 //! | systemd | never | once | `systemd-analyze calendar` of version 252 |
 //!
-//! The first two repeat some other times too, but `quorate run --once` does not.
+//! In a repeated hour, cron and BusyBox may even start a job with a fixed hour twice. The check
+//! does not expect a second report from such a job, because the job may be wrapped in `quorate run
+//! --once`, which skips the second run.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -27,12 +32,15 @@ use tz::{DateTime, TimeZone};
 use super::window_time::is_zone;
 
 const TEXT_BYTES_MAX: usize = 200;
-/// How many intervals are compared to find the shortest.
+/// The number of consecutive intervals that are compared to find the shortest interval of a
+/// schedule.
 const INTERVALS: usize = 8;
-/// Where that search begins, the same on all nodes: 2027-01-01.
+/// The fixed time, 2027-01-01, from which a schedule is evaluated to find the shortest interval
+/// between its runs. It is fixed so that all nodes get the same result.
 const SEARCH_FROM: WallTime = WallTime(1_798_761_600_000);
 
-/// Reads an expression that a zone may follow. Returns it with its shortest interval.
+/// Parses a cron expression that is optionally followed by a time zone. Returns the schedule, and
+/// the shortest interval between two of its runs.
 pub(super) fn read(
     text: &str,
     scheduler: JobScheduler,
@@ -40,15 +48,23 @@ pub(super) fn read(
     if text.len() > TEXT_BYTES_MAX {
         return Err(format!("it has more than {TEXT_BYTES_MAX} bytes"));
     }
+
     let mut words: Vec<_> = text.split_whitespace().collect();
-    let fields = if text.trim_start().starts_with('@') { 1 } else { 5 };
-    // A sixth field, for the seconds, comes first; so the last word may still be a weekday.
-    let has_zone = words.len() > fields && !is_valid(text);
+    // An expression is either one word such as `@daily`, or five fields.
+    let field_count = if text.trim_start().starts_with('@') { 1 } else { 5 };
+    // A sixth word is ambiguous: the text is either five fields and a time zone, or six fields of
+    // which the first is the seconds. Take the last word as a time zone only if the whole text is
+    // not a valid expression.
+    let has_zone = words.len() > field_count && !is_valid(text);
     let zone = words.pop_if(|last| has_zone && is_zone(last)).unwrap_or("UTC").to_owned();
     let expression = words.join(" ");
     let schedule = BeatSchedule { expression, zone, scheduler, calendar: None };
+
+    // Validate the expression in UTC. The real time zone is only loaded later, by `set_zones`.
     let in_utc = CronCalendar::new(&schedule, Arc::new(TimeZone::utc()));
-    let in_utc = in_utc.ok_or_else(|| mistake(&words))?;
+    let in_utc = in_utc.ok_or_else(|| describe_error(&words))?;
+
+    // Find the shortest interval among the first few runs.
     let times = std::iter::successors(in_utc.next_after(SEARCH_FROM), |it| in_utc.next_after(*it));
     let times: Vec<_> = times.take(INTERVALS + 1).collect();
     let shortest = times.windows(2).map(|pair| pair[1].since(pair[0])).min();
@@ -56,12 +72,14 @@ pub(super) fn read(
     Ok((schedule, every))
 }
 
-/// Gives each schedule its calendar, with the zones that `find` returns for their names. Returns
-/// the names for which it has none.
+/// Prepares each cron schedule in `config` for evaluation in its time zone, by setting its
+/// `calendar`. `find` loads a time zone by name. Returns the names of the time zones that were not
+/// found.
 pub(crate) fn set_zones(
     config: &mut MonitorConfig,
     find: fn(&str) -> Option<TimeZone>,
 ) -> Vec<String> {
+    // Each time zone is loaded once. `None` means that it was not found.
     let mut zones = BTreeMap::new();
     for schedule in config.checks.values_mut().filter_map(|it| it.beat.schedule.as_mut()) {
         let name = &schedule.zone;
@@ -70,6 +88,7 @@ pub(crate) fn set_zones(
             schedule.calendar = Some(Arc::new(calendar));
         }
     }
+
     zones.into_iter().filter(|(_, zone)| zone.is_none()).map(|(name, _)| name).collect()
 }
 
@@ -78,18 +97,22 @@ fn is_valid(expression: &str) -> bool {
 }
 
 fn parse(expression: &str, rule: FixedTimeRule) -> Option<Cron> {
-    // As in crontab(5), both days must match if one of the two fields begins with `*`.
+    // As in crontab(5), the day of the month and the weekday must both match if either field begins
+    // with `*`. Otherwise it is enough that one of them matches.
     let is_star = |field: Option<&str>| field.is_some_and(|it| it.starts_with('*'));
-    let mut fields = expression.split_whitespace().rev();
-    let needs_both = is_star(fields.next()) | is_star(fields.nth(1));
+    let from_end = |position| expression.split_whitespace().nth_back(position);
+    let weekday = from_end(0);
+    let day_of_month = from_end(2);
+    let needs_both = is_star(weekday) || is_star(day_of_month);
+
     let parser = CronParser::builder().year(Year::Disallowed).sloppy_ranges(true);
     let parser = parser.fixed_time_rule(rule).dom_and_dow(needs_both);
     parser.build().parse(expression).ok()
 }
 
-/// What is wrong with these fields. The errors of croner do not name the field.
-fn mistake(fields: &[&str]) -> String {
-    const NAMES: [&str; 6] = ["second", "minute", "hour", "day", "month", "weekday"];
+/// Returns an error message for the invalid cron expression `fields`. The errors of croner itself
+/// do not name the invalid field.
+fn describe_error(fields: &[&str]) -> String {
     match fields {
         [first, ..] if first.starts_with('@') => {
             "it is not @hourly, @daily, @weekly, @monthly or @yearly, with at most a time zone"
@@ -101,28 +124,34 @@ fn mistake(fields: &[&str]) -> String {
         _ if !matches!(fields.len(), 5 | 6) => {
             format!("it needs 5 fields, and has {}", fields.len())
         }
-        _ => {
-            let mut named = fields.iter().zip(&NAMES[6 - fields.len()..]).enumerate();
-            let wrong = named.find(|(place, (field, _))| {
-                let mut alone = vec!["*"; fields.len()];
-                alone[*place] = **field;
-                !is_valid(&alone.join(" "))
-            });
-            match wrong {
-                Some((_, (field, name))) => {
-                    format!("`{}` is no valid {name}", field.escape_debug())
-                }
-                None => "its fields do not fit together".into(),
-            }
-        }
+        _ => describe_invalid_field(fields),
     }
 }
 
+/// Returns an error message that names the first invalid field of an expression with five or six
+/// `fields`. Each field is parsed alone, with `*` in all other positions.
+fn describe_invalid_field(fields: &[&str]) -> String {
+    const NAMES: [&str; 6] = ["second", "minute", "hour", "day", "month", "weekday"];
+    // A five-field expression has no field for seconds, so skip the first name in that case.
+    let names = &NAMES[NAMES.len() - fields.len()..];
+
+    for (position, (field, name)) in fields.iter().zip(names).enumerate() {
+        let mut alone = vec!["*"; fields.len()];
+        alone[position] = *field;
+        if !is_valid(&alone.join(" ")) {
+            return format!("`{}` is no valid {name}", field.escape_debug());
+        }
+    }
+    "its fields do not fit together".into()
+}
+
+/// A parsed cron expression, with the time zone in which it is evaluated.
 #[derive(Debug)]
 struct CronCalendar {
     cron: Cron,
     zone: Arc<TimeZone>,
-    /// Whether a time that the clocks skip is due right after the gap.
+    /// What happens to a run whose time is skipped by a daylight saving change. If true, it is due
+    /// right after the skipped hour. If false, it is left out.
     catches_up: bool,
 }
 
@@ -133,9 +162,16 @@ impl CronCalendar {
         let (minute, hour) = match fields[..] {
             [.., minute, hour, _, _, _] => (minute, hour),
             _ if expression.eq_ignore_ascii_case("@hourly") => ("0", "*"),
+            // The other shorthands, such as `@daily`, run at midnight.
             _ => ("0", "0"),
         };
+
+        // Whether the scheduler runs the job twice when a daylight saving change repeats an hour
+        // (see the module documentation).
         let repeats = matches!(hour, "*" | "*/1") && *scheduler != JobScheduler::Systemd;
+        // Tell the `croner` crate how to treat the hour that is repeated when daylight saving time
+        // ends. `FixedTimeRule::All` runs every job only once. `NoWildcard` runs a job twice if its
+        // hour field is `*`.
         let rule = if repeats { FixedTimeRule::NoWildcard } else { FixedTimeRule::All };
         let is_fixed = !minute.starts_with('*') && !hour.starts_with('*');
         let catches_up = is_fixed && *scheduler == JobScheduler::Cron;
@@ -149,14 +185,19 @@ impl Calendar for CronCalendar {
         let after = |time: &_| self.cron.find_next_occurrence(time, false).ok();
         let is_due =
             |time: &_| self.catches_up || matches!(self.cron.is_time_matching(time), Ok(true));
-        // Only the end of a gap does not match. A schedule that has nothing else is due there.
+
+        // If a daylight saving change skips a scheduled time, croner returns the end of the skipped
+        // hour instead. That is right only if the job's scheduler makes up for the missed run
+        // (`catches_up`). Otherwise take the next occurrence.
+        //
+        // Do this only once. A loop would never end for a schedule whose times are all skipped.
         let first = after(&from)?;
         let next = if is_due(&first) { first } else { after(&first)? };
         Some(WallTime(u64::try_from(next.unix_s).ok()?.checked_mul(1000)?))
     }
 }
 
-/// An instant with its local time.
+/// An instant together with its local date and time, in the form that croner needs.
 #[derive(Clone)]
 struct ZonedTime<'a> {
     unix_s: i64,
@@ -168,15 +209,13 @@ struct ZonedTime<'a> {
 impl<'a> ZonedTime<'a> {
     fn at(unix_s: i64, zone: &'a TimeZone) -> Option<Self> {
         let local = DateTime::from_timespec(unix_s, 0, zone.as_ref()).ok()?;
-        let [month, day, hour, minute, second, weekday] = [
-            local.month(),
-            local.month_day(),
-            local.hour(),
-            local.minute(),
-            local.second(),
-            local.week_day(),
-        ]
-        .map(u32::from);
+        let month = u32::from(local.month());
+        let day = u32::from(local.month_day());
+        let hour = u32::from(local.hour());
+        let minute = u32::from(local.minute());
+        let second = u32::from(local.second());
+        let weekday = u32::from(local.week_day());
+
         let civil =
             CivilDateTime::from_ymd_hms_opt(local.year(), month, day, hour, minute, second)?;
         Some(Self { unix_s, civil, weekday: Weekday::from_days_from_sunday(weekday), zone })
@@ -193,9 +232,13 @@ impl CronDateTime for ZonedTime<'_> {
     }
 
     fn resolve_civil(&self, civil: CivilDateTime) -> Result<Resolution<Self>, CronError> {
-        let [month, day, hour, minute, second] =
-            [civil.month(), civil.day(), civil.hour(), civil.minute(), civil.second()]
-                .map(|field| u8::try_from(field).unwrap_or(u8::MAX));
+        let to_u8 = |field: u32| u8::try_from(field).unwrap_or(u8::MAX);
+        let month = to_u8(civil.month());
+        let day = to_u8(civil.day());
+        let hour = to_u8(civil.hour());
+        let minute = to_u8(civil.minute());
+        let second = to_u8(civil.second());
+
         let found =
             DateTime::find(civil.year(), month, day, hour, minute, second, 0, self.zone.as_ref());
         let found = found.map_err(|_| CronError::InvalidTime)?.into_inner();
@@ -203,6 +246,7 @@ impl CronDateTime for ZonedTime<'_> {
             FoundDateTimeKind::Normal(time) => Self::at(time.unix_time(), self.zone),
             FoundDateTimeKind::Skipped { .. } => None,
         });
+
         Ok(match (instants.next(), instants.next()) {
             (Some(earlier), Some(later)) => Resolution::Ambiguous(earlier, later),
             (Some(only), None) => Resolution::Single(only),

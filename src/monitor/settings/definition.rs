@@ -1,4 +1,5 @@
-//! What identifies an entry of `checks` or `contacts` when it is renamed (M16).
+//! Fingerprints of the entries of `checks` and `contacts`. They allow an entry to be recognized
+//! after it was renamed, so that it keeps its history (M16).
 
 use std::collections::BTreeMap;
 
@@ -18,8 +19,12 @@ pub(super) const WAS: Key = NAME.key(
                      both the name and other keys.",
 );
 
-/// The keys that may change together with the name: they name other entries, which the same edit
-/// may rename, or do not affect what the entry is.
+/// The keys that are left out of an entry's fingerprint, by which a renamed check or contact is
+/// recognized. An edit can therefore change these keys along with the name, and still be recognized
+/// as a rename.
+///
+/// Some of these keys, such as `group`, do not help to identify an entry. Others, such as `needs`,
+/// contain the names of other entries, which the same edit may rename too.
 pub(crate) const NOT_IDENTIFYING: [&str; 10] = [
     "name",
     "was",
@@ -33,34 +38,39 @@ pub(crate) const NOT_IDENTIFYING: [&str; 10] = [
     "runbook",
 ];
 
-/// Adds the entry `name` to the definitions of its list.
+/// Adds the fingerprint and the previous name (`was`) of `entry` to `all`. Rejects the entry if
+/// another entry claims the same previous name.
 pub(super) fn add(
     name: &Name,
     entry: &Table<'_>,
     all: &mut BTreeMap<Name, Definition>,
 ) -> Result<(), ConfigError> {
     let was = NAME.read(entry, WAS.name)?.filter(|was| was != name);
-    let rival = was.as_ref().and_then(|_| all.iter().find(|(_, other)| other.was == was));
-    if let Some(((other, _), field)) = rival.zip(entry.field(&WAS)) {
+    if was.is_some()
+        && let Some((other, _)) = all.iter().find(|(_, other)| other.was == was)
+        && let Some(field) = entry.field(&WAS)
+    {
         let problem = field.problem(format!("`{other}` and `{name}` have the same `was`"));
         return Err(problem.hint("only one entry can continue another: remove one `was`"));
     }
+
     let mut text = String::new();
-    write_entries(
-        entry.entries().iter().filter(|it| !NOT_IDENTIFYING.contains(&&*it.0)),
-        &mut text,
-    );
+    let identifying =
+        entry.entries().iter().filter(|(key, _)| !NOT_IDENTIFYING.contains(&key.as_str()));
+    write_entries(identifying, &mut text);
     all.insert(name.clone(), Definition { fingerprint: fingerprint(&text), was });
     Ok(())
 }
 
+/// Returns the first four bytes of the hash of `text`.
 pub(super) fn fingerprint(text: &str) -> u32 {
     let [a, b, c, d, ..] = hash(text).0;
     u32::from_be_bytes([a, b, c, d])
 }
 
-/// A form that does not depend on the layout or on the order of keys. Fingerprints are stored, so
-/// it has to stay the same in later releases.
+/// Appends `entries` to `text` in a canonical form, which does not depend on the YAML layout or on
+/// the order of keys. Later releases must not change this form, because its hashes are stored as
+/// fingerprints.
 fn write_entries<'a>(entries: impl Iterator<Item = &'a (String, YamlNode)>, text: &mut String) {
     let sorted: BTreeMap<_, _> = entries.map(|(key, value)| (key, value)).collect();
     for (key, value) in sorted {
@@ -71,6 +81,8 @@ fn write_entries<'a>(entries: impl Iterator<Item = &'a (String, YamlNode)>, text
 
 fn write(value: &YamlNode, text: &mut String) {
     match value {
+        // The parsed tree does not store the value of a `Number` (a fraction or a negative number),
+        // so there is nothing to write for it.
         YamlNode::Nothing | YamlNode::Number => {}
         YamlNode::Switch(is_on) => *text += &is_on.to_string(),
         YamlNode::Whole(number) => *text += &number.to_string(),

@@ -1,4 +1,7 @@
-//! The keys of cluster.yaml for monitoring: checks, contacts, silences and the public page.
+//! The monitoring settings in cluster.yaml: checks, contacts, silences and the public page.
+//!
+//! Only the full build of quorate includes monitoring. It adds these keys to the core configuration
+//! parser through `EXTENSION`.
 
 pub mod checks;
 pub(crate) mod definition;
@@ -49,12 +52,15 @@ pub use quorate_probe::settings::probes::Probe;
 pub use silences::Window;
 use web::WebSettings;
 
-/// Largest document with checks. The incident record travels in the same message.
+/// The maximum size of a cluster.yaml that has checks. The limit leaves room for the incident
+/// record, which is replicated in the same message.
 pub const DOCUMENT_BYTES_MAX: usize = 384 << 10;
-/// What `quorate recover` may add to that.
+/// The number of bytes by which cluster.yaml may exceed `DOCUMENT_BYTES_MAX` after `quorate
+/// recover` has edited it.
 const RECOVERY_BYTES_MAX: usize = 1024;
 
-/// What the full build adds to the settings files.
+/// The keys and parsers that the full build (quorate with monitoring) adds to the configuration
+/// files.
 pub static EXTENSION: Extension = Extension {
     cluster_file: &File {
         top: &Mapping::new("", &[CORE_KEYS[0], CORE_KEYS[1], CORE_KEYS[2], &[web::KEY], SECTIONS]),
@@ -83,7 +89,7 @@ pub static EXTENSION: Extension = Extension {
     international_name: transport::international_name,
 };
 
-/// The top-level keys about monitoring.
+/// The top-level keys of cluster.yaml that configure monitoring.
 const SECTIONS: &[Key] = &[
     checks::KEY,
     contacts::KEY,
@@ -103,32 +109,33 @@ const SECTIONS: &[Key] = &[
     pages::KEY,
 ];
 
-/// A name in any script, which may contain spaces.
+/// A free-form name, which may contain spaces and letters of any language.
 const NAME: Type<Name> = text("text of at most 100 bytes", free_name);
 /// The name of a check or contact.
 const ENTRY_NAME: Type<Name> = NAME.secrecy(Secrecy::Shown);
 
-/// The sections of a document that only the full build reads.
+/// The sections of cluster.yaml that only the full build parses.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FullSections {
-    /// None while the web interface is off.
+    /// The settings of the web interface, or `None` if it is disabled.
     pub web: Option<WebSettings>,
-    /// None without checks, contacts, pages and heartbeat.
+    /// The monitoring settings, or `None` if there are no checks, contacts or pages, and no
+    /// heartbeat.
     pub monitoring: Option<Arc<Monitoring>>,
 }
 
 impl FullSections {
-    /// Those of `document`.
+    /// Returns the web and monitoring sections of a parsed cluster.yaml.
     pub fn of(document: &ClusterDocument) -> &Self {
         (&*document.sections as &dyn Any).downcast_ref().expect(INSTALLED)
     }
 
-    /// Those of a revision that this node has.
+    /// Returns the web and monitoring sections of a revision of cluster.yaml that this node stores.
     pub fn of_revision(document: &Document) -> &Self {
         Self::of(ClusterDocument::of(document))
     }
 
-    /// Parses those of a committed cluster.yaml.
+    /// Parses a cluster.yaml that the cluster has committed, and returns these sections.
     fn committed(body: &str) -> Result<Self, ConfigError> {
         let sections: Box<dyn Any> = ClusterDocument::committed(body)?.sections;
         Ok(*sections.downcast().expect(INSTALLED))
@@ -147,6 +154,7 @@ impl FullSections {
     }
 }
 
+/// The panic message for the case that cluster.yaml was parsed before `EXTENSION` was installed.
 const INSTALLED: &str = "the full build installs its extension before it parses anything";
 
 impl Sections for FullSections {
@@ -181,23 +189,23 @@ impl Sections for FullSections {
     }
 }
 
-/// The monitoring sections of a document.
+/// The monitoring settings of cluster.yaml.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Monitoring {
     pub cluster: Name,
-    /// What decisions depend on.
+    /// The policies of the checks and contacts, on which the alerting logic bases its decisions.
     pub config: MonitorConfig,
-    /// The checks, in the order of the document.
+    /// The checks, in the order in which cluster.yaml lists them.
     pub checks: Vec<Arc<Check>>,
-    /// The contacts, in the order of the document.
+    /// The contacts, in the order in which cluster.yaml lists them.
     pub contacts: Vec<Arc<Contact>>,
-    /// The top-level `resolvers`.
+    /// The default DNS servers for probes, from the top-level `resolvers` key.
     pub resolvers: Vec<SocketAddr>,
     /// The maintenance windows.
     pub silences: Vec<Window>,
-    /// See [`Self::web_url`].
+    /// Pairs of a node's name and the base URL of its web interface. See [`Self::web_url`].
     pub web_urls: Vec<(String, String)>,
-    /// The external service that watches the cluster (N6).
+    /// The external service that raises an alarm when the cluster stops reporting to it (N6).
     pub heartbeat: Option<Heartbeat>,
     pub public: PublicPage,
     pub pages: Vec<pages::GroupPage>,
@@ -209,14 +217,15 @@ impl Monitoring {
         self.checks.iter().find(|check| *check.name == *name)
     }
 
-    /// The base URL of the web interface, without a final slash, for links in an alert that `node`
-    /// sends. A witness links to the first voter. None while the web interface is off.
+    /// Returns the base URL of the web interface, without a trailing slash, for links in the alerts
+    /// that `node` sends. A witness (a node that votes but cannot become master) has no URL of its
+    /// own, and uses that of the first voter. Returns `None` if the web interface is disabled.
     pub fn web_url(&self, node: &str) -> Option<String> {
         let own = self.web_urls.iter().find(|(name, _)| name == node);
         own.or(self.web_urls.first()).map(|(_, url)| url.clone())
     }
 
-    /// The contacts that are not paused.
+    /// Returns the contacts that are not paused.
     pub fn active_contacts(&self) -> impl Iterator<Item = &Contact> {
         self.contacts.iter().map(|it| &**it).filter(|it| !self.config.contacts[&it.name].is_paused)
     }
@@ -226,8 +235,10 @@ impl Monitoring {
     }
 }
 
-/// Parses a committed cluster.yaml; `None` without checks, contacts, pages and heartbeat. A check or
-/// silence with something that only a later release knows is left out (R44).
+/// Parses the monitoring settings of a committed cluster.yaml. Returns `None` if there are no
+/// checks, contacts or pages, and no heartbeat.
+///
+/// A check or silence that uses a key or value from a later release is left out (R44).
 pub fn parse(body: &str) -> Result<Option<Monitoring>, ConfigError> {
     FullSections::committed(body).map(|sections| sections.monitoring.map(Arc::unwrap_or_clone))
 }
@@ -236,11 +247,18 @@ pub(crate) fn is_section(name: &str) -> bool {
     SECTIONS.iter().any(|key| key.name == name)
 }
 
+/// Parses the monitoring keys of the top-level `table`.
+///
+/// A committed cluster.yaml may come from a later release, and have a section that this release
+/// cannot parse. Each section is therefore wrapped in `tolerate`, which substitutes the section's
+/// default in that case (R44).
 fn read(
     table: &Table<'_>,
     &SectionContext { cluster, members, bytes }: &SectionContext<'_>,
 ) -> Result<Option<Monitoring>, ConfigError> {
     table.tolerate(refuse_size(table, bytes))?;
+
+    // Parse the contacts first, because the checks refer to them.
     let mut config = MonitorConfig::default();
     let mut contacts = Vec::new();
     for (contact, policy) in
@@ -249,6 +267,7 @@ fn read(
         config.contacts.insert(contact.name.clone(), policy);
         contacts.push(Arc::new(contact));
     }
+
     let resolvers = table.tolerate(transport::default_resolvers(table))?;
     let checks = table.tolerate(checks::read(table, members, &resolvers, &mut config))?;
     table.tolerate(uplink::read(table, &checks, &mut config))?;
@@ -257,19 +276,19 @@ fn read(
     let heartbeat = table.tolerate(contacts::heartbeat(table))?;
     let public = table.tolerate(public::read(table))?;
     let pages = table.tolerate(pages::read(table))?;
+
     if checks.is_empty() && contacts.is_empty() && heartbeat.is_none() && pages.is_empty() {
         return Ok(None);
     }
-    let cluster = cluster.into();
-    let web_urls = Vec::new();
+
     Ok(Some(Monitoring {
-        cluster,
+        cluster: cluster.into(),
         config,
         checks,
         contacts,
         resolvers,
         silences,
-        web_urls,
+        web_urls: Vec::new(),
         heartbeat,
         public,
         pages,
@@ -277,18 +296,25 @@ fn read(
     }))
 }
 
+/// Rejects a cluster.yaml that has checks and exceeds the size limit.
 fn refuse_size(table: &Table<'_>, bytes: usize) -> Result<(), ConfigError> {
-    let most = DOCUMENT_BYTES_MAX + table.find("forced").map_or(0, |_| RECOVERY_BYTES_MAX);
-    if bytes <= most {
+    // The key `forced` means that `quorate recover` has edited the file. That edit may have made it
+    // slightly larger, so allow some extra bytes.
+    let limit = DOCUMENT_BYTES_MAX + table.find("forced").map_or(0, |_| RECOVERY_BYTES_MAX);
+    if bytes <= limit {
         return Ok(());
     }
+
     let Some(checks) = table.find("checks") else { return Ok(()) };
-    let message = format!("the file has {bytes} bytes, but with checks at most {most} are allowed");
+    let message =
+        format!("the file has {bytes} bytes, but with checks at most {limit} are allowed");
     Err(checks.problem(message).hint("move certificates and long bodies to files: {file: PATH}"))
 }
 
 fn free_name(field: &Field<'_>) -> Result<Name, ConfigError> {
     let text = field.text()?;
+    // `one_line` alters a text that is too long or has control characters, so the name is valid if
+    // it comes back unchanged.
     if !text.is_empty() && one_line(text.trim(), NAME_BYTES_MAX) == text {
         return Ok(text.into());
     }

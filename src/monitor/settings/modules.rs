@@ -1,4 +1,5 @@
-//! The modules of `/probe`: the usual ones of blackbox exporter, and the checks of the document.
+//! The modules of the `/probe` endpoint, which is compatible with the Prometheus blackbox exporter.
+//! A module is either one of the exporter's usual modules, or a check from cluster.yaml.
 
 use std::time::Duration;
 
@@ -12,8 +13,13 @@ use super::{Check, Monitoring};
 
 /// The time limit of a built-in module.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// A dummy port for parsing the target of a ping as `HOST:PORT`. Only the host is used, because
+/// ping has no ports.
+const UNUSED_PORT: u16 = 1;
+const DNS_PORT: u16 = 53;
 
-/// The check that probes `target` according to `module`. Without a target, a check keeps its own.
+/// Returns a check that probes `target` as `module` specifies. If `module` names a configured check
+/// and `target` is `None`, the check keeps its configured target.
 pub fn check(
     settings: Option<&Monitoring>,
     module: Option<&str>,
@@ -24,9 +30,11 @@ pub fn check(
         let probe = Some(built_in(module, target.ok_or("the parameter `target` is missing")?)?);
         return Ok(Check::new(module.into(), probe, TIMEOUT));
     };
+
     let mut check = Check::clone(check);
     let probe = check.probe.as_mut().filter(|probe| is_on_network(&probe.target));
     let probe = probe.ok_or("only a check of a network target can be a module")?;
+
     if let Some(target) = target {
         redirect(probe, target)?;
     }
@@ -38,6 +46,7 @@ fn is_on_network(target: &ProbeTarget) -> bool {
     matches!(target, Http(_) | Tcp(_) | Tls(_) | Ping(_) | Dns(_) | Udp(_))
 }
 
+/// Returns the probe of one of blackbox exporter's usual modules.
 fn built_in(module: &str, target: &str) -> Result<Probe, String> {
     let mut expect = Expectation::default();
     let tcp = |has_tls| {
@@ -48,6 +57,7 @@ fn built_in(module: &str, target: &str) -> Result<Probe, String> {
             send: None,
         })
     };
+
     let target = match module {
         "http_2xx" | "http_post_2xx" => ProbeTarget::Http(Box::new(HttpProbe {
             url: url(target)?,
@@ -64,13 +74,14 @@ fn built_in(module: &str, target: &str) -> Result<Probe, String> {
             expect.body.push("SSH-2.0-".into());
             ProbeTarget::Tcp(tcp(false)?)
         }
-        "icmp" => ProbeTarget::Ping(address(target, Some(1))?.host),
+        "icmp" => ProbeTarget::Ping(address(target, Some(UNUSED_PORT))?.host),
         _ => {
             return Err("unknown module: use http_2xx, http_post_2xx, tcp_connect, tls_connect, \
                         ssh_banner, icmp, or the name of a check"
                 .into());
         }
     };
+
     Ok(Probe {
         target,
         transport: Transport::default(),
@@ -82,8 +93,12 @@ fn built_in(module: &str, target: &str) -> Result<Probe, String> {
     })
 }
 
-/// Points `probe` at another target, unless it would send anything that may be a secret. The
-/// patterns name every field, so that a new one has to be considered here.
+/// Points `probe` at `target` instead of its configured target. A secret may go only to the
+/// configured target. So this fails if the probe sends anything that may be a secret, such as a
+/// header or a password.
+///
+/// The struct patterns below deliberately list every field. Adding a field then causes a compile
+/// error here, which forces a decision on whether the field may hold a secret.
 #[expect(clippy::wildcard_enum_match_arm, reason = "any other kind keeps its own target")]
 fn redirect(probe: &mut Probe, target: &str) -> Result<(), String> {
     let has_secret = match &mut probe.target {
@@ -99,16 +114,19 @@ fn redirect(probe: &mut Probe, target: &str) -> Result<(), String> {
             send.is_some()
         }
         ProbeTarget::Ping(host) => {
-            *host = address(target, Some(1))?.host;
+            *host = address(target, Some(UNUSED_PORT))?.host;
             false
         }
         // As in blackbox exporter, the target is the name server.
         ProbeTarget::Dns(dns) => {
-            dns.server = Some(address(target, Some(53))?);
+            dns.server = Some(address(target, Some(DNS_PORT))?);
             false
         }
+        // The target of any other kind of probe cannot be changed. Claim that the probe has a
+        // secret, so that the test below refuses the change.
         _ => true,
     };
+
     if has_secret || probe.transport.identity().is_some() {
         return Err(
             "this check has credentials, `headers`, `body` or `send`, which go to its own \
@@ -119,12 +137,13 @@ fn redirect(probe: &mut Probe, target: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// A target without a scheme means HTTP, as in blackbox exporter.
+/// Parses `target` as a URL. The default scheme is HTTP, as in blackbox exporter.
 fn url(target: &str) -> Result<Url, String> {
     let scheme = if target.contains("://") { "" } else { "http://" };
     Url::parse(&format!("{scheme}{target}")).map_err(|why| format!("invalid target: {why}"))
 }
 
+/// Parses `target` as `HOST:PORT`. `port` is the default if `target` has no port.
 fn address(target: &str, port: Option<u16>) -> Result<HostPort, String> {
     HostPort::parse(target, port).map_err(|why| format!("invalid target: {why}"))
 }

@@ -1,7 +1,10 @@
-//! The keys of `pages`: public pages that show only some groups, and which check is on which page.
+//! The `pages` key of cluster.yaml, which defines additional public status pages for groups of
+//! checks. This module also decides which check appears on which page.
 //!
-//! A check needs no `public: true` to be on the page of its group. So a removed page, a misspelt
-//! group or a node of an older release cannot move a customer's checks to the main page.
+//! A check appears on its group's page by default, but on the main page only with `public: true`.
+//! The checks on a page for one customer thus do not have `public: true`, and cannot leak onto the
+//! main page. That holds even if the customer's page is removed, the group is misspelled, or a node
+//! runs an older release.
 
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{Key, Mapping, Release, Secrecy, entries, keys, text};
@@ -12,7 +15,7 @@ use quorate_protocol::text::Name;
 use super::{Check, Monitoring, NAME, PublicPage};
 
 pub const PAGES_MAX: usize = 200;
-/// The folders of the main page.
+/// Names that a page cannot have, because the main page uses them as URL paths.
 const RESERVED: [&str; 2] = ["assets", "badge"];
 
 pub(super) const KEY: Key = entries(&PAGE, PAGES_MAX)
@@ -37,17 +40,19 @@ keys! {
     }
 }
 
-/// The public page of one or more groups.
+/// A public status page that shows one or more groups of checks.
 #[derive(Clone, PartialEq, Debug)]
 pub struct GroupPage {
     pub name: Name,
-    /// They need not have any checks.
+    /// The groups of checks that the page shows. A group may be listed even if no check belongs to
+    /// it.
     pub groups: Vec<Name>,
+    /// The title, text, link and logo at the top of the page.
     pub head: PublicPage,
 }
 
 impl Monitoring {
-    /// The checks that `page` shows, in the order of its groups.
+    /// Returns the checks that `page` shows, in the order of the page's groups.
     pub fn checks_on(&self, page: &GroupPage) -> Vec<&Check> {
         let of_groups = page.groups.iter().flat_map(|group| {
             self.checks.iter().filter(move |check| check.group.as_ref() == Some(group))
@@ -55,14 +60,15 @@ impl Monitoring {
         of_groups.filter(|check| check.is_public != Some(false)).map(AsRef::as_ref).collect()
     }
 
-    /// The checks that the main public page shows.
+    /// Returns the checks that the main public page shows.
     pub fn checks_on_main_page(&self) -> Vec<&Check> {
         let has_page = |group: &Name| self.pages.iter().any(|page| page.groups.contains(group));
         let public = self.checks.iter().filter(|check| check.is_public == Some(true));
         public.filter(|it| !it.group.as_ref().is_some_and(has_page)).map(AsRef::as_ref).collect()
     }
 
-    /// Whether any page shows a note on `check`. Only the main page shows a general note.
+    /// Returns whether a note about `check` would appear on any public page. If `check` is `None`,
+    /// the note is a general one, which only the main page shows.
     pub(crate) fn publishes_note(&self, check: Option<&Name>) -> bool {
         let main = self.checks_on_main_page();
         let Some(check) = check else { return !main.is_empty() };
@@ -70,7 +76,8 @@ impl Monitoring {
         others.chain(main).any(|it| it.name == *check)
     }
 
-    /// Where the page of that name is and what it shows, for people.
+    /// Returns a message for the user with the address of the page `name` and the checks that it
+    /// shows.
     pub(crate) fn describe_page(&self, name: &str) -> Option<String> {
         let page = self.pages.iter().find(|page| *page.name == *name)?;
         let checks: Vec<&str> = self.checks_on(page).iter().map(|it| &*it.name).collect();
@@ -81,19 +88,21 @@ impl Monitoring {
     }
 }
 
-/// The names of the pages, in the order of the document.
+/// Returns the names of the pages, in the order in which cluster.yaml lists them.
 pub(crate) fn names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.iter().flat_map(|all| &all.pages).map(|page| &*page.name).collect()
 }
 
-/// Why an edit is hardly meant: it takes the page from a group, whose checks with `public: true`
-/// would then be on the main page.
+/// Returns a warning if the edit from `before` to `after` would expose checks on the main page.
+/// That happens when a group loses its own page while some of its checks have `public: true`.
 pub(super) fn disclosure(before: &Monitoring, after: &Monitoring) -> Option<String> {
-    let kept_apart: Vec<_> = before.pages.iter().flat_map(|page| before.checks_on(page)).collect();
-    let was_apart = |check: &&Check| {
-        kept_apart.iter().any(|it| it.name == check.name && it.group == check.group)
+    let on_group_pages: Vec<_> =
+        before.pages.iter().flat_map(|page| before.checks_on(page)).collect();
+    let was_on_group_page = |check: &&Check| {
+        on_group_pages.iter().any(|it| it.name == check.name && it.group == check.group)
     };
-    let moved = after.checks_on_main_page().into_iter().filter(was_apart);
+
+    let moved = after.checks_on_main_page().into_iter().filter(was_on_group_page);
     let moved: Vec<&str> = moved.map(|check| &*check.name).collect();
     (!moved.is_empty()).then(|| {
         let moved = abridged(&moved, moved.len());
@@ -110,6 +119,7 @@ pub(super) fn read(table: &Table<'_>) -> Result<Vec<GroupPage>, ConfigError> {
             let message = format!("another page already has the name `{name}`");
             return Err(table.problem_with("name", message).hint("choose another name"));
         }
+
         let head = table.tolerate(PublicPage::read(&table))?;
         pages.push(GroupPage { name, groups: group, head });
     }

@@ -1,4 +1,4 @@
-//! The keys of `public`: what the public page shows beside its checks.
+//! The `public` key of cluster.yaml: the title, text, link and logo of the public status page.
 
 use base64ct::{Base64, Encoding};
 use quorate_config::settings::error::ConfigError;
@@ -21,7 +21,7 @@ const PUBLIC: Type<PublicPage> = mapping(&KEYS, |field| PublicPage::read(&field.
 const KEYS: Mapping = Mapping::new("public", &[PublicPage::KEYS]);
 
 keys! {
-    /// The head of the public page.
+    /// The title, text, link and logo at the top of the public page.
     #[derive(Clone, PartialEq, Debug, Default)]
     pub struct PublicPage {
         /// The title of the page.
@@ -45,12 +45,12 @@ impl PublicPage {
     }
 }
 
-/// A link of HTTP or HTTPS.
+/// An HTTP or HTTPS link on the public page.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PublicLink {
-    /// As it was written, with its fragment.
+    /// The URL as it was written, including any `#fragment`.
     pub url: String,
-    /// Its label.
+    /// The host name of the URL, which is shown as the text of the link.
     pub host: String,
 }
 
@@ -72,12 +72,13 @@ fn link(field: &Field<'_>) -> Result<PublicLink, ConfigError> {
     Ok(PublicLink { host: Url::read(field)?.host, url: field.text()?.trim().to_owned() })
 }
 
-/// A data URL (RFC 2397), which may be wrapped. The image is in cluster.yaml so that every node has
-/// it, and no visitor has to ask another host.
+/// Parses the logo, a `data:` URL (RFC 2397) that may be wrapped over several lines. The image is
+/// embedded in cluster.yaml so that every node has it, and visitors load nothing from another host.
 fn logo(field: &Field<'_>) -> Result<String, ConfigError> {
     let url: String = field.text()?.split_whitespace().collect();
     let parts = url.strip_prefix("data:image/").and_then(|rest| rest.split_once(";base64,"));
     let data = parts.filter(|(kind, _)| IMAGE_TYPES.contains(kind)).map(|(_, data)| data);
+
     match data.and_then(|data| Base64::decode_vec(data).ok()).map(|image| image.len()) {
         Some(1..=LOGO_BYTES_MAX) => Ok(url),
         Some(0) | None => Err(field

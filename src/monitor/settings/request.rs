@@ -1,4 +1,5 @@
-//! HTTP requests to the providers of contacts, as data. `daemon::monitor::contact` sends them.
+//! Types that describe an HTTP request to a contact's provider, and the expected response. This
+//! module does no I/O; `crate::contact` sends the requests.
 
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{Key, Secrecy, Spelling, Type, keys, text};
@@ -7,7 +8,8 @@ use quorate_probe::settings::secret::{Login, SECRET, Secret};
 use quorate_probe::settings::url::Url;
 use serde_json::Value;
 
-/// Larger responses are not parsed. A provider's response repeats at most the message.
+/// The maximum size of a response that is parsed as JSON. The response of a genuine provider is
+/// always smaller, because it contains little more than a copy of the message.
 const JSON_BYTES_MAX: usize = 64 << 10;
 
 /// The address of a provider's server.
@@ -18,7 +20,8 @@ pub(super) const SECRET_URL: Type<HttpReceiver> = text("a URL, as a secret", rec
     .spelled(Spelling::Url)
     .secrecy(Secrecy::UnguessableUrlPath);
 
-/// The keys of [`HttpReceiver::authenticated`], together with [`Login::KEYS`].
+/// The configuration key `token`, for bearer authentication. [`HttpReceiver::authenticated`] parses
+/// it, together with [`Login::KEYS`].
 pub(super) const BEARER: &[Key] = Bearer::KEYS;
 
 keys! {
@@ -29,7 +32,7 @@ keys! {
     }
 }
 
-/// A URL, and the authentication that it needs.
+/// A URL, and the credentials for requests to it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HttpReceiver {
     pub url: Secret,
@@ -38,7 +41,7 @@ pub struct HttpReceiver {
 }
 
 impl HttpReceiver {
-    /// Adds the `token`, or the `user` and `password`, of `table`.
+    /// Adds the credentials from `table`: either `token`, or `user` and `password`.
     pub(super) fn authenticated(self, table: &Table<'_>) -> Result<Self, ConfigError> {
         let token = Bearer::read(table)?.token;
         let login = Login::read(table)?;
@@ -49,6 +52,8 @@ impl HttpReceiver {
     }
 }
 
+/// Parses a URL, which is either written inline or stored in a secret file. Only an inline URL can
+/// be validated here.
 fn receiver(field: &Field<'_>) -> Result<HttpReceiver, ConfigError> {
     let url = Secret::read(field)?;
     if let Secret::Value(text) = &url {
@@ -70,7 +75,8 @@ pub struct RequestHead {
 }
 
 impl RequestHead {
-    /// Appends the path of an API, unless the URL ends with it already.
+    /// Appends the path `api` to the URL, unless the URL's path already ends with it. Any query is
+    /// kept.
     pub fn at(mut self, api: &str) -> Self {
         let path = &self.url.path;
         let (base, query) = path.split_at(path.find('?').unwrap_or(path.len()));
@@ -79,7 +85,7 @@ impl RequestHead {
         self
     }
 
-    /// Adds a header, unless there is one of that name.
+    /// Adds a header, unless the request already has a header with that name.
     pub fn with(mut self, name: &str, value: &str) -> Self {
         if self.header(name).is_none() {
             self.headers.push((name.to_owned(), value.to_owned()));
@@ -93,51 +99,64 @@ impl RequestHead {
     }
 }
 
+/// A complete HTTP request to a provider, and how to recognize its success.
 pub struct ProviderRequest {
     pub method: &'static str,
     pub head: RequestHead,
-    /// JSON, unless the head has another `Content-Type`.
+    /// The request body. It is JSON unless `head` sets another `Content-Type`.
     pub body: String,
     pub confirmation: Confirmation,
 }
 
-/// What the response to a delivered message contains. A 2xx status alone may come from a login
-/// page, a captive portal or another service at a wrong URL (N15).
+/// What a response must contain to confirm that the message was delivered. A 2xx status is not
+/// enough, because it may come from a login page, a captive portal or another service at a wrong
+/// URL (N15).
 pub enum Confirmation {
-    /// The one text, and not the other.
+    /// The response must contain `expect`, and must not contain `absent`.
     Text { expect: Option<String>, absent: Option<String> },
-    /// JSON that passes this test.
+    /// The response must be JSON that satisfies this predicate.
     Json(fn(&Value) -> bool),
-    /// The same, or an empty response or `ok`, which is all that some compatible servers send.
+    /// Like `Json`, but also accepts an empty response, `{}` or `ok`, which is all that some
+    /// API-compatible servers return.
     JsonOrBare(fn(&Value) -> bool),
 }
 
 impl Confirmation {
+    /// Returns whether the response `body` contains this confirmation.
     pub fn is_in(&self, body: &str) -> bool {
         let body = body.trim();
-        let json = || {
-            let parsed = (body.len() <= JSON_BYTES_MAX).then(|| serde_json::from_str(body).ok());
-            parsed.flatten().unwrap_or_default()
-        };
         let is_bare = ["", "ok", "{}"].iter().any(|bare| body.eq_ignore_ascii_case(bare));
+
         match self {
             Self::Text { expect, absent } => {
                 expect.as_ref().is_none_or(|text| has_expected(body, text))
                     && absent.as_ref().is_none_or(|text| text.is_empty() || !body.contains(text))
             }
-            Self::Json(test) => test(&json()),
-            Self::JsonOrBare(test) => is_bare || test(&json()),
+            Self::Json(test) => test(&parse_json(body)),
+            Self::JsonOrBare(test) => is_bare || test(&parse_json(body)),
         }
     }
 }
 
-/// A `text` that begins like JSON does not count in a web page, whose scripts may contain it too.
-/// Any other text does: some SMS gateways confirm with a page.
+/// Parses a response as JSON. Returns `Value::Null` if it is invalid or too large.
+fn parse_json(body: &str) -> Value {
+    if body.len() > JSON_BYTES_MAX {
+        return Value::Null;
+    }
+    serde_json::from_str(body).unwrap_or(Value::Null)
+}
+
+/// Returns whether the response `body` contains the expected `text`.
+///
+/// A match inside an HTML page normally counts, because some SMS gateways confirm delivery with a
+/// web page. It does not count if `text` looks like JSON, because the page's scripts may contain
+/// the same JSON by chance.
 fn has_expected(body: &str, text: &str) -> bool {
     let is_page = || {
         let body = body.trim_start_matches('\u{feff}').trim_start().to_ascii_lowercase();
         body.starts_with('<')
             && ["<!doctype html", "<html", "<script"].iter().any(|tag| body.contains(tag))
     };
-    body.contains(text) && !(text.starts_with(['[', '{', '"']) && is_page())
+    let looks_like_json = text.starts_with(['[', '{', '"']);
+    body.contains(text) && !(looks_like_json && is_page())
 }

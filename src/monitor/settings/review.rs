@@ -1,4 +1,5 @@
-//! Queries on valid checks and contacts, for commands: their names and their recipients.
+//! Queries that commands run on the parsed monitoring settings: lists of names, and warnings about
+//! likely mistakes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
@@ -14,25 +15,25 @@ use super::silences::WindowTime;
 
 pub(crate) use quorate_config::settings::suggest::meant;
 
-/// One of the functions that list names.
+/// A function that lists one kind of name, such as `check_names`.
 pub(crate) type NameList = fn(Option<&Monitoring>) -> Vec<&str>;
 
-/// The names of the checks, in the order of the document.
+/// Returns the names of the checks, in the order in which cluster.yaml lists them.
 pub fn check_names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.map_or_else(Vec::new, |all| all.checks.iter().map(|it| &*it.name).collect())
 }
 
-/// The names of the contacts, in the order of the document.
+/// Returns the names of the contacts, in the order in which cluster.yaml lists them.
 pub fn contact_names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.map_or_else(Vec::new, |all| all.contacts.iter().map(|it| &*it.name).collect())
 }
 
-/// The names of the voters and witnesses.
+/// Returns the names of the voters and witnesses.
 pub(crate) fn voter_names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.iter().flat_map(|all| &all.config.watch.voters).map(|name| &**name).collect()
 }
 
-/// The groups of the checks, each once.
+/// Returns the names of all groups of checks, without duplicates.
 pub(crate) fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
     let mut groups = Vec::new();
     for group in settings.iter().flat_map(|all| &all.checks).filter_map(|it| it.group.as_deref()) {
@@ -43,13 +44,15 @@ pub(crate) fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
     groups
 }
 
-/// The names in the top-level `notify` of `body`, which is valid.
+/// Returns the contacts in the top-level `notify` key of `body`, which must be a valid
+/// cluster.yaml.
 pub(crate) fn default_contacts(body: &str) -> Vec<String> {
     let tree = yaml::read(body, "").unwrap_or(YamlNode::Nothing);
     entries::named(&tree, "notify").into_iter().map(|(name, _)| name.to_owned()).collect()
 }
 
-/// The error for a name that is not among the `known` ones. `noun` is `check` or `contact`.
+/// Returns the error message for a `name` that is not among the `known` names. `noun` is `check` or
+/// `contact`.
 pub(crate) fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
     let name = one_line(name, NAME_BYTES_MAX);
     let hint = match suggest::nearest(&name, known.iter().copied()) {
@@ -60,7 +63,8 @@ pub(crate) fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
     format!("cluster.yaml has no {noun} `{name}`; {hint}")
 }
 
-/// What is valid, but hardly meant, at the time `now_ms`. In a file these are warnings.
+/// Returns warnings about settings that are valid but probably unintended, such as a maintenance
+/// window that has ended before `now_ms`.
 pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
     let Some(all) = settings else { return Vec::new() };
     let lists = [
@@ -68,8 +72,10 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
         ("contact", contact_names(settings)),
         ("group", group_names(settings)),
     ];
+
     let mut warnings = Vec::new();
     for (noun, names) in lists {
+        // The names so far, by their lower-case form.
         let mut seen = BTreeMap::<String, String>::new();
         for name in names {
             match seen.insert(name.to_lowercase(), name.to_owned()) {
@@ -77,7 +83,9 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
                     "the {noun}s `{other}` and `{name}` differ only in case: use one of these \
                      names, or another one"
                 )),
-                // Browsers and curl remove these parts of a path (RFC 3986, 5.2.4).
+                // A check's name appears in URL paths, for example in the URL of its badge. The
+                // names `.` and `..` do not work there, because browsers and curl remove such path
+                // segments (RFC 3986, 5.2.4).
                 None if noun == "check" && [".", ".."].contains(&name) => warnings.push(format!(
                     "no URL can name the check `{name}`, as its beats and badges need: choose \
                      another name"
@@ -86,6 +94,7 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
             }
         }
     }
+
     for window in &all.silences {
         if let WindowTime::Once(_, until) = window.time
             && until.0 <= now_ms
@@ -97,31 +106,38 @@ pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
     warnings
 }
 
-/// The first of the [`warnings`] about the document `after` that does not apply to `before`. A command
-/// or a form is refused for it.
+/// Returns a warning if editing cluster.yaml from `before` to `after` introduces a likely mistake.
+/// Commands and web forms reject such an edit.
+///
+/// The result is the first of the [`warnings`] that applies to `after` but not to `before`. If
+/// there is none, it is a warning about checks that would move from their group's page to the main
+/// public page.
 pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
-    let [before, after] = [before, after].map(|body| super::parse(body).ok().flatten());
-    let known = warnings(before.as_ref(), now_ms);
+    let before = super::parse(before).ok().flatten();
+    let after = super::parse(after).ok().flatten();
+
+    let old_warnings = warnings(before.as_ref(), now_ms);
     let found = warnings(after.as_ref(), now_ms);
-    let new = found.into_iter().find(|warning| !known.contains(warning));
+    let new = found.into_iter().find(|warning| !old_warnings.contains(warning));
     new.or_else(|| super::pages::disclosure(&before?, &after?))
 }
 
-/// The note for `config check`.
+/// Returns the summary of the monitoring settings that `quorate config check` prints.
 pub(crate) fn note(settings: &Monitoring) -> String {
     let checks = names::count(settings.checks.len(), "check");
     let contacts = names::count(settings.contacts.len(), "contact");
     format!("monitoring: {checks}, {contacts}")
 }
 
-/// The warning that does not depend on the time, if there is one.
+/// Returns a warning, with advice, if some checks would alert no contact.
 pub(crate) fn warning(settings: &Monitoring) -> Option<String> {
     let why = without_contacts(settings)?;
     let default = "use quorate contact add --default for the checks that lack this key";
     Some(format!("{why}; set `notify`, or {default}"))
 }
 
-/// Names the checks whose incidents no contact would get, if there are any.
+/// Returns a message that lists the unpaused checks that have no active contact, or `None` if there
+/// are no such checks.
 pub(crate) fn without_contacts(settings: &Monitoring) -> Option<String> {
     let config = &settings.config;
     let is_active = |name: &Name| config.contacts.get(name).is_some_and(|it| !it.is_paused);
@@ -129,6 +145,7 @@ pub(crate) fn without_contacts(settings: &Monitoring) -> Option<String> {
     checks.retain(|name| {
         config.checks.get(*name).is_some_and(|it| !it.is_paused && !it.notify.iter().any(is_active))
     });
+
     let listed = || names::abridged(&checks, checks.len());
     (!checks.is_empty()).then(|| format!("no contact is alerted about {}", listed()))
 }

@@ -1,4 +1,6 @@
-//! The `{file: PATH}` values of checks, contacts and the heartbeat, and which node needs which.
+//! The files that hold secrets of checks, contacts and the heartbeat. cluster.yaml refers to such a
+//! file as `{file: PATH}`. This module finds the references, and determines which node needs which
+//! file.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,7 +20,7 @@ pub(crate) struct SecretFile {
     pub(crate) path: PathBuf,
 }
 
-/// The entry that names a file.
+/// The entry of cluster.yaml that refers to a secret file.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum SecretOwner {
     Check(Name),
@@ -37,29 +39,38 @@ impl fmt::Display for SecretOwner {
 }
 
 impl Monitoring {
-    /// Each file that `node` needs, once, with the first entry that names it.
+    /// Returns the secret files that `node` needs. Each file is listed once, with the first entry
+    /// that refers to it.
     pub(crate) fn files_needed_by(&self, node: &str, members: &Membership) -> Vec<&SecretFile> {
-        // Any voter may have to send.
-        let sends = members.voters().any(|member| member.id.as_str() == node);
-        // Any node may receive a beat, and has to compare its token.
-        let is_own = |nodes: &[Name]| nodes.is_empty() || nodes.iter().any(|it| **it == *node);
+        // Every voter needs the files of the contacts and the heartbeat, because any voter may have
+        // to send alerts.
+        let may_send = members.voters().any(|member| member.id.as_str() == node);
+        // Whether `node` runs a check that is probed from `nodes`. An empty list means a `beat`
+        // check, which waits for a job's report. Any node may receive that report and must verify
+        // its token, so such a check runs on every node.
+        let runs_on_node =
+            |nodes: &[Name]| nodes.is_empty() || nodes.iter().any(|it| **it == *node);
+
         self.secret_files_of(|owner| match owner {
-            SecretOwner::Check(name) => {
-                self.config.checks.get(name).is_some_and(|it| !it.is_paused && is_own(&it.nodes))
-            }
+            SecretOwner::Check(name) => self
+                .config
+                .checks
+                .get(name)
+                .is_some_and(|it| !it.is_paused && runs_on_node(&it.nodes)),
             SecretOwner::Contact(name) => {
-                sends && self.config.contacts.get(name).is_some_and(|it| !it.is_paused)
+                may_send && self.config.contacts.get(name).is_some_and(|it| !it.is_paused)
             }
-            SecretOwner::Heartbeat => sends,
+            SecretOwner::Heartbeat => may_send,
         })
     }
 
-    /// Each file that `entry` names, once.
+    /// Returns the secret files that `entry` refers to, without duplicates.
     pub(crate) fn files_named_by(&self, entry: &SecretOwner) -> Vec<&Path> {
         self.secret_files_of(|owner| owner == entry).into_iter().map(|it| &*it.path).collect()
     }
 
-    /// Each file of the wanted entries, once.
+    /// Returns the secret files of the entries for which `is_wanted` returns true, without
+    /// duplicates.
     pub(crate) fn secret_files_of(
         &self,
         is_wanted: impl Fn(&SecretOwner) -> bool,
@@ -70,7 +81,7 @@ impl Monitoring {
     }
 }
 
-/// The files in the `tree` of a whole document.
+/// Returns all references to secret files in `tree`, the YAML tree of a whole cluster.yaml.
 pub(super) fn read(tree: &YamlNode) -> Vec<SecretFile> {
     let mut found = Vec::new();
     for (name, entry) in entries::named(tree, "checks") {
@@ -85,6 +96,7 @@ pub(super) fn read(tree: &YamlNode) -> Vec<SecretFile> {
     found
 }
 
+/// Adds every `{file: PATH}` in `value` and in its nested mappings to `found`.
 fn collect(value: &YamlNode, owner: &SecretOwner, found: &mut Vec<SecretFile>) {
     let YamlNode::Table(entries) = value else { return };
     match entries.as_slice() {

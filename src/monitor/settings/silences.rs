@@ -1,4 +1,5 @@
-//! The keys of `silences`: maintenance windows, during which no alert is sent (N5).
+//! The `silences` key of cluster.yaml, which lists maintenance windows. No alerts are sent during a
+//! window (N5).
 
 use std::time::SystemTime;
 
@@ -13,11 +14,11 @@ use quorate_protocol::time::{WallTime, as_ms};
 use super::window_time::Recurrence;
 use super::{NAME, checks, window_spelling};
 
-/// Most maintenance windows.
+/// The maximum number of maintenance windows.
 pub const SILENCES_MAX: usize = 200;
 
 pub(super) const KEY: Key = entries(&SILENCE, SILENCES_MAX).key("silences", "Maintenance windows.");
-/// An entry of `silences`.
+/// The keys of an entry of `silences`.
 pub const SILENCE: Mapping =
     Mapping::new("silences", &[&[TITLE], Schedule::KEYS, &[CHECKS, GROUP]]).about(
         "Each has `monthly`, `weekly` or `daily`, or `from` and `until`. The default zone is UTC.",
@@ -75,18 +76,18 @@ keys! {
 /// A maintenance window.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Window {
-    /// When it applies.
+    /// When the window is active.
     pub time: WindowTime,
-    /// The checks that it applies to; all if `None`.
+    /// The checks that the window silences. `None` means all checks.
     pub checks: Option<Vec<Name>>,
 }
 
-/// When a window applies.
+/// When a maintenance window is active.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WindowTime {
-    /// From one time until another.
+    /// A single window, with its start and its end.
     Once(WallTime, WallTime),
-    /// Again and again.
+    /// A window that recurs daily, weekly or monthly.
     Recurring(Recurrence),
 }
 
@@ -100,9 +101,14 @@ pub(super) fn read(top: &Table<'_>, config: &MonitorConfig) -> Result<Vec<Window
 
 fn window(item: &Field<'_>, config: &MonitorConfig) -> Result<Window, ConfigError> {
     let table = item.table(&SILENCE)?;
-    table.field(&TITLE).map(|title| NAME.parse(&title)).transpose()?;
+    // The title is only validated here, and not stored.
+    if let Some(title) = table.field(&TITLE) {
+        NAME.parse(&title)?;
+    }
     table.require_together("from", "until")?;
+
     let Schedule { monthly, weekly, daily, from, until } = Schedule::read(&table)?;
+    // Exactly one schedule must be given: one recurring schedule, or `from` and `until`.
     let mut recurring = [monthly, weekly, daily].into_iter().flatten();
     let time = match (recurring.next(), recurring.next(), from.zip(until)) {
         (Some(time), None, None) => time,
@@ -115,15 +121,19 @@ fn window(item: &Field<'_>, config: &MonitorConfig) -> Result<Window, ConfigErro
             return Err(item.problem("a silence needs exactly one schedule").hint(hint));
         }
     };
+
+    // The window covers the checks in the `checks` key, and the checks of the groups in the `group`
+    // key. If both keys are absent, the result is `None`, which means all checks.
     let mut checks = table.field(&CHECKS).map(|field| checks::names(&field, config)).transpose()?;
     if let Some(field) = table.field(&GROUP) {
-        checks.get_or_insert_default().extend(members(&field, config)?);
+        checks.get_or_insert_default().extend(checks_of_groups(&field, config)?);
     }
     Ok(Window { time, checks })
 }
 
-/// The checks of the groups in `field`.
-fn members(field: &Field<'_>, config: &MonitorConfig) -> Result<Vec<Name>, ConfigError> {
+/// Returns the checks that belong to the groups listed in `field`. Rejects a group that has no
+/// checks.
+fn checks_of_groups(field: &Field<'_>, config: &MonitorConfig) -> Result<Vec<Name>, ConfigError> {
     let mut names = Vec::new();
     for item in field.one_or_more() {
         let group = item.text()?;
@@ -156,6 +166,7 @@ fn read_daily(field: &Field<'_>) -> Result<WindowTime, ConfigError> {
     recurring(field, Recurrence::daily, "a daily window", "write \"02:00-04:00 Europe/Berlin\"")
 }
 
+/// Parses a recurring window with `parse`. `what` and `hint` go into the error message.
 fn recurring(
     field: &Field<'_>,
     parse: fn(&str) -> Option<Recurrence>,
@@ -163,6 +174,7 @@ fn recurring(
     hint: &'static str,
 ) -> Result<WindowTime, ConfigError> {
     let recurrence = parse(field.text()?).ok_or_else(|| field.invalid(what, hint))?;
+
     if !recurrence.is_short() {
         field.requires(Release::V0_9);
     }

@@ -1,10 +1,10 @@
-//! The variables of templates. contrib/doc/contacts.md explains them.
+//! The variables of message templates. contrib/doc/contacts.md explains their meanings.
 
 use quorate_config::settings::suggest;
 
 macro_rules! variables {
     ($($name:literal => $variant:ident,)*) => {
-        /// A variable. Releases before 0.9 know those up to `Text`.
+        /// A template variable. The variants after `Text` require release 0.9 or later.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub enum Variable {
             $($variant,)*
@@ -51,10 +51,11 @@ variables! {
     "count" => Count,
 }
 
-/// The value of each variable. The number is a length in bytes that a subject or text should fit.
+/// A function that returns the value of a template variable. Its second argument is a length limit
+/// in bytes. Only the variables `subject` and `text` honor that limit.
 pub type Values<'a> = &'a dyn Fn(Variable, usize) -> String;
 
-/// The values of `verb`, the most urgent first.
+/// The possible values of the variable `verb`, with the most urgent first.
 pub(crate) const VERBS: [&str; 8] = [
     "down",
     "flapping",
@@ -66,7 +67,8 @@ pub(crate) const VERBS: [&str; 8] = [
     "withdrawn",
 ];
 
-/// The variables that have one of a few values, so that a misspelled condition is found early.
+/// The variables that have a fixed set of values, with those values. The template parser uses this
+/// list to reject a misspelled value in a condition.
 const CHOICES: [(Variable, &[&str]); 7] = [
     (Variable::State, &["down", "still-down", "acknowledged", "up"]),
     (Variable::Verb, &VERBS),
@@ -90,7 +92,7 @@ impl Variable {
         })
     }
 
-    /// All its values, if there are only a few.
+    /// Returns all possible values of this variable, if it has a fixed set of values.
     pub(super) fn choices(self) -> Option<&'static [&'static str]> {
         CHOICES.iter().find(|(variable, _)| *variable == self).map(|(_, words)| *words)
     }
@@ -100,8 +102,8 @@ impl Variable {
     }
 }
 
-/// What an error may quote of `text`. After a missing brace comes the rest of a body, which may
-/// contain a secret.
+/// Returns the first word of `text`, for quoting in an error message. Quoting more could reveal a
+/// secret: if a tag lacks its closing braces, `text` includes all the rest of a request body.
 pub(super) fn first_word(text: &str) -> &str {
     text.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)).next().unwrap_or_default()
 }

@@ -1,6 +1,7 @@
-//! Templates of messages: text with `{{variable|filter}}` and `{{if condition}}…{{end}}`. Every
-//! variable always has a value and there are no loops, so a template that was accepted cannot fail
-//! during an incident.
+//! Message templates: text with `{{variable|filter}}` and `{{if condition}}…{{end}}` tags.
+//!
+//! Once a template is parsed, rendering it cannot fail, so it never holds up an alert. That is
+//! because every variable always has a value, and there are no loops.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,55 +18,69 @@ use super::template_variable::{VARIABLES, Values, Variable, first_word};
 pub(super) const TEMPLATE: Type<TextTemplate> =
     Type::new(ValueType::Verbatim, TextTemplate::read).format("a template");
 
-/// Longest template, in bytes.
+/// The maximum length of a template, in bytes.
 const BYTES_MAX: usize = 4096;
-/// How often a template may insert the subject or the text. Those can be templates themselves, so
-/// their repetitions multiply.
+/// How many times a template may insert the variables `subject` and `text`. These values may
+/// themselves be produced by templates, so the length of a message can multiply. The limit keeps it
+/// from becoming huge.
 const REPETITIONS_MAX: usize = 32;
-/// The smallest argument of the filter `max`.
+/// The smallest length, in bytes, that the template filter `max` accepts as its argument.
 const CUT_BYTES_MIN: usize = 10;
+/// The length limit of a variable without the filter `max`.
+const UNLIMITED: usize = usize::MAX;
 
-/// A parsed template. Each `If` has its `End`.
+/// A parsed template, as a flat list of parts. Every `If` has a matching `End`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TextTemplate(Vec<TemplatePart>);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum TemplatePart {
-    /// The author's own text.
+    /// Text outside of tags, which is copied unchanged.
     Literal(String),
-    /// A variable, its filter, and the length to which it is cut first.
+    /// A variable, its optional filter, and the maximum length in bytes, which may be `UNLIMITED`.
+    /// The value is shortened before the filter is applied.
     Value(Variable, Option<TemplateFilter>, usize),
     If(TemplateCondition),
-    /// `else if`, or without a condition `else`.
+    /// An `else if` tag with its condition, or a plain `else` tag.
     Else(Option<TemplateCondition>),
     End,
 }
 
-/// What is done to the value of a variable.
+/// A transformation that is applied to the value of a variable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum TemplateFilter {
-    /// It is written in capitals.
+    /// Converts the value to upper case.
     Upper,
-    /// It is percent-encoded.
+    /// Percent-encodes the value.
     Url,
-    /// It cannot become a mention or a disguised link in a chat service.
+    /// Escapes the value so that it cannot form a mention or a disguised link in a chat service.
     Chat,
+}
+
+/// The state of an `if` whose `end` has not been reached yet, while a template is evaluated.
+struct OpenIf {
+    /// Whether the current branch is part of the output.
+    is_active: bool,
+    /// Whether all remaining branches of this `if` must be skipped. That is so once a branch was
+    /// taken, or if the whole `if` is inside a skipped branch of an outer `if`.
+    is_decided: bool,
 }
 
 /// Collects the parts of a template, and matches `else` and `end` with their `if`.
 #[derive(Default)]
 struct TemplateParser {
     parts: Vec<TemplatePart>,
-    /// For each open `if`, whether it has had its `else`.
+    /// A stack with one flag for each unclosed `if`. The flag is true once that `if` has had its
+    /// plain `else`.
     open: Vec<bool>,
-    /// Whether the last tag ended in `-}}`.
+    /// Whether the last tag ended in `-}}`, which removes the whitespace that follows it.
     trims_next: bool,
 }
 
 impl TextTemplate {
     fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let text = field.text()?;
-        let template = Self::parse(text).map_err(|why| mistake(field, &why))?;
+        let template = Self::parse(text).map_err(|why| syntax_error(field, &why))?;
         template.declare(field, text)?;
         Ok(template)
     }
@@ -74,69 +89,94 @@ impl TextTemplate {
         if !(1..=BYTES_MAX).contains(&text.len()) {
             return Err(format!("a template has 1 to {BYTES_MAX} bytes"));
         }
+
         let mut parser = TemplateParser::default();
         while let Some((literal, rest)) = text.split_once("{{") {
             let (tag, rest) = rest.split_once("}}").ok_or("`{{` is not closed by `}}`")?;
-            parser.add(literal, tag, part(tag)?)?;
+            parser.add(literal, tag, parse_tag(tag)?)?;
             text = rest;
         }
         parser.finish(text)
     }
 
-    /// The template in a URL, a header or an argument. Braces around anything but a variable or a
-    /// complete condition are text there, since they may be part of a secret, or of another
-    /// program's template.
+    /// Parses a template that is embedded in a URL, a header or a program argument.
+    ///
+    /// This never fails. Braces may also be part of a secret, or of another program's template. So
+    /// they count as template syntax only if they enclose a variable, or belong to a complete `if`
+    /// block. Any other braces are literal text.
     pub fn embedded_in(text: &str) -> Self {
         let is_value = |part: &TemplatePart| matches!(part, TemplatePart::Value(..));
+        // First try to parse both variables and `if` blocks. That fails if an `if` is not closed.
+        // In that case, parse only the variables, and treat all other tags as literal text.
         Self::embedded(text, &|_| true)
             .or_else(|_| Self::embedded(text, &is_value))
             .expect("without conditions nothing stays open")
     }
 
+    /// Parses `text` leniently. A tag that is invalid, or that `is_wanted` rejects, is kept as
+    /// literal text. Fails only if an `if` is not closed.
     fn embedded(mut text: &str, is_wanted: &dyn Fn(&TemplatePart) -> bool) -> Result<Self, String> {
         let mut parser = TemplateParser::default();
         while let Some(end) = text.find("}}") {
+            // `head` ends with the closing braces. The tag begins at the last `{{` in `head`.
             let (head, rest) = text.split_at(end + "}}".len());
-            let added = head[..end].rsplit_once("{{").and_then(|(literal, tag)| {
-                // The spaces of a URL may be percent-encoded.
-                let part = part(&tag.replace("%20", " ")).ok().filter(is_wanted)?;
-                parser.add(literal, tag, part).ok()
-            });
-            if added.is_none() {
-                parser.add_literal(head);
-            }
             text = rest;
+
+            // `tag` may have `%20` in place of spaces if the template is part of a URL.
+            if let Some((literal, tag)) = head[..end].rsplit_once("{{")
+                && let Ok(part) = parse_tag(&tag.replace("%20", " "))
+                && is_wanted(&part)
+                && parser.add(literal, tag, part).is_ok()
+            {
+                continue;
+            }
+            parser.add_literal(head);
         }
         parser.finish(text)
     }
 
-    /// Notes the release that the template in the argument `field` needs, and refuses one that
-    /// repeats itself.
+    /// Records the minimum release of quorate that can parse the template embedded in `field`.
+    /// Rejects a template that inserts the message's subject or text more than `REPETITIONS_MAX`
+    /// times.
     pub(super) fn declare_embedded(field: &Field<'_>) -> Result<(), ConfigError> {
         field.as_text().map_or(Ok(()), |text| Self::embedded_in(text).declare(field, text))
     }
 
-    /// The same for a URL or a header, where a condition with a mistake is not meant as text.
+    /// Validates the template in a URL or a header, and then applies `declare_embedded`. Most
+    /// invalid tags are taken as literal text there. An invalid `{{if}}` tag is an error, however,
+    /// because it is unlikely to be meant literally.
     pub(super) fn check_embedded(field: &Field<'_>) -> Result<(), ConfigError> {
-        let text = field.as_text().filter(|it| it.contains("{{if ") && !field.is_committed());
-        text.map(Self::parse).transpose().map_err(|why| mistake(field, &why))?;
+        // Check the syntax only in a new cluster.yaml. One that is already committed must not be
+        // rejected, or the node could not load it.
+        if let Some(text) = field.as_text()
+            && text.contains("{{if ")
+            && !field.is_committed()
+        {
+            Self::parse(text).map_err(|why| syntax_error(field, &why))?;
+        }
         Self::declare_embedded(field)
     }
 
+    /// Records the oldest release of quorate that can parse this template. Rejects a template that
+    /// inserts the message's subject or text more than `REPETITIONS_MAX` times. `text` is the
+    /// source of the template.
     fn declare(&self, field: &Field<'_>, text: &str) -> Result<(), ConfigError> {
-        let is_new = |part: &TemplatePart| match part {
+        // Release 0.9 added conditions, the filter `max`, whitespace trimming with `-`, and the
+        // `Variable` variants that are declared after `Variable::Text`.
+        let needs_release_0_9 = |part: &TemplatePart| match part {
             TemplatePart::Literal(_) => false,
             TemplatePart::Value(variable, _, limit) => {
                 *variable > Variable::Text
-                    || *limit != usize::MAX
+                    || *limit != UNLIMITED
                     || text.contains("{{-")
                     || text.contains("-}}")
             }
             TemplatePart::If(_) | TemplatePart::Else(_) | TemplatePart::End => true,
         };
-        if self.0.iter().any(is_new) {
+        if self.0.iter().any(needs_release_0_9) {
             field.requires(Release::V0_9);
         }
+
         let is_message = |part: &&TemplatePart| {
             matches!(part, TemplatePart::Value(Variable::Subject | Variable::Text, ..))
         };
@@ -149,23 +189,25 @@ impl TextTemplate {
         Ok(())
     }
 
-    /// Whether it is the same text for every notice.
+    /// Returns whether the template has no tags, and so always produces the same text.
     pub(crate) fn is_literal(&self) -> bool {
         self.0.iter().all(|part| matches!(part, TemplatePart::Literal(_)))
     }
 
-    /// Whether a condition compares a variable with `word`.
+    /// Returns whether any condition in the template compares a variable with `word`.
     pub(crate) fn tests_for(&self, word: &str) -> bool {
         self.0.iter().any(|part| {
             matches!(part, TemplatePart::If(it) | TemplatePart::Else(Some(it)) if it.has_word(word))
         })
     }
 
-    /// The text for `values`, which are escaped. The author's own text is not.
+    /// Renders the template with `values`. The values are escaped for `syntax`, but the template's
+    /// literal text is not.
     pub fn fill(&self, values: Values<'_>, syntax: Syntax) -> String {
         let mut text = String::new();
-        let values = remembered(values);
-        for part in self.chosen(&values) {
+        let values = memoized(values);
+
+        for part in self.active_parts(&values) {
             if let TemplatePart::Literal(literal) = part {
                 text += literal;
             } else if let TemplatePart::Value(variable, filter, limit) = *part {
@@ -185,11 +227,12 @@ impl TextTemplate {
         text
     }
 
-    /// The mentions in the author's own text for `values`, such as `<!here>`, `<@&ROLE>` and
-    /// `@ann:example.net`.
+    /// Returns the chat mentions, such as `<!here>`, `<@&ROLE>` and `@ann:example.net`, in the
+    /// template's literal text. A mention inside an `if` counts only if `values` select its branch.
+    /// Mentions in the values themselves never count.
     pub fn mentions(&self, values: Values<'_>) -> Vec<&str> {
         let mut found = Vec::new();
-        for part in self.chosen(&remembered(values)) {
+        for part in self.active_parts(&memoized(values)) {
             let TemplatePart::Literal(text) = part else { continue };
             let starts = text.match_indices(['<', '@']);
             found.extend(starts.filter_map(|(at, _)| mention_at(text, at)));
@@ -197,47 +240,60 @@ impl TextTemplate {
         found
     }
 
-    /// The literals and values in the branches whose conditions hold.
-    fn chosen(&self, values: Values<'_>) -> Vec<&TemplatePart> {
-        // For each open `if`: whether the present branch applies, and whether no later one can.
-        let mut chosen = Vec::new();
-        let mut open = Vec::<(bool, bool)>::new();
+    /// Evaluates the conditions, and returns the literals and variables in the branches that apply.
+    fn active_parts(&self, values: Values<'_>) -> Vec<&TemplatePart> {
+        let mut parts = Vec::new();
+        // The `if` tags that enclose the current part, innermost last.
+        let mut open = Vec::<OpenIf>::new();
+
         for part in &self.0 {
-            let applies = open.last().is_none_or(|(applies, _)| *applies);
+            let is_active = open.last().is_none_or(|innermost| innermost.is_active);
             match part {
                 TemplatePart::Literal(_) | TemplatePart::Value(..) => {
-                    chosen.extend(applies.then_some(part));
+                    if is_active {
+                        parts.push(part);
+                    }
                 }
                 TemplatePart::If(condition) => {
-                    let holds = applies && condition.holds(values);
-                    open.push((holds, holds || !applies));
+                    let holds = is_active && condition.holds(values);
+                    open.push(OpenIf { is_active: holds, is_decided: holds || !is_active });
                 }
                 TemplatePart::Else(condition) => {
-                    let (applies, is_decided) = open.last_mut().expect("it follows an `if`");
-                    *applies = !*is_decided && condition.iter().all(|it| it.holds(values));
-                    *is_decided |= *applies;
+                    let innermost = open.last_mut().expect("it follows an `if`");
+                    innermost.is_active = !innermost.is_decided
+                        && condition.as_ref().is_none_or(|it| it.holds(values));
+                    innermost.is_decided |= innermost.is_active;
                 }
-                TemplatePart::End => open.truncate(open.len() - 1),
+                TemplatePart::End => {
+                    open.pop();
+                }
             }
         }
-        chosen
+
+        parts
     }
 }
 
 impl TemplateParser {
-    /// Adds `literal`, and the `part` that `tag` stands for. After an error nothing was added.
+    /// Adds the text `literal` that precedes a tag, and then `part`, which is the parsed form of
+    /// `tag`. On an error, the parser is left unchanged.
     fn add(&mut self, literal: &str, tag: &str, part: TemplatePart) -> Result<(), String> {
-        match (&part, self.open.last_mut()) {
-            (TemplatePart::Literal(_) | TemplatePart::Value(..), _) => {}
-            (TemplatePart::If(_), _) => self.open.push(false),
-            (TemplatePart::Else(_), None) => return Err("`{{else}}` has no `{{if}}`".into()),
-            (TemplatePart::End, None) => return Err("`{{end}}` has no `{{if}}`".into()),
-            (TemplatePart::Else(_), Some(true)) => {
-                return Err("only `{{end}}` can follow `{{else}}`".into());
+        match &part {
+            TemplatePart::Literal(_) | TemplatePart::Value(..) => {}
+            TemplatePart::If(_) => self.open.push(false),
+            TemplatePart::Else(condition) => {
+                let has_final_else = self.open.last_mut().ok_or("`{{else}}` has no `{{if}}`")?;
+                if *has_final_else {
+                    return Err("only `{{end}}` can follow `{{else}}`".into());
+                }
+                *has_final_else = condition.is_none();
             }
-            (TemplatePart::Else(condition), Some(has_else)) => *has_else = condition.is_none(),
-            (TemplatePart::End, Some(_)) => self.open.truncate(self.open.len() - 1),
+            TemplatePart::End => {
+                self.open.pop().ok_or("`{{end}}` has no `{{if}}`")?;
+            }
         }
+
+        // `{{-` removes the whitespace before the tag, and `-}}` the whitespace after it.
         self.add_literal(if tag.starts_with('-') { literal.trim_end() } else { literal });
         self.parts.push(part);
         self.trims_next = tag.ends_with('-');
@@ -251,23 +307,23 @@ impl TemplateParser {
 
     fn finish(mut self, rest: &str) -> Result<TextTemplate, String> {
         self.add_literal(rest);
-        match self.open.is_empty() {
-            true => Ok(TextTemplate(self.parts)),
-            false => Err("`{{if}}` is not closed by `{{end}}`".into()),
+        if !self.open.is_empty() {
+            return Err("`{{if}}` is not closed by `{{end}}`".into());
         }
+        Ok(TextTemplate(self.parts))
     }
 }
 
-/// Computes each of `values` once, since that may mean filling another template.
-fn remembered(values: Values<'_>) -> impl Fn(Variable, usize) -> String {
-    let known = RefCell::new(BTreeMap::new());
+/// Wraps `values` in a cache, because computing a value may require rendering another template.
+fn memoized(values: Values<'_>) -> impl Fn(Variable, usize) -> String {
+    let cache = RefCell::new(BTreeMap::new());
     move |variable, limit| {
-        let mut known = known.borrow_mut();
-        known.entry((variable, limit)).or_insert_with(|| values(variable, limit)).clone()
+        let mut cache = cache.borrow_mut();
+        cache.entry((variable, limit)).or_insert_with(|| values(variable, limit)).clone()
     }
 }
 
-fn mistake(field: &Field<'_>, why: &str) -> ConfigError {
+fn syntax_error(field: &Field<'_>, why: &str) -> ConfigError {
     let names: Vec<_> = VARIABLES.iter().map(|(name, _)| *name).collect();
     field.problem(format!("{}: {why}", field.name())).hint(format!(
         "variables: {}; filters: upper, url, chat, max N; a condition: \
@@ -276,10 +332,12 @@ fn mistake(field: &Field<'_>, why: &str) -> ConfigError {
     ))
 }
 
-/// What stands between `{{` and `}}`.
-fn part(tag: &str) -> Result<TemplatePart, String> {
+/// Parses the text between `{{` and `}}`.
+fn parse_tag(tag: &str) -> Result<TemplatePart, String> {
+    // Remove the markers for trimming whitespace, which `TemplateParser::add` handles.
     let tag = tag.strip_prefix('-').unwrap_or(tag);
     let tag = tag.strip_suffix('-').unwrap_or(tag).trim();
+
     match keyword(tag) {
         ("if", condition) => TemplateCondition::parse(condition).map(TemplatePart::If),
         ("else", "") => Ok(TemplatePart::Else(None)),
@@ -288,21 +346,23 @@ fn part(tag: &str) -> Result<TemplatePart, String> {
             _ => Err("only `if` can follow `else`".into()),
         },
         ("end", "") => Ok(TemplatePart::End),
-        _ => value(tag),
+        _ => parse_value(tag),
     }
 }
 
-/// The first word of `text`, and the rest.
+/// Splits `text` into its first word and the rest.
 fn keyword(text: &str) -> (&str, &str) {
     let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
     (word, rest.trim_start())
 }
 
-fn value(tag: &str) -> Result<TemplatePart, String> {
+/// Parses a variable with its filters, such as `reason|max 160|chat`.
+fn parse_value(tag: &str) -> Result<TemplatePart, String> {
     let mut steps = tag.split('|').map(str::trim);
     let variable = Variable::named(steps.next().unwrap_or_default())?;
+
     let mut filter = None;
-    let mut limit = usize::MAX;
+    let mut limit = UNLIMITED;
     for step in steps {
         let next = match keyword(step) {
             ("", _) => continue,
@@ -321,18 +381,27 @@ fn value(tag: &str) -> Result<TemplatePart, String> {
             return Err("a variable has only one of the filters `upper`, `url` and `chat`".into());
         }
     }
+
     Ok(TemplatePart::Value(variable, filter, limit))
 }
 
+/// Returns the chat mention, such as `@ann` or `<!here>`, that starts at the offset `at` of `text`,
+/// if there is one.
 fn mention_at(text: &str, at: usize) -> Option<&str> {
     let (before, rest) = text.split_at(at);
     if rest.starts_with("<!") || rest.starts_with("<@") {
+        // A Slack or Discord mention, such as `<!here>`, extends to the closing `>`.
         return Some(&rest[..=rest.find('>')?]);
     }
-    // After these it is part of a mail address, a URL or a mention in brackets.
+
+    // An `@` directly after a letter, a digit, `<`, `/` or `|` does not start a mention. It is in
+    // the middle of a mail address, a URL or a `<@...>` mention.
     if before.ends_with(|c: char| c.is_alphanumeric() || "</|".contains(c)) {
         return None;
     }
+
+    // What remains is a plain `@name`. A trailing full stop or colon is punctuation, and not part
+    // of the name.
     let is_name = |c: char| c.is_alphanumeric() || "._=-/+:".contains(c);
     let name = rest.strip_prefix('@')?.split(|c| !is_name(c)).next()?.trim_end_matches(['.', ':']);
     (!name.is_empty()).then(|| &rest[..=name.len()])

@@ -1,4 +1,5 @@
-//! The keys of `watch`: what the monitor reports about itself (M8-M11).
+//! The `watch` key of cluster.yaml, which configures alerts about the cluster itself, such as an
+//! unreachable voter or a lost quorum (M8-M11).
 
 use std::time::Duration;
 
@@ -35,7 +36,8 @@ keys! {
     }
 }
 
-/// `config` has the contacts.
+/// Parses the `watch` key, which is either a switch or a mapping. `config` must already contain the
+/// contacts.
 pub(super) fn read(
     top: &Table<'_>,
     members: &Membership,
@@ -43,14 +45,17 @@ pub(super) fn read(
 ) -> Result<WatchPolicy, ConfigError> {
     let default = top.tolerate(checks::notify(top, config, &[]))?;
     let voters = members.voters().map(|voter| voter.id.as_str().into()).collect();
+
     let (keys, notify) = match top.field(&KEY) {
         Some(field) if field.is_mapping() => {
             let table = field.table(&MAPPING)?;
             (WatchKeys::read(&table)?, checks::notify(&table, config, &default)?)
         }
         Some(field) if !field.switch()? => return Ok(WatchPolicy { voters, ..WatchPolicy::OFF }),
+        // The key is absent or `true`.
         Some(_) | None => (reader::defaults(&MAPPING, WatchKeys::read), default),
     };
+
     let WatchKeys { nodes, quorum, reboot, checks, failovers } = keys;
     Ok(WatchPolicy { voters, notify, nodes, quorum, reboot, checks, reports_failovers: failovers })
 }

@@ -1,4 +1,4 @@
-//! The key `web` of cluster.yaml: whether the cluster has a web interface.
+//! The `web` key of cluster.yaml, which enables and configures the web interface.
 
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{Key, Mapping, Release, Type, count, keys, mapping, text};
@@ -8,7 +8,7 @@ use quorate_protocol::membership::{Member, MemberRole, Membership};
 
 use super::FullSections;
 
-/// The port that `quorate web enable` writes, unless it is given another.
+/// The port that `quorate web enable` configures by default.
 pub const PORT_DEFAULT: u64 = 9943;
 
 const TYPE: Type<WebSettings> = mapping(&KEYS, |field| WebSettings::read(&field.table(&KEYS)?))
@@ -30,23 +30,26 @@ keys! {
 }
 
 impl WebSettings {
-    /// Those of a committed cluster.yaml; none while the web interface is off.
+    /// Parses the web settings of the committed cluster.yaml `body`. Returns `None` if the web
+    /// interface is disabled.
     pub fn of(body: &str) -> Result<Option<Self>, ConfigError> {
         FullSections::committed(body).map(|sections| sections.web)
     }
 
-    /// `address` with the port of the web interface.
+    /// Returns `address` with its port replaced by the port of the web interface.
     pub fn beside(&self, address: &str) -> String {
-        format!("{}:{}", address.rsplit_once(':').map_or(address, |it| it.0), self.port)
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        format!("{}:{}", host, self.port)
     }
 
-    /// The base of the links in the alerts of each node that can be master.
+    /// Returns the name of each node that can be master, with the base URL for links in that node's
+    /// alerts.
     pub(super) fn base_urls(&self, members: &Membership) -> Vec<(String, String)> {
         let senders = members.all().filter(|it| it.role == MemberRole::Voter);
         senders.map(|it| (it.id.to_string(), self.base_url(it))).collect()
     }
 
-    /// The base of the links in alerts that `sender` sends.
+    /// Returns the base URL for links in the alerts that `sender` sends.
     pub fn base_url(&self, sender: &Member) -> String {
         let own = || format!("https://{}", self.beside(&sender.address));
         self.url.as_ref().map_or_else(own, Url::origin)
@@ -57,12 +60,15 @@ pub(super) fn read(table: &Table<'_>) -> Result<Option<WebSettings>, ConfigError
     TYPE.read(table, KEY.name)
 }
 
+/// Parses the `url` key, which must be an HTTPS URL without a path or a login.
 fn origin(field: &Field<'_>) -> Result<Url, ConfigError> {
     let has_login = field.text()?.contains('@');
-    let url = Some(Url::read(field)?).filter(|url| url.is_https && url.path == "/" && !has_login);
-    url.ok_or_else(|| {
-        field
-            .problem("`url` must begin with https:// and have no path or login")
-            .hint("give the web interface a name of its own, such as https://status.example.net")
-    })
+    let url = Url::read(field)?;
+    if url.is_https && url.path == "/" && !has_login {
+        return Ok(url);
+    }
+
+    Err(field
+        .problem("`url` must begin with https:// and have no path or login")
+        .hint("give the web interface a name of its own, such as https://status.example.net"))
 }

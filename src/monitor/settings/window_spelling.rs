@@ -1,10 +1,11 @@
-//! Other spellings of the days and times of a maintenance window.
+//! Converts informal spellings of a maintenance window's days and times to the canonical form.
 
 use quorate_config::settings::spelling::{clock, zone};
 
 use super::window_time::{Recurrence, WEEKDAYS};
 
-/// Words in a window, and what each stands for.
+/// Each pair has a canonical spelling, and a space-separated list of words that are replaced by it.
+/// The first pair lists filler words, which are replaced by nothing.
 const WINDOW_WORDS: [(&str, &str); 7] = [
     ("", "every each on at from of the month"),
     ("-", "to until till through"),
@@ -15,29 +16,51 @@ const WINDOW_WORDS: [(&str, &str); 7] = [
     ("00:00", "midnight"),
 ];
 
-/// `Sundays 2am to 4am`, as `Sun 02:00-04:00`. `key` is `daily`, `weekly` or `monthly`.
+/// Converts a window such as `Sundays 2am to 4am` to its canonical form, `Sun 02:00-04:00`. `key`
+/// is `daily`, `weekly` or `monthly`. Returns `None` if `text` needs no change or cannot be
+/// converted.
 pub(super) fn window(key: &str, text: &str) -> Option<String> {
     let parse = match key {
         "daily" => Recurrence::daily,
         "weekly" => Recurrence::weekly,
         _ => Recurrence::monthly,
     };
-    let is_time = |word: &str| ["am", "pm", "noon", "midnight"].contains(&&*word.to_lowercase());
-    let is_zone =
-        |word: &str| word.contains('/') || !is_time(word) && word.chars().all(char::is_alphabetic);
-    let (times, name) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
-    let name = name.trim_matches(['(', ')']);
-    let (times, name) = if !name.is_empty() && is_zone(name) { (times, name) } else { (text, "") };
-    let usual_name = zone(name);
-    let times = match parse(text).filter(|it| !is_time(&it.zone)) {
-        Some(_) => usual_name.as_ref().map(|_| times.to_owned())?,
-        None => days_and_times(times)?,
-    };
-    let usual = format!("{times} {}", usual_name.as_deref().unwrap_or(name));
-    parse(&usual).map(|_| usual.trim_end().to_owned())
+
+    let (times, name) = split_zone(text);
+    let canonical_zone = zone(name);
+
+    // Test whether `text` is already valid. `parse` would mistake a trailing word such as `pm` for
+    // the name of a time zone, so such a result does not count.
+    let is_valid = parse(text).is_some_and(|it| !is_time_word(&it.zone));
+    if is_valid && canonical_zone.is_none() {
+        return None;
+    }
+    // If the days and times are valid already, only the time zone gets a new spelling.
+    let times = if is_valid { times.to_owned() } else { days_and_times(times)? };
+
+    let canonical = format!("{times} {}", canonical_zone.as_deref().unwrap_or(name));
+    parse(&canonical).map(|_| canonical.trim_end().to_owned())
 }
 
+/// Splits `text` into its days and times, and the name of its time zone. The name is empty unless
+/// the last word looks like a time zone, such as `UTC` or `(Europe/Berlin)`.
+fn split_zone(text: &str) -> (&str, &str) {
+    let (times, name) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
+    let name = name.trim_matches(['(', ')']);
+
+    let is_word = !name.is_empty() && name.chars().all(char::is_alphabetic);
+    let is_zone = name.contains('/') || (is_word && !is_time_word(name));
+    if is_zone { (times, name) } else { (text, "") }
+}
+
+fn is_time_word(word: &str) -> bool {
+    ["am", "pm", "noon", "midnight"].contains(&&*word.to_lowercase())
+}
+
+/// Converts the days and times of a window, without its time zone, to the canonical form. Returns
+/// `None` if the times are ambiguous.
 fn days_and_times(text: &str) -> Option<String> {
+    // Adjust the spacing, so that each day, time and separator is one word.
     let mut text = text.to_lowercase();
     let spacing = [
         ("..", "-"),
@@ -51,32 +74,60 @@ fn days_and_times(text: &str) -> Option<String> {
     for (typed, spaced) in spacing {
         text = text.replace(typed, spaced);
     }
-    let mut usual = String::new();
+
+    let mut canonical = String::new();
+    // Whether the previous word was a weekday.
     let mut follows_day = false;
-    let mut halves = 0;
+    // Counts the times of day that are clearly a.m. or p.m., such as `2pm`, `noon` and `midnight`.
+    let mut am_pm_count = 0;
     for word in text.split_whitespace() {
-        let stem = Some(word.trim_end_matches(['s', '.'])).filter(|it| it.len() >= 2);
-        let day = WEEKDAYS.iter().find(|day| stem.is_some_and(|it| day.starts_with(it)));
-        let day = day.map(|day| day[..1].to_uppercase() + &day[1..3]);
-        let other = WINDOW_WORDS.iter().find(|(_, words)| words.split(' ').any(|it| it == word));
+        // Translate the word, which may be a weekday, one of `WINDOW_WORDS` or a time of day.
+        let day = weekday(word);
         let is_day = day.is_some();
-        let part = day.or(other.map(|it| it.0.to_owned())).or_else(|| clock(word));
+        let part = day.or_else(|| synonym(word)).or_else(|| clock(word));
         let part = part.as_deref().unwrap_or(word);
         if part.is_empty() {
             continue;
         }
-        if part.contains(':') && usual.ends_with(',') {
-            usual.pop();
+
+        // Append `part` to `canonical`. If `part` is a time of day, first drop a preceding comma.
+        // Two weekdays in a row are joined by a comma, and other words by a space.
+        if part.contains(':') && canonical.ends_with(',') {
+            canonical.pop();
         }
         if is_day && follows_day {
-            usual.push(',');
-        } else if !["-", ","].contains(&part) && usual.ends_with(char::is_alphanumeric) {
-            usual.push(' ');
+            canonical.push(',');
+        } else if !["-", ","].contains(&part) && canonical.ends_with(char::is_alphanumeric) {
+            canonical.push(' ');
         }
-        usual += part;
+        canonical += part;
         follows_day = is_day;
-        halves += usize::from(["am", "pm", "noon", "night"].iter().any(|it| word.ends_with(it)));
+        if ["am", "pm", "noon", "night"].iter().any(|it| word.ends_with(it)) {
+            am_pm_count += 1;
+        }
     }
-    // In `2:00-4:00pm`, the first time may be in either half of the day.
-    (halves != 1 || !text.contains("am") && !text.contains("pm")).then_some(usual)
+
+    // Reject a window in which only one time has `am` or `pm`. For example, `2:00-4:00pm` could
+    // begin at 02:00 or at 14:00.
+    let is_ambiguous = am_pm_count == 1 && (text.contains("am") || text.contains("pm"));
+    if is_ambiguous { None } else { Some(canonical) }
+}
+
+/// Converts a lower-case weekday such as `sundays`, `tues.` or `mo` to its canonical form, such as
+/// `Sun`.
+fn weekday(word: &str) -> Option<String> {
+    let stem = word.trim_end_matches(['s', '.']);
+    if stem.len() < 2 {
+        return None;
+    }
+
+    let day = WEEKDAYS.iter().find(|day| day.starts_with(stem))?;
+    Some(day[..1].to_uppercase() + &day[1..3])
+}
+
+/// Returns the canonical spelling of a word in `WINDOW_WORDS`.
+fn synonym(word: &str) -> Option<String> {
+    let (canonical, _) =
+        WINDOW_WORDS.iter().find(|(_, words)| words.split(' ').any(|it| it == word))?;
+    Some((*canonical).to_owned())
 }

@@ -1,4 +1,8 @@
-//! The assessment: what "all is well" needs, which cause comes first, and what becomes an incident.
+//! Tests of the cluster assessment, which turns the nodes' reports into findings (problems) and the
+//! summary of `quorate status`. They check when the cluster counts as healthy, which root cause is
+//! shown first, and which findings become incidents.
+//!
+//! Most tests start from a healthy cluster as seen by the follower bravo, and inject a fault.
 
 use quorate_alerting::cluster::services::ServiceCondition;
 use quorate_alerting::record::Subject;
@@ -24,10 +28,11 @@ use quorate_monitor::daemon::samples::{sample, service_sample};
 use super::reports::{follower, full_disk, peer};
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
-/// bravo, which follows alpha; all hear each other.
+/// Returns the status that bravo reports in a healthy cluster of `voters`. alpha is the master, and
+/// all nodes can reach each other.
 pub(super) fn of(voters: &[&str]) -> StatusReport {
-    let others = voters.iter().filter(|id| **id != "bravo");
-    let peer = |id: &&str| PeerReport {
+    let other_voters = voters.iter().filter(|id| **id != "bravo");
+    let healthy_peer = |id: &&str| PeerReport {
         hears: voters.iter().filter(|other| *other != id).map(|id| (*id).into()).collect(),
         said: SaidReport {
             is_calling: true,
@@ -38,6 +43,7 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
         },
         ..peer(id)
     };
+
     let rank = |(index, id): (usize, &&str)| RankReport {
         lagging: false,
         id: (*id).into(),
@@ -49,9 +55,10 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
         freshness: None,
         age_ms: 100_000,
     };
+
     StatusReport {
         version: "0.10.0".into(),
-        peers: others.map(peer).collect(),
+        peers: other_voters.map(healthy_peer).collect(),
         quorum: QuorumReport { ok: true, have: voters.len(), need: voters.len() / 2 + 1 },
         ranking: RankingReport {
             next_step: None,
@@ -67,7 +74,12 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
     }
 }
 
-/// What bravo knows.
+// The positions of the nodes in the report about a service, for `Scene::web_on`.
+const ALPHA: usize = 0;
+const BRAVO: usize = 1;
+const CHARLIE: usize = 2;
+
+/// The inputs of an assessment on the node bravo.
 struct Scene {
     status: StatusReport,
     reports: SelfReports,
@@ -75,13 +87,15 @@ struct Scene {
 }
 
 impl Scene {
+    /// Creates a scene from bravo's `status`, in which no node reports a finding about itself.
     fn of(status: StatusReport) -> Self {
         let ids = status.peers.iter().map(|it| &it.id).chain([&status.node]);
         let reports = ids.map(|id| (id.clone(), SelfReport::default())).collect();
         Self { status, reports, obstacles: Vec::new() }
     }
 
-    /// Three voters, and the service `web` on alpha.
+    /// Builds a healthy cluster of three voters, with the service `web` running on alpha, and then
+    /// applies `change` to it.
     fn changed(change: impl FnOnce(&mut Self)) -> Self {
         let node = |id: &str| ServiceNodeReport {
             node: id.into(),
@@ -99,6 +113,7 @@ impl Scene {
             failure: None,
             last_failure: None,
         };
+
         let web = ServiceReport {
             name: "web".into(),
             state: ServiceState::Running,
@@ -112,50 +127,77 @@ impl Scene {
             nodes: THREE.map(node).into(),
             warnings: Vec::new(),
         };
+
         let mut scene = Self::of(StatusReport { services: vec![web], ..of(&THREE) });
         change(&mut scene);
         scene
     }
 
+    /// Returns the report that the node `id` has sent about itself.
     fn report(&mut self, id: &str) -> &mut SelfReport {
         self.reports.get_mut(id).unwrap()
     }
 
+    /// Returns what bravo knows about its peer charlie.
     fn charlie(&mut self) -> &mut PeerReport {
         &mut self.status.peers[1]
     }
 
+    /// Returns the state of the service `web` on the node `ALPHA`, `BRAVO` or `CHARLIE`.
     fn web_on(&mut self, index: usize) -> &mut ServiceNodeReport {
         &mut self.status.services[0].nodes[index]
     }
 
-    /// No node hears `id` any more.
+    /// Makes the node `id` unreachable for all other nodes.
     fn lose(&mut self, id: &str, link_state: LinkState) {
         let status = &mut self.status;
         for peer in &mut status.peers {
             peer.hears.retain(|it| it != id);
             if peer.id == id {
-                (peer.heard, peer.hears_us, peer.link_state) = (false, None, link_state);
+                peer.heard = false;
+                peer.hears_us = None;
+                peer.link_state = link_state;
                 peer.said.is_calling = false;
             }
         }
+
+        // The lost node's vote is missing from the quorum. If that node was the master, the cluster
+        // has no master.
         status.quorum.have -= 1;
         status.quorum.ok = status.quorum.have >= status.quorum.need;
         status.master.take_if(|it| it.id == id);
+
         let web = &mut status.services[0];
         if status.master.is_none() {
-            (web.state, web.node) = (ServiceState::Idle, None);
+            web.state = ServiceState::Idle;
+            web.node = None;
         }
         let node = web.nodes.iter_mut().find(|it| it.node == id).unwrap();
-        (node.problem, node.obstacle) = (Some(ServiceProblem::Unreachable), Some("gone".into()));
+        node.problem = Some(ServiceProblem::Unreachable);
+        node.obstacle = Some("gone".into());
     }
 
+    /// Makes alpha and charlie unreachable, so that bravo has no quorum.
+    fn lose_both_peers(&mut self, link_state: LinkState) {
+        self.lose("alpha", link_state);
+        self.lose("charlie", link_state);
+    }
+
+    /// Gives bravo and charlie a definition of `web` that differs from the master's definition.
+    fn outdate_successors(&mut self) {
+        self.web_on(BRAVO).differs = true;
+        self.web_on(CHARLIE).differs = true;
+    }
+
+    /// Makes charlie report a failed disk, which also keeps it from voting.
     fn fail_disk_of_charlie(&mut self) {
         self.charlie().vote_ready = Some(false);
-        let theirs = StatusReport { node: "charlie".into(), storage_failed: true, ..follower() };
-        self.report("charlie").findings = assessment::disk(&theirs, None);
+        let charlie_status =
+            StatusReport { node: "charlie".into(), storage_failed: true, ..follower() };
+        self.report("charlie").findings = assessment::disk(&charlie_status, None);
     }
 
+    /// Runs the assessment, and returns the status with its findings and summary.
     fn assessed(&mut self) -> StatusReport {
         let own = assessment::disk(&self.status, None);
         self.report("bravo").findings.extend(own);
@@ -164,7 +206,7 @@ impl Scene {
         status
     }
 
-    /// The level, and the ids of the causes.
+    /// Returns the level of the summary, and the ids of the findings that are root causes.
     fn verdict(mut self) -> (String, Vec<String>) {
         let status = self.assessed();
         let causes = status.findings.iter().filter(|it| it.cause.is_none());
@@ -174,7 +216,13 @@ impl Scene {
         )
     }
 
-    /// The subjects of the incidents that would begin.
+    /// Returns the level of the summary, such as `good` or `warning`.
+    fn level(self) -> String {
+        let (level, _) = self.verdict();
+        level
+    }
+
+    /// Returns the subjects for which the monitor would open an incident.
     fn incidents(mut self) -> Vec<String> {
         let found = sample(&self.assessed(), &self.reports).findings.into_iter();
         let mut subjects: Vec<_> = found.filter(|it| it.is_cause).map(|it| it.subject).collect();
@@ -185,15 +233,32 @@ impl Scene {
 
 const THREE: [&str; 3] = ["alpha", "bravo", "charlie"];
 
+/// A change to the healthy cluster, usually a fault.
 type Change = fn(&mut Scene);
 
-fn standby(node: Option<&str>) -> Vec<OverrideReport> {
-    let what = if node.is_some() { "standby" } else { "maintenance" }.into();
-    vec![OverrideReport { what, node: node.map(Into::into), by: None, since: None, until: None }]
+fn standby(node: &str) -> Vec<OverrideReport> {
+    overrides("standby", Some(node))
 }
 
+fn maintenance() -> Vec<OverrideReport> {
+    overrides("maintenance", None)
+}
+
+/// Returns a list with one override (an operator's temporary setting) of the kind `what`.
+fn overrides(what: &str, node: Option<&str>) -> Vec<OverrideReport> {
+    vec![OverrideReport {
+        what: what.into(),
+        node: node.map(Into::into),
+        by: None,
+        since: None,
+        until: None,
+    }]
+}
+
+/// For each row, applies the change to a healthy cluster, and asserts the level of the summary and
+/// the ids of the root causes.
 #[track_caller]
-fn has_verdicts(table: &[(Change, &str, &[&str])]) {
+fn assert_verdicts(table: &[(Change, &str, &[&str])]) {
     for (row, (change, level, causes)) in table.iter().enumerate() {
         let (found_level, found) = Scene::changed(change).verdict();
         assert!(found_level == *level && found == *causes, "row {row}: {found_level}, {found:?}");
@@ -201,8 +266,8 @@ fn has_verdicts(table: &[(Change, &str, &[&str])]) {
 }
 
 #[test]
-fn a_condition_without_evidence_is_a_finding_although_no_node_explains_it() {
-    has_verdicts(&[
+fn a_missing_health_condition_is_a_finding_even_if_no_node_reports_a_cause() {
+    assert_verdicts(&[
         (|_| {}, "good", &[]),
         (|it| it.charlie().vote_ready = Some(false), "warning", &["cannot-vote on charlie"]),
         (|it| it.charlie().vote_ready = None, "warning", &["cannot-vote on charlie"]),
@@ -231,7 +296,7 @@ fn a_condition_without_evidence_is_a_finding_although_no_node_explains_it() {
             &["program-not-running on alpha"],
         ),
         (
-            |it| it.web_on(2).failure = Some("no stream".into()),
+            |it| it.web_on(CHARLIE).failure = Some("no stream".into()),
             "warning",
             &["service-not-ready/steps of web on charlie"],
         ),
@@ -240,24 +305,29 @@ fn a_condition_without_evidence_is_a_finding_although_no_node_explains_it() {
 }
 
 #[test]
-fn what_an_operator_has_asked_for_is_shown_and_is_no_incident() {
+fn a_state_that_an_operator_requested_is_a_notice_and_not_an_incident() {
     let table: [(Change, &str); 5] = [
         (
-            |it| {
-                (it.status.master, it.status.stopping) = (None, Some("bravo is stopping".into()));
-                it.status.vote_ready = Some(false);
-                it.status.services[0].state = ServiceState::Stopping;
+            |scene| {
+                scene.status.master = None;
+                scene.status.stopping = Some("bravo is stopping".into());
+                scene.status.vote_ready = Some(false);
+                scene.status.services[0].state = ServiceState::Stopping;
             },
             "cannot-vote on bravo",
         ),
-        (|it| it.status.overrides = standby(Some("charlie")), "held-back/standby on charlie"),
+        (|it| it.status.overrides = standby("charlie"), "held-back/standby on charlie"),
         (
-            |it| (it.status.overrides, it.status.ranking.automatic) = (standby(None), false),
+            |scene| {
+                scene.status.overrides = maintenance();
+                scene.status.ranking.automatic = false;
+            },
             "held-back",
         ),
         (|it| it.status.services[0].state = ServiceState::Stopped, "service-held of web"),
         (|it| *it = Scene::of(of(&["alpha", "bravo"])), "one-failure"),
     ];
+
     for (change, cause) in table {
         let (level, causes) = Scene::changed(change).verdict();
         assert_eq!((level.as_str(), causes[0].as_str()), ("notice", cause));
@@ -266,54 +336,49 @@ fn what_an_operator_has_asked_for_is_shown_and_is_no_incident() {
 }
 
 #[test]
-fn all_is_well_with_a_cluster_of_one_machine() {
+fn a_single_node_cluster_is_healthy() {
     let mut scene = Scene::of(of(&["bravo"]));
     scene.status.master.iter_mut().for_each(|master| master.id = "bravo".into());
     assert_eq!(scene.verdict(), ("good".into(), Vec::new()));
 }
 
 #[test]
-fn one_fault_has_one_cause_whatever_follows_from_it() {
-    has_verdicts(&[
+fn a_single_fault_is_reported_as_a_single_root_cause() {
+    assert_verdicts(&[
         (|it| it.lose("charlie", LinkState::Refused), "warning", &["node-silent on charlie"]),
         (Scene::fail_disk_of_charlie, "warning", &["disk-bad on charlie"]),
         (
-            |it| {
-                it.fail_disk_of_charlie();
-                it.lose("charlie", LinkState::Connected);
-                it.charlie().said.is_calling = true;
+            |scene| {
+                scene.fail_disk_of_charlie();
+                scene.lose("charlie", LinkState::Connected);
+                scene.charlie().said.is_calling = true;
             },
             "warning",
             &["disk-bad on charlie"],
         ),
         (
-            |it| (it.status.room, it.status.vote_ready) = (Some(full_disk()), Some(false)),
+            |scene| {
+                scene.status.room = Some(full_disk());
+                scene.status.vote_ready = Some(false);
+            },
             "warning",
             &["disk-bad on bravo"],
         ),
         (
-            |it| {
-                ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Unanswered));
+            |scene| {
+                scene.lose_both_peers(LinkState::Unanswered);
                 let carrier = Finding::outage(Code::NoCarrier, "eth0 has no carrier", "plug it in");
-                it.report("bravo").findings.push(carrier.on("bravo"));
+                scene.report("bravo").findings.push(carrier.on("bravo"));
             },
             "alarm",
             &["no-carrier on bravo"],
         ),
+        (|it| it.lose_both_peers(LinkState::Unanswered), "alarm", &["no-quorum on bravo"]),
+        (|it| it.lose_both_peers(LinkState::Connected), "alarm", &["link-dead on bravo"]),
         (
-            |it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Unanswered)),
-            "alarm",
-            &["no-quorum on bravo"],
-        ),
-        (
-            |it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Connected)),
-            "alarm",
-            &["link-dead on bravo"],
-        ),
-        (
-            |it| {
-                it.status.peers[0].hears = vec!["bravo".into()];
-                it.status.peers[1].hears = vec!["bravo".into()];
+            |scene| {
+                scene.status.peers[0].hears = vec!["bravo".into()];
+                scene.status.peers[1].hears = vec!["bravo".into()];
             },
             "warning",
             &["link-dead on alpha"],
@@ -322,92 +387,113 @@ fn one_fault_has_one_cause_whatever_follows_from_it() {
 }
 
 #[test]
-fn an_expected_state_excuses_only_what_it_explains() {
+fn a_finding_counts_as_expected_only_if_a_newly_connected_node_explains_it() {
+    // Applies `change` to a healthy cluster, and returns the effect of the finding with `code`.
     let effect_of = |code: Code, change: &dyn Fn(&mut Scene)| {
         let findings = Scene::changed(change).assessed().findings;
         findings.iter().find(|it| it.is(code)).unwrap().effect
     };
-    let lag_beside_a_new = |role: &str| {
-        effect_of(Code::FailoverRisk, &|it| {
-            it.status.ranking.risks = vec!["bravo lags".into()];
-            let charlie = it.charlie();
-            (charlie.role, charlie.vote_ready) = (role.into(), Some(false));
+
+    // Returns how serious the finding "a failover is risky" is in this situation: bravo's data lags
+    // behind, and charlie, which has the given `role`, has only just connected.
+    //
+    // As a voter, charlie will soon be able to take over, so the finding is only `Expected`. As a
+    // witness, charlie can never become master, so the finding is a `Risk`.
+    let effect_of_lag_with_new = |role: &str| {
+        effect_of(Code::FailoverRisk, &|scene| {
+            scene.status.ranking.risks = vec!["bravo lags".into()];
+            let charlie = scene.charlie();
+            charlie.role = role.into();
+            charlie.vote_ready = Some(false);
             charlie.streak_ms = Some(0);
         })
     };
-    assert_eq!(lag_beside_a_new("witness"), Effect::Risk);
-    assert_eq!(lag_beside_a_new("voter"), Effect::Expected);
+    assert_eq!(effect_of_lag_with_new("witness"), Effect::Risk);
+    assert_eq!(effect_of_lag_with_new("voter"), Effect::Expected);
 
-    let no_alerts_beside_a_new_link_to = |listener: usize| {
-        effect_of(Code::NoAlerts, &|it| {
-            it.status.monitoring = Some(MonitoringReport::default());
-            it.obstacles = vec![ObstacleReport::new(Code::NoAlerts, Effect::Risk, "none".into())];
-            it.status.peers[listener].hears = vec!["bravo".into()];
-            it.charlie().streak_ms = Some(0);
+    // Returns how serious the finding "no alerts can be sent" is when charlie has only just
+    // connected, and the peer at index `listener` does not hear charlie yet.
+    //
+    // Alerts depend on the master's links. If that peer is the master, the unfinished link explains
+    // the finding, so it is only `Expected`. If the peer is a follower, the finding remains a
+    // `Risk`.
+    let effect_of_no_alerts_with_new_link_to = |listener: usize| {
+        effect_of(Code::NoAlerts, &|scene| {
+            scene.status.monitoring = Some(MonitoringReport::default());
+            scene.obstacles =
+                vec![ObstacleReport::new(Code::NoAlerts, Effect::Risk, "none".into())];
+            scene.status.peers[listener].hears = vec!["bravo".into()];
+            scene.charlie().streak_ms = Some(0);
         })
     };
     let master = 0;
     let follower = 1;
-    assert_eq!(no_alerts_beside_a_new_link_to(follower), Effect::Risk);
-    assert_eq!(no_alerts_beside_a_new_link_to(master), Effect::Expected);
+    assert_eq!(effect_of_no_alerts_with_new_link_to(follower), Effect::Risk);
+    assert_eq!(effect_of_no_alerts_with_new_link_to(master), Effect::Expected);
 }
 
 #[test]
-fn the_summary_is_the_first_cause_with_its_consequence_and_its_remedy() {
+fn the_summary_shows_the_first_cause_with_its_consequence_and_remedy() {
     let text = |change: Change| Scene::changed(change).assessed().summary.unwrap().text;
-    let one = text(|it| it.lose("charlie", LinkState::Refused));
-    let two = text(|it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Refused)));
-    let both = text(|it| {
-        it.status.overrides = standby(Some("bravo"));
-        it.web_on(1).differs = true;
-        it.status.missing_programs = vec!["writer".into()];
+
+    let one_lost = text(|it| it.lose("charlie", LinkState::Refused));
+    let two_lost = text(|it| it.lose_both_peers(LinkState::Refused));
+    let three_causes = text(|scene| {
+        scene.status.overrides = standby("bravo");
+        scene.web_on(BRAVO).differs = true;
+        scene.status.missing_programs = vec!["writer".into()];
     });
-    let cases =
-        [("healthy", text(|_| {})), ("one lost", one), ("two lost", two), ("three causes", both)];
+
+    let cases = [
+        ("healthy", text(|_| {})),
+        ("one lost", one_lost),
+        ("two lost", two_lost),
+        ("three causes", three_causes),
+    ];
     assert_snapshot_of_cases("status/summaries", cases);
 }
 
 fn fail_web(scene: &mut Scene) {
     let web = &mut scene.status.services[0];
-    (web.state, web.reason) = (ServiceState::Failed, Some("check: exit code 1".into()));
+    web.state = ServiceState::Failed;
+    web.reason = Some("check: exit code 1".into());
 }
 
 /// R273
 #[test]
-fn the_summary_begins_with_what_users_notice_and_unknown_is_never_running() {
+fn the_summary_starts_with_the_user_impact_and_never_shows_unknown_as_running() {
     let changes: [(&str, Change); 9] = [
-        ("another machine has the address", |it| {
+        ("another machine has the address", |scene| {
             let taken = Finding::outage(Code::AddressTaken, "it is taken", "free it").of("web");
-            it.report("charlie").findings.push(taken.on("charlie"));
+            scene.report("charlie").findings.push(taken.on("charlie"));
         }),
-        ("a former master is lost", |it| {
-            it.lose("charlie", LinkState::Unanswered);
-            it.status.not_undone = vec!["charlie".into()];
+        ("a former master is lost", |scene| {
+            scene.lose("charlie", LinkState::Unanswered);
+            scene.status.not_undone = vec!["charlie".into()];
         }),
-        ("a failover has failed", |it| {
-            it.lose("charlie", LinkState::Unanswered);
-            it.status.not_undone = vec!["charlie".into()];
-            fail_web(it);
+        ("a failover has failed", |scene| {
+            scene.lose("charlie", LinkState::Unanswered);
+            scene.status.not_undone = vec!["charlie".into()];
+            fail_web(scene);
         }),
-        ("cut off", |it| {
-            ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Unanswered))
-        }),
-        ("the runner of the master hangs", |it| {
+        ("cut off", |it| it.lose_both_peers(LinkState::Unanswered)),
+        ("the runner of the master hangs", |scene| {
             let hangs = Finding::fault(Code::RunnerDown, "its runner hangs", "restart it");
-            it.report("alpha").findings.push(hangs.on("alpha"));
+            scene.report("alpha").findings.push(hangs.on("alpha"));
         }),
         ("starting", |it| it.status.services[0].state = ServiceState::Starting),
-        ("one of two is down", |it| {
-            let db = ServiceReport { name: "db".into(), ..it.status.services[0].clone() };
-            it.status.services.push(db);
-            fail_web(it);
+        ("one of two is down", |scene| {
+            let db = ServiceReport { name: "db".into(), ..scene.status.services[0].clone() };
+            scene.status.services.push(db);
+            fail_web(scene);
         }),
-        ("a successor is not ready", |it| it.web_on(2).mistake = Some("line 1: no".into())),
-        ("stopped by hand during maintenance", |it| {
-            it.status.overrides = standby(None);
-            fail_web(it);
+        ("a successor is not ready", |it| it.web_on(CHARLIE).mistake = Some("line 1: no".into())),
+        ("stopped by hand during maintenance", |scene| {
+            scene.status.overrides = maintenance();
+            fail_web(scene);
         }),
     ];
+
     let cases = changes.map(|(label, change)| {
         let summary = Scene::changed(change).assessed().summary.unwrap();
         (label, format!("{}: {}\n{}", summary.level, summary.headline.unwrap(), summary.text))
@@ -421,60 +507,71 @@ fn causes_that_need_different_actions_have_different_remedies() {
         Connected, OtherNode, OtherProtocol, Refused, Unanswered, Unresolved, WrongKey,
     };
     use ServiceProblem::{CannotRun, FailedStop, Missing, OlderRelease};
-    let first = |mut scene: Scene| scene.assessed().findings.remove(0).advice;
+    let first_advice = |mut scene: Scene| scene.assessed().findings.remove(0).advice;
+
     let links = [Connected, Refused, Unanswered, Unresolved, WrongKey, OtherNode, OtherProtocol];
     let links = links.map(|state| {
-        first(Scene::changed(|it| {
-            it.lose("charlie", state);
-            it.charlie().said.is_calling = true;
+        first_advice(Scene::changed(|scene| {
+            scene.lose("charlie", state);
+            scene.charlie().said.is_calling = true;
         }))
     });
+
     let services = [Missing, OlderRelease, FailedStop, CannotRun].map(|problem| {
-        first(Scene::changed(|it| {
-            (it.web_on(2).problem, it.web_on(2).obstacle) = (Some(problem), Some("why".into()));
+        first_advice(Scene::changed(|scene| {
+            scene.web_on(CHARLIE).problem = Some(problem);
+            scene.web_on(CHARLIE).obstacle = Some("why".into());
         }))
     });
+
+    // All remedies must be different. The set drops duplicates, so it must be as large as both
+    // lists together.
     let all: std::collections::BTreeSet<_> = links.iter().chain(&services).collect();
     assert_eq!(all.len(), links.len() + services.len(), "{all:#?}");
 }
 
 #[test]
-fn successors_that_are_not_ready_are_a_risk_and_prevent_no_election() {
-    let outdated = |it: &mut Scene| (1..3).for_each(|index| it.web_on(index).differs = true);
-    let status = Scene::changed(outdated).assessed();
+fn outdated_successors_are_a_risk_but_do_not_prevent_an_election() {
+    let status = Scene::changed(Scene::outdate_successors).assessed();
     assert_eq!(status.blockers, ["a failover is at risk: no other node is eligible"]);
     assert_eq!(status.ranking.risks, status.blockers);
 }
 
 #[test]
-fn the_report_of_a_silent_node_is_not_taken_for_current() {
-    let scene = Scene::changed(|it| {
+fn the_last_report_of_an_unreachable_node_is_ignored() {
+    let scene = Scene::changed(|scene| {
         let stale = Finding::risk(Code::HookBroken, "it failed", "repair it").on("charlie");
-        it.report("charlie").findings.push(stale);
-        it.lose("charlie", LinkState::Unanswered);
+        scene.report("charlie").findings.push(stale);
+        scene.lose("charlie", LinkState::Unanswered);
     });
-    assert_eq!(scene.verdict().1, ["node-silent on charlie"]);
+
+    let (_, causes) = scene.verdict();
+    assert_eq!(causes, ["node-silent on charlie"]);
 }
 
 #[test]
-fn a_report_fits_its_frame_and_obeys_no_peer() {
+fn a_self_report_is_limited_in_size_sanitized_and_cannot_blame_another_node() {
     let long = Finding::risk(Code::HookBroken, "\x1b[2J".repeat(999), "\n".repeat(999));
     let long = long.with_detail(": why").on("alpha");
     let payload = SelfReport { findings: vec![long; 99], ..SelfReport::default() }.encode();
     assert!(payload.len() <= Class::Findings.limit());
+
     let findings = SelfReport::decode(&payload).unwrap().findings;
     assert!(!findings.is_empty() && !findings[0].message.contains('\x1b'));
     assert!(findings[0].title.as_ref().is_some_and(|title| !title.contains('\x1b')));
+
+    // A finding that charlie reports about alpha is ignored.
     let about_another = Finding::fault(Code::DiskBad, "it lies", "").on("alpha");
     let scene = Scene::changed(|it| it.report("charlie").findings.push(about_another));
-    assert_eq!(scene.verdict().0, "good");
+    assert_eq!(scene.level(), "good");
 }
 
 #[test]
-fn a_probe_that_only_alerts_blocks_no_failover() {
+fn an_alert_only_probe_does_not_block_a_failover() {
     let mut scene = Scene::changed(|scene| {
         (0..3).for_each(|node| scene.web_on(node).probe_limit = Some("a disk fills up".into()));
     });
+
     let status = scene.assessed();
     assert!(status.findings.iter().any(|it| it.is(Code::ServiceNotReady)));
     assert!(!status.findings.iter().any(|it| it.is(Code::FailoverRisk)), "{:?}", status.findings);
@@ -482,34 +579,41 @@ fn a_probe_that_only_alerts_blocks_no_failover() {
 
 #[test]
 fn a_node_is_ready_for_a_service_only_if_it_could_take_over() {
-    let is_ready = |change: Change| Scene::changed(change).assessed().services[0].nodes[2].ready;
+    let is_ready =
+        |change: Change| Scene::changed(change).assessed().services[0].nodes[CHARLIE].ready;
+
     assert!(is_ready(|_| {}));
     assert!(!is_ready(Scene::fail_disk_of_charlie));
-    assert!(!is_ready(|it| it.web_on(2).failure = Some("no stream".into())));
-    assert!(!is_ready(|it| {
+    assert!(!is_ready(|it| it.web_on(CHARLIE).failure = Some("no stream".into())));
+    assert!(!is_ready(|scene| {
         let failed = Finding::risk(Code::StartFailed, "it failed", "repair it");
-        it.report("charlie").findings.push(failed.of("web").on("charlie"));
+        scene.report("charlie").findings.push(failed.of("web").on("charlie"));
     }));
 }
 
 #[test]
-fn voters_on_one_machine_are_lost_together() {
+fn two_voters_on_one_machine_are_a_warning_if_the_quorum_depends_on_it() {
     let mut scene =
         Scene::changed(|it| it.report("alpha").same_machine = ["charlie".into()].into());
     let status = scene.assessed();
     assert_snapshot("status/shared_machine", &(status.blockers.join("\n") + "\n"));
     assert_eq!(scene.verdict(), ("warning".into(), vec!["shared-machine".into()]));
+
+    // With five voters, a quorum remains if the machine shared by alpha and charlie fails.
     let mut five = Scene::of(of(&["alpha", "bravo", "charlie", "delta", "echo"]));
     five.report("alpha").same_machine = ["charlie".into()].into();
-    assert_eq!(five.verdict().0, "good");
+    assert_eq!(five.level(), "good");
 }
 
 #[test]
-fn an_address_is_true_if_a_node_dials_it_or_the_machine_has_it() {
+fn a_changed_address_is_a_warning_unless_a_node_reaches_the_listed_address() {
+    // Makes the node `from` report that it has reached charlie at `address`. `None` stands for the
+    // address in cluster.yaml.
     fn dial(scene: &mut Scene, from: &str, address: Option<&str>) {
         scene.report(from).dials.insert("charlie".into(), address.map(Into::into));
     }
-    has_verdicts(&[
+
+    assert_verdicts(&[
         (|it| dial(it, "alpha", Some("10.0.0.7:9901")), "warning", &["other-address on charlie"]),
         (
             |it| it.report("charlie").moved_to = Some("10.0.0.7:9901".into()),
@@ -517,10 +621,10 @@ fn an_address_is_true_if_a_node_dials_it_or_the_machine_has_it() {
             &["other-address on charlie"],
         ),
         (
-            |it| {
-                it.report("charlie").moved_to = Some("10.0.0.7:9901".into());
-                dial(it, "alpha", Some("10.0.0.7:9901"));
-                dial(it, "bravo", None);
+            |scene| {
+                scene.report("charlie").moved_to = Some("10.0.0.7:9901".into());
+                dial(scene, "alpha", Some("10.0.0.7:9901"));
+                dial(scene, "bravo", None);
             },
             "good",
             &[],
@@ -529,12 +633,14 @@ fn an_address_is_true_if_a_node_dials_it_or_the_machine_has_it() {
 }
 
 #[test]
-fn an_alert_that_would_reach_nobody_is_not_hidden_by_a_check_that_is_down() {
-    let scene = Scene::changed(|it| {
+fn a_check_that_is_down_does_not_hide_the_warning_about_missing_contacts() {
+    let scene = Scene::changed(|scene| {
         let down_names = vec!["printer".into()];
-        it.status.monitoring = Some(MonitoringReport { down: 1, down_names, ..Default::default() });
-        it.obstacles.push(ObstacleReport::new(Code::NoContact, Effect::Risk, "nobody".into()));
+        scene.status.monitoring =
+            Some(MonitoringReport { down: 1, down_names, ..Default::default() });
+        scene.obstacles.push(ObstacleReport::new(Code::NoContact, Effect::Risk, "nobody".into()));
     });
+
     assert_eq!(
         scene.verdict(),
         ("warning".into(), vec!["no-contact".into(), "targets-down".into()])
@@ -542,9 +648,9 @@ fn an_alert_that_would_reach_nobody_is_not_hidden_by_a_check_that_is_down() {
 }
 
 #[test]
-fn the_summary_names_checks_that_are_partly_down_or_have_a_warning_and_needs_no_action() {
-    let mut scene = Scene::changed(|it| {
-        it.status.monitoring = Some(MonitoringReport {
+fn partly_down_checks_and_warnings_appear_in_the_summary_as_a_notice() {
+    let mut scene = Scene::changed(|scene| {
+        scene.status.monitoring = Some(MonitoringReport {
             partly: 1,
             warnings: 2,
             partly_names: vec!["shop".into()],
@@ -552,6 +658,7 @@ fn the_summary_names_checks_that_are_partly_down_or_have_a_warning_and_needs_no_
             ..Default::default()
         });
     });
+
     let expected = "web is running on alpha; shop is down for some nodes, and blog and mail have warnings; \
                     see quorate check list";
     assert_eq!(scene.assessed().summary.unwrap().text, expected);
@@ -560,60 +667,74 @@ fn the_summary_names_checks_that_are_partly_down_or_have_a_warning_and_needs_no_
 
 /// M25
 #[test]
-fn each_cause_has_one_subject_of_incidents() {
+fn each_root_cause_opens_at_most_one_incident() {
+    // Each row has a fault, and the subjects of the incidents that it must open.
     let table: [(Change, &[&str]); 7] = [
         (Scene::fail_disk_of_charlie, &["node charlie"]),
         (|it| it.charlie().vote_ready = Some(false), &["node charlie"]),
-        // The monitor judges silent voters and services by itself.
+        // The next two rows, an unreachable voter and a starting service, expect no incident from a
+        // finding. The monitor alerts about these faults in other ways.
         (|it| it.lose("charlie", LinkState::Refused), &[]),
         (|it| it.status.services[0].state = ServiceState::Starting, &[]),
         (
-            |it| (1..3).for_each(|index| it.web_on(index).failure = Some("no stream".into())),
+            |scene| {
+                scene.web_on(BRAVO).failure = Some("no stream".into());
+                scene.web_on(CHARLIE).failure = Some("no stream".into());
+            },
             &["finding service-not-ready of web"],
         ),
+        // An operator has put charlie on standby, so its bad health opens no incident.
         (
-            |it| {
-                (it.charlie().healthy, it.status.overrides) =
-                    (Some(false), standby(Some("charlie")))
+            |scene| {
+                scene.charlie().healthy = Some(false);
+                scene.status.overrides = standby("charlie");
             },
             &[],
         ),
-        // An older master could not read the subject.
+        // charlie is unhealthy, and runs an older release that does not share findings. No incident
+        // may be opened for its bad health, because that release could not parse the incident if
+        // charlie became master.
         (
-            |it| (it.charlie().healthy, it.charlie().said.shares_findings) = (Some(false), false),
+            |scene| {
+                scene.charlie().healthy = Some(false);
+                scene.charlie().said.shares_findings = false;
+            },
             &[],
         ),
     ];
+
     for (row, (change, subjects)) in table.into_iter().enumerate() {
         assert_eq!(Scene::changed(change).incidents(), subjects, "row {row}");
     }
 }
 
 #[test]
-fn a_node_that_has_to_pull_is_an_incident_of_its_own_after_ten_minutes() {
+fn an_outdated_service_definition_becomes_an_incident_after_ten_minutes() {
     let table: [Change; 4] = [
-        |it| (1..3).for_each(|index| it.web_on(index).differs = true),
-        |it| it.web_on(2).problem = Some(ServiceProblem::Missing),
-        |it| {
-            (it.status.services[0].removed, it.status.services[0].state) =
-                (true, ServiceState::Stopped)
+        Scene::outdate_successors,
+        |it| it.web_on(CHARLIE).problem = Some(ServiceProblem::Missing),
+        |scene| {
+            scene.status.services[0].removed = true;
+            scene.status.services[0].state = ServiceState::Stopped;
         },
-        |it| {
-            it.web_on(0).problem = Some(ServiceProblem::Missing);
-            (it.status.services[0].pending, it.status.services[0].state) =
-                (true, ServiceState::Idle);
+        |scene| {
+            scene.web_on(ALPHA).problem = Some(ServiceProblem::Missing);
+            scene.status.services[0].pending = true;
+            scene.status.services[0].state = ServiceState::Idle;
         },
     ];
+
     for (row, change) in table.into_iter().enumerate() {
         let mut scene = Scene::changed(change);
         let found = sample(&scene.assessed(), &scene.reports).findings;
-        assert!(found.iter().all(|it| !it.is_cause || it.delay_min.as_secs() == 600), "row {row}");
+        let mut causes = found.iter().filter(|it| it.is_cause);
+        assert!(causes.all(|it| it.delay_min.as_secs() == 600), "row {row}");
         assert_eq!(scene.incidents(), ["finding service-not-ready/definition of web"], "row {row}");
     }
 }
 
 #[test]
-fn the_sentences_of_an_older_daemon_become_states() {
+fn the_link_descriptions_of_an_older_daemon_are_converted_to_link_states() {
     let table = [
         ("connection refused (10.0.0.3:9901)", LinkState::Refused),
         ("no answer (10.0.0.3:9901)", LinkState::Unanswered),
@@ -622,9 +743,12 @@ fn the_sentences_of_an_older_daemon_become_states() {
         ("refused: other cluster: it belongs to x", LinkState::OtherNode),
         ("connected", LinkState::Connected),
     ];
+
     for (link, state) in table {
         let mut scene = Scene::changed(|it| it.lose("charlie", LinkState::Other));
-        (scene.charlie().link, scene.status.vote_ready) = (link.into(), None);
+        scene.charlie().link = link.into();
+        scene.status.vote_ready = None;
+
         older::interpret(&mut scene.status);
         assert_eq!(scene.charlie().link_state, state);
         assert_eq!(scene.status.summary.unwrap().level.as_str(), "warning");
@@ -632,51 +756,71 @@ fn the_sentences_of_an_older_daemon_become_states() {
 }
 
 #[test]
-fn a_link_through_a_voter_is_lost_with_that_voter() {
-    fn relay(scene: &mut Scene, [from, to, through]: [&str; 3]) {
+fn a_voter_that_routes_the_link_between_two_other_voters_is_a_risk() {
+    // Makes the node `from` reach the node `to` by way of the gateway `through`. For simplicity,
+    // the gateway's name is used as its Ethernet address.
+    fn relay(scene: &mut Scene, from: &str, to: &str, through: &str) {
         scene.report(through).hardware.insert(through.into());
         scene.report(from).next_hops.insert(to.into(), through.into());
     }
-    has_verdicts(&[
-        (|it| relay(it, ["bravo", "charlie", "alpha"]), "warning", &["vote-relayed"]),
-        (|it| relay(it, ["alpha", "charlie", "bravo"]), "warning", &["vote-relayed"]),
-        // A voter that is the gateway to its own address takes no other voter with it.
-        (|it| relay(it, ["bravo", "charlie", "charlie"]), "good", &[]),
+
+    assert_verdicts(&[
+        (|it| relay(it, "bravo", "charlie", "alpha"), "warning", &["vote-relayed"]),
+        (|it| relay(it, "alpha", "charlie", "bravo"), "warning", &["vote-relayed"]),
+        // Here the "gateway" from bravo to charlie is charlie itself. No link depends on a third
+        // voter, so there is no finding.
+        (|it| relay(it, "bravo", "charlie", "charlie"), "good", &[]),
     ]);
-    let status = Scene::changed(|it| relay(it, ["bravo", "charlie", "alpha"])).assessed();
+
+    let status = Scene::changed(|it| relay(it, "bravo", "charlie", "alpha")).assessed();
     assert_eq!(status.blockers, ["there would be no master if alpha fails"]);
+
+    // bravo reaches charlie only through alpha. With five voters that is harmless, because a quorum
+    // remains if alpha fails.
     let mut five = Scene::of(of(&["alpha", "bravo", "charlie", "delta", "echo"]));
-    relay(&mut five, ["bravo", "charlie", "alpha"]);
+    relay(&mut five, "bravo", "charlie", "alpha");
     assert_eq!(five.verdict(), ("good".to_owned(), vec!["vote-relayed".to_owned()]));
 }
 
 #[test]
-fn the_advised_check_uses_the_port_of_the_service_unless_a_check_names_its_address() {
+fn the_suggested_check_uses_the_service_port_unless_its_address_is_already_checked() {
+    // Returns the target of the monitoring check that `check_advice` suggests for a service, such
+    // as `ping=10.0.0.10`. The target is the last word of the advice. `text` is the service file,
+    // and `document` is the YAML of the existing checks.
     let advice = |text: &str, document: &str| {
         let advice = check_advice(&service::parse("web", text, "").unwrap(), document);
         advice.map(|it| it.rsplit(' ').next().unwrap().to_owned())
     };
-    let plain = "address: 10.0.0.10";
-    let other = "checks: [{name: a, tcp: '10.0.0.100:80'}]";
-    let with = |check: &str| advice(&format!("{plain}\ncheck: {check}"), other).unwrap();
-    assert_eq!(with("{http: 'https://localhost/up'}"), "tcp=10.0.0.10:443");
-    assert_eq!(with("{tcp: '[::1]:5432'}"), "tcp=10.0.0.10:5432");
-    assert_eq!(with("{tcp: '10.0.0.7:5432'}"), "ping=10.0.0.10");
-    assert_eq!(advice(plain, "checks: [{name: a, http: 'http://10.0.0.10:81/x'}]"), None);
+
+    let only_address = "address: 10.0.0.10";
+    let unrelated_check = "checks: [{name: a, tcp: '10.0.0.100:80'}]";
+    let advice_with_check =
+        |check: &str| advice(&format!("{only_address}\ncheck: {check}"), unrelated_check).unwrap();
+
+    assert_eq!(advice_with_check("{http: 'https://localhost/up'}"), "tcp=10.0.0.10:443");
+    assert_eq!(advice_with_check("{tcp: '[::1]:5432'}"), "tcp=10.0.0.10:5432");
+    assert_eq!(advice_with_check("{tcp: '10.0.0.7:5432'}"), "ping=10.0.0.10");
+
+    // No check is suggested if one already covers the address, or if the service has no address.
+    assert_eq!(advice(only_address, "checks: [{name: a, http: 'http://10.0.0.10:81/x'}]"), None);
     assert_eq!(advice("address: 'fd00::1'", "checks: [{name: a, tcp: '[fd00::1]:1'}]"), None);
-    assert_eq!(advice("run: nginx", other), None);
+    assert_eq!(advice("run: nginx", unrelated_check), None);
 }
 
 #[test]
-fn a_follower_without_a_route_to_the_contacts_is_a_risk_if_no_other_could_send() {
-    let level = |mute: &[&str], is_small| {
+fn unreachable_contacts_are_a_warning_on_the_master_or_if_no_other_follower_can_send() {
+    // Returns the level of the summary if the nodes in `cut_off` cannot reach the contacts. If
+    // `is_small` is set, charlie runs the build without monitoring, and so cannot send alerts
+    // either.
+    let level = |cut_off: &[&str], is_small| {
         let mut scene = Scene::changed(|it| it.report("charlie").is_small = is_small);
-        for id in mute {
+        for id in cut_off {
             let finding = Finding::risk(Code::ContactUnreachable, "no route", "add one");
             scene.report(id).findings.push(finding.on(id));
         }
-        scene.verdict().0
+        scene.level()
     };
+
     assert_eq!(level(&["bravo"], false), "good");
     assert_eq!(level(&["bravo"], true), "warning");
     assert_eq!(level(&["bravo", "charlie"], false), "warning");
@@ -685,12 +829,13 @@ fn a_follower_without_a_route_to_the_contacts_is_a_risk_if_no_other_could_send()
 
 /// M32
 #[test]
-fn a_probe_that_only_alerts_is_the_cause_of_nothing_else() {
+fn an_alert_only_probe_is_never_the_cause_of_another_finding() {
     let mut scene = Scene::changed(|scene| {
         (0..3).for_each(|node| scene.web_on(node).probe_limit = Some("a copy is kept".into()));
         scene.charlie().healthy = Some(false);
         scene.status.services[0].state = ServiceState::Failed;
     });
+
     let findings = scene.assessed().findings;
     assert!(
         findings.iter().flat_map(|it| &it.cause).all(|it| !it.contains("probe")),
@@ -699,21 +844,24 @@ fn a_probe_that_only_alerts_is_the_cause_of_nothing_else() {
 }
 
 #[test]
-fn a_repaired_service_gets_the_time_to_outlive_its_failures() {
+fn a_running_service_with_an_earlier_failed_run_gets_a_longer_alert_delay() {
     for has_failed_run in [false, true] {
         let mut scene = Scene::changed(|scene| {
-            let web = scene.web_on(0);
+            let web = scene.web_on(ALPHA);
             web.state = Some(ServiceState::Running);
             web.problem = Some(ServiceProblem::CannotRun);
             web.has_failed_run = has_failed_run;
         });
+
         let found = sample(&scene.assessed(), &scene.reports).findings;
         assert!(found[0].is_cause);
         assert_eq!(found[0].delay_min.as_secs() > 60, has_failed_run);
     }
 }
 
-/// web keeps failing on alpha, and has failed on bravo before. A runner of 0.11 names no `step`.
+/// Returns the status when the service `web` keeps failing on alpha, and has failed on bravo
+/// before. `step` is the step that failed. It is `None` to simulate release 0.11, which does not
+/// report the step.
 fn failed_twice(step: Option<&str>, why: &str) -> StatusReport {
     let reported = LocalService {
         last_failure: Some(why.into()),
@@ -721,52 +869,61 @@ fn failed_twice(step: Option<&str>, why: &str) -> StatusReport {
         ..LocalService::default()
     };
     let obstacle = format!("its last run has failed: {why}");
+
     let mut scene = Scene::changed(|scene| {
         scene.status.services[0].state = ServiceState::Failed;
         scene.status.services[0].reason = Some(why.into());
         scene.status.objections = vec![format!("services: web: {obstacle}")];
     });
-    for index in [0, 1] {
+
+    for index in [ALPHA, BRAVO] {
         let web = scene.web_on(index);
         web.last_failure = ServiceFailure::of_last_run(&web.node, "web", &reported);
         web.has_failed_run = true;
         web.problem = Some(ServiceProblem::CannotRun);
         web.obstacle = Some(obstacle.clone());
     }
+
+    // bravo also reports its earlier failure as a finding about itself.
     let message = "service web failed when bravo last ran it";
     let past = Finding::risk(Code::StartFailed, message, "run quorate service test web on bravo");
     let past = past.with_detail(&format!(": {why}"));
     scene.report("bravo").findings.push(past.of("web").on("bravo"));
+
     scene.assessed()
 }
 
 #[test]
-fn the_status_has_each_failure_once_on_a_line_of_its_own_with_one_next_step() {
+fn the_status_shows_each_failure_once_on_its_own_line_with_one_next_step() {
     let status = failed_twice(Some("unit nginx"), "unit nginx: it did not start");
     let text = render::status(&status, Style::PLAIN);
+    // The name of the failed step, `unit nginx`, appears once for alpha and once for bravo.
     assert_eq!(text.matches("nginx").count(), 2, "{text}");
     assert_snapshot("status/failed_twice", &text);
 }
 
 #[test]
-fn a_failure_that_an_older_node_reports_without_its_step_is_shown_once_and_in_full() {
+fn a_failure_without_a_step_from_an_older_node_is_shown_once_and_in_full() {
     let why = "unit nginx: start exited with code 1: service: nginx cannot be started";
     let text = render::status(&failed_twice(None, why), Style::PLAIN);
+    // The error text `why` appears once for alpha and once for bravo.
     assert_eq!(text.matches(why).count(), 2, "{text}");
     assert!(text.contains(&format!("\nweb failed on bravo: {why}\n")), "{text}");
 }
 
 #[test]
-fn no_line_of_a_status_is_longer_than_two_rows_of_a_terminal() {
+fn no_status_line_is_longer_than_two_terminal_rows() {
     let sentence = "/usr/share/quorate/postgres/quorate-postgres: start exited with code 1: \
                     pg_basebackup: error: connection to server at \"db1.example.org\" (192.0.2.1), \
                     port 5432 failed: Connection refused";
     let word = format!("check http http://127.0.0.1/{}: refused", "health/".repeat(25));
+
     for why in [sentence, &word] {
         let mut status = failed_twice(None, why);
         status.reason = why.into();
         status.blockers = vec![why.into()];
         status.peers[1].link = why.into();
+
         for size in [None, Some((80, 24)), Some((300, 60))] {
             let text = render::status(&status, Style { size, ..Style::PLAIN });
             assert!(text.lines().all(|line| line.chars().count() <= 160), "{text}");
@@ -776,7 +933,7 @@ fn no_line_of_a_status_is_longer_than_two_rows_of_a_terminal() {
 }
 
 #[test]
-fn a_finding_that_a_node_has_worded_about_itself_names_that_node() {
+fn the_phrase_this_node_in_a_peers_finding_is_replaced_by_the_peers_name() {
     let why = "alpha has a cluster.yaml that does not list this node";
     let doubt = Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on("charlie");
     let status = Scene::changed(|it| it.report("charlie").findings.push(doubt)).assessed();
@@ -788,6 +945,8 @@ fn a_title_is_the_message_without_its_details() {
     let unreadable = |message: &str| Finding::risk(Code::SecretMissing, message, "repair it");
     let with_title = unreadable("this node cannot read /etc/a: b").with_detail(": no such file");
     assert_eq!(with_title.message, "this node cannot read /etc/a: b: no such file");
+    // An older release sends a finding without a title. The title is then taken from the message,
+    // up to its first colon.
     let from_older_release = unreadable("this node cannot read /etc/a: no such file");
 
     for (finding, title) in [
@@ -805,10 +964,11 @@ fn a_title_is_the_message_without_its_details() {
 }
 
 #[test]
-fn an_idle_service_of_the_master_counts_as_starting_unless_something_prevents_its_start() {
+fn an_idle_service_on_the_master_counts_as_starting_unless_its_start_is_blocked() {
     let mut web = Scene::changed(|_| {}).status.services.remove(0);
     web.state = ServiceState::Idle;
     assert_eq!(service_sample(&web, None).condition, ServiceCondition::Starting);
+
     web.reason = Some("its file has a mistake".into());
     let down = ServiceCondition::Down("it runs nowhere: its file has a mistake".into());
     assert_eq!(service_sample(&web, None).condition, down);

@@ -1,13 +1,14 @@
-//! The words in the reports of other releases.
+//! Tests that JSON reports from earlier and later releases can be parsed.
 
 use quorate_monitor::formats::{CheckReport, ReportedState};
 use serde_json::{from_value, json, to_value};
 
 #[test]
-fn a_state_of_a_later_release_passes_through_a_report() {
+fn an_unknown_state_from_a_later_release_survives_a_round_trip() {
     let mut sent = to_value(CheckReport::default()).unwrap();
     sent["state"] = json!("draining");
     sent["last_state"] = json!("partly");
+
     let report: CheckReport = from_value(sent.clone()).unwrap();
     assert_eq!(report.state.known(), None);
     assert_eq!(report.last_state, Some(ReportedState::Partly.into()));
@@ -15,7 +16,7 @@ fn a_state_of_a_later_release_passes_through_a_report() {
 }
 
 #[test]
-fn the_severity_that_an_earlier_release_omits_is_empty() {
+fn a_report_from_an_earlier_release_without_a_severity_gets_an_empty_one() {
     let mut sent = to_value(CheckReport::default()).unwrap();
     sent.as_object_mut().unwrap().remove("severity").unwrap();
     let report: CheckReport = from_value(sent).unwrap();

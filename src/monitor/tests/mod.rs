@@ -1,4 +1,4 @@
-//! The keys, commands, records and history of monitoring.
+//! Tests of the monitoring settings, commands, incident records and uptime history.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]

@@ -1,4 +1,4 @@
-//! The commands of monitoring: their syntax, what they write into cluster.yaml, and their output.
+//! Tests of the monitoring commands: their syntax, their edits of cluster.yaml, and their output.
 
 use std::ffi::OsString;
 
@@ -19,29 +19,32 @@ use super::reports::{follower, peer};
 use test_common::documents::SHOP;
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
-/// The words of a command line, in which `~` is a space within a word.
-fn words(line: &str) -> impl Iterator<Item = OsString> {
+/// Splits a command line into arguments at spaces. A `~` stands for a space within an argument.
+fn arguments(line: &str) -> impl Iterator<Item = OsString> {
     line.split(' ').map(|word| word.replace('~', " ").into())
 }
 
-/// The name of the command.
-fn read(line: &str) -> Result<&'static str, String> {
-    parse::parse(words(line)).map(|call| call.command).map_err(|error| error.to_string())
+/// Parses the command `line`, and returns the name of the command or the usage error.
+fn command_name(line: &str) -> Result<&'static str, String> {
+    parse::parse(arguments(line)).map(|call| call.command).map_err(|error| error.to_string())
 }
 
-/// What a command makes of the monitoring in a document. Repeating it changes nothing.
+/// Applies the command `line` to a cluster.yaml with the sections `monitoring`, and returns the
+/// edited sections. Also asserts that repeating the command changes nothing.
 fn edited(monitoring: &str, line: &str) -> String {
-    let edits = EntryCommand::parse(&mut parse::sort(words(line)).unwrap().args)
+    let edits = EntryCommand::parse(&mut parse::sort(arguments(line)).unwrap().args)
         .expect(line)
         .edits(None)
         .unwrap();
+
     let text = yaml_edit::write(&format!("{SHOP}{monitoring}"), &edits).expect(line);
     assert_eq!(yaml_edit::write(&text, &edits).unwrap(), text);
     text.strip_prefix(SHOP).unwrap().to_owned()
 }
 
 #[test]
-fn each_value_of_an_added_entry_gets_the_type_that_its_key_takes() {
+fn each_value_of_an_added_entry_is_written_with_the_type_of_its_key() {
+    // Each row has the arguments of the command, and the end of the entry that must be written.
     let checks = [
         ("tcp=[::1]:22 fails=3 tls=true", r#"tcp: "[::1]:22", fails: 3, tls: true"#),
         ("tls=a.test expires_in=14d group=7", r#"expires_in: 14d, group: "7""#),
@@ -61,9 +64,10 @@ fn each_value_of_an_added_entry_gets_the_type_that_its_key_takes() {
             r#"["a@a.test", "b@a.test"], server: "a.test:587", user: u, password: {file: "/s"}}"#,
         ),
     ];
+
     for (noun, table) in [("check", &checks[..]), ("contact", &contacts)] {
-        for (words, written) in table {
-            let text = edited("", &format!("{noun} add 1 {words}"));
+        for (arguments, written) in table {
+            let text = edited("", &format!("{noun} add 1 {arguments}"));
             assert!(text.ends_with(&format!("{written}}}\n")), "{text}");
         }
     }
@@ -79,7 +83,7 @@ fn a_replaced_entry_keeps_its_place_and_its_comments() {
 }
 
 #[test]
-fn a_default_contact_joins_the_others_and_leaves_them_when_it_is_removed() {
+fn a_default_contact_is_added_to_notify_and_removed_from_it_again() {
     let before = "contacts:\n- {name: a, webhook: 'http://a.test'}\nnotify: [a]\n";
     let both = edited(before, "contact add b webhook=http://b.test --default");
     assert!(both.ends_with("notify: [a, b]\n"), "{both}");
@@ -88,20 +92,28 @@ fn a_default_contact_joins_the_others_and_leaves_them_when_it_is_removed() {
 }
 
 #[test]
-fn a_file_of_checks_may_refer_to_committed_ones_and_keeps_its_line_numbers() {
+fn a_file_of_checks_may_refer_to_existing_checks_and_errors_show_its_line_numbers() {
     let committed = format!(
         "{SHOP}contacts: [{{name: ops, webhook: 'http://a.test'}}]\n\
          checks: [{{name: a, ping: a.test}}, {{name: b, ping: b.test, needs: [a]}}]\n"
     );
     let check = "{name: c, ping: c.test, needs: [b], notify: [ops]}";
+
+    // Each row has the text of a file, with `C` as a placeholder for `check`, and the number of the
+    // line on which `C` appears.
     for (layout, line) in
         [("- C", 1), ("[C]\n", 1), ("---\n- C\n", 2), ("# new\nchecks:\n  - C\n", 3)]
     {
         let text = layout.replace('C', check);
-        assert_eq!(entries::complete(&text, "f", &committed).expect(layout).1, ["c"]);
+        let (_, names) = entries::complete(&text, "f", &committed).expect(layout);
+        assert_eq!(names, ["c"]);
+
+        // Replace the contact `ops` by the unknown contact `x`. The error must point to the check's
+        // line.
         let error = entries::complete(&text.replace("ops", "x"), "f", &committed).unwrap_err();
         assert_eq!((error.file.as_str(), error.line), ("f", Some(line)), "{layout}");
     }
+
     assert!(entries::complete("", "f", &committed).unwrap_err().message.contains("no checks"));
 }
 
@@ -121,32 +133,39 @@ fn an_incomplete_or_contradictory_command_is_a_usage_error() {
         "note ~",
         "report --month 2026-13",
     ];
-    assert_snapshot_of_cases("usage/monitoring", lines.map(|line| (line, read(line).unwrap_err())));
-    assert_eq!(read("check --now add"), Ok("check test"));
+
+    assert_snapshot_of_cases(
+        "usage/monitoring",
+        lines.map(|line| (line, command_name(line).unwrap_err())),
+    );
+    assert_eq!(command_name("check --now add"), Ok("check test"));
 }
 
 #[test]
-fn a_month_ends_where_the_next_begins_or_now() {
-    let days = |period: ReportPeriod| {
-        // 2025-01-31T12:00:00Z
+fn a_report_month_ends_at_the_next_month_or_at_the_current_time() {
+    // Returns the start and the end of `period`, without their minutes and seconds.
+    let bounds = |period: ReportPeriod| {
+        // The current time is 2025-01-31T12:00:00Z.
         let (from, until) = period.bounds(1_738_324_800_000)?;
         Some([from, until].map(|ms| wall_text_of_seconds(ms)[..13].to_owned()).join(" "))
     };
     let month = |text| ReportPeriod::month(text).unwrap();
-    assert_eq!(days(ReportPeriod::ThisMonth).unwrap(), "2025-01-01T00 2025-01-31T12");
-    assert_eq!(days(ReportPeriod::LastMonth).unwrap(), "2024-12-01T00 2025-01-01T00");
-    assert_eq!(days(month("2024-02")).unwrap(), "2024-02-01T00 2024-03-01T00");
-    assert_eq!(days(month("9999-12")), None);
+
+    assert_eq!(bounds(ReportPeriod::ThisMonth).unwrap(), "2025-01-01T00 2025-01-31T12");
+    assert_eq!(bounds(ReportPeriod::LastMonth).unwrap(), "2024-12-01T00 2025-01-01T00");
+    assert_eq!(bounds(month("2024-02")).unwrap(), "2024-02-01T00 2024-03-01T00");
+    assert_eq!(bounds(month("9999-12")), None);
 }
 
 #[test]
-fn a_screen_of_checks_begins_with_what_is_down_and_obeys_no_target() {
+fn the_checks_screen_lists_failing_checks_first_and_strips_escape_sequences() {
     let up = CheckReport { name: "監".repeat(33), state: "up".into(), ..CheckReport::default() };
     let mut checks = vec![up.clone(); 99];
     let reason = Some("bad \x1b[2J".into());
     let uptime_30d_ppm = Some(999_999);
     checks.push(CheckReport { state: "down".into(), reason, uptime_30d_ppm, ..up });
     let report = ChecksReport { master: Some("alpha".into()), checks, ..ChecksReport::default() };
+
     let lines = report.screen(Style { size: Some((80, 24)), ..Style::PLAIN }, 10);
     assert!(lines.iter().all(|line| !line.contains('\x1b')), "{lines:#?}");
     assert_snapshot("screens/checks", &(lines.join("\n") + "\n"));
@@ -154,10 +173,11 @@ fn a_screen_of_checks_begins_with_what_is_down_and_obeys_no_target() {
 }
 
 #[test]
-fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
+fn the_status_summary_reports_checks_that_are_down() {
     let summary = |status: &StatusReport| super::reports::assessed(status.clone()).summary.unwrap();
     let mut status = super::assessment::of(&["alpha", "bravo", "charlie"]);
     assert_eq!(summary(&status).level.as_str(), "good");
+
     let down_names = ["a", "b", "c", "d", "e"].map(str::to_owned).into();
     status.monitoring = Some(MonitoringReport {
         states: "7 down".into(),
@@ -169,7 +189,9 @@ fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
 }
 
 #[test]
-fn only_voters_of_a_release_before_monitoring_are_named() {
+fn only_voters_whose_release_predates_monitoring_are_listed_as_outdated() {
+    // Each row has a peer's name, role, release and protocol version. The earliest releases report
+    // only their protocol version. A peer that reports neither has never connected.
     let peers = [
         ("a", "voter", Some("0.3.1"), Some(1)),
         ("b", "witness", None, Some(1)),
@@ -179,16 +201,20 @@ fn only_voters_of_a_release_before_monitoring_are_named() {
     ];
     let peers = peers.map(|(id, role, release, protocol)| {
         let mut peer = peer(id);
-        (peer.role, peer.said.release, peer.said.protocol) =
-            (role.into(), release.map(Into::into), protocol);
+        peer.role = role.into();
+        peer.said.release = release.map(Into::into);
+        peer.said.protocol = protocol;
         peer
     });
+
     let status = StatusReport { peers: peers.into(), version: "0.5.0".into(), ..follower() };
     assert_snapshot("status/outdated_voters", &(outdated_voters(&status).unwrap() + "\n"));
 }
 
 #[test]
 fn a_rename_replaces_every_reference() {
+    // Builds a cluster.yaml that refers to `check` and `contact` in several places. The names
+    // `mydb` and `devops` contain the old names, and must not be affected.
     let document = |check: &str, contact: &str| {
         format!(
             "{SHOP}contacts:\n  - {{name: {contact}, webhook: 'http://a.test/'}}\n  \
@@ -199,13 +225,15 @@ fn a_rename_replaces_every_reference() {
              silences: [{{daily: 01:00-02:00, checks: [mydb, {check}]}}]\n"
         )
     };
+
     let after = |line: &str| {
-        let edits = EntryCommand::parse(&mut parse::sort(words(line)).unwrap().args)
+        let edits = EntryCommand::parse(&mut parse::sort(arguments(line)).unwrap().args)
             .expect(line)
             .edits(None)
             .unwrap();
         yaml_edit::write(&document("db", "ops"), &edits).expect(line)
     };
+
     assert_eq!(after("check set db name=store"), document("store", "ops"));
     assert_eq!(after("contact set ops name=team"), document("db", "team"));
     assert!(after("contact set devops name=team --no-default").contains("# stays\nwatch"));

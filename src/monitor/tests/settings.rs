@@ -1,4 +1,4 @@
-//! The sections of cluster.yaml that only the full build reads.
+//! Tests of the monitoring sections of cluster.yaml, which only the full build parses.
 
 mod beats;
 mod checks;

@@ -1,5 +1,5 @@
-//! Collects what `quorate doctor` needs from a daemon: its status, and facts that only the daemon
-//! knows. Nothing is written, connected or waited for to obtain them.
+//! Collects the data that `quorate doctor` requests from the daemon: its status, and facts that
+//! only the daemon knows. Collecting them does not write files, open connections or block.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,20 +20,23 @@ use crate::core::driver::{Driver, View};
 use crate::events::Stamp;
 use crate::storage::write_timeout::WriteInProgress;
 
-/// What the daemon keeps for `quorate doctor`.
+/// The facts that the daemon keeps for `quorate doctor`.
 #[derive(Debug)]
 pub struct DoctorFacts {
-    /// The address on which it listens.
+    /// The address on which the daemon listens.
     pub listens: String,
+    /// Tracks the writes of the node's state to disk.
     pub writing: Arc<WriteInProgress>,
-    /// Whether a supervisor runs its hooks.
+    /// Whether the daemon's hooks are run by a separate supervisor process.
     pub has_guard: bool,
-    /// When the previous daemon last wrote to the disk, and when this one started.
+    /// The period in which no daemon ran on this node. It begins at the previous daemon's last
+    /// write to disk, and ends at the start of this daemon.
     pub downtime: Option<(WallTime, WallTime)>,
 }
 
 impl DoctorFacts {
-    /// All facts at `now`, without the programs under mastership.
+    /// Returns the report for `quorate doctor` at the time `now`. The fields `uncontained` and
+    /// `obstacles` are left empty for the caller to fill in.
     pub fn facts(
         &self,
         driver: &Driver,
@@ -43,6 +46,7 @@ impl DoctorFacts {
     ) -> FactsReport {
         let document = &view.committed;
         let own = view.accepted.config.members.find(driver.name());
+
         FactsReport {
             member: status.member.clone(),
             address: own.map(|member| member.address.to_string()),
@@ -53,6 +57,8 @@ impl DoctorFacts {
             writes: self.writes(now),
             alarms: alarms(driver),
             files_max: getrlimit(Resource::Nofile).current,
+            // `may_exceed` is true if this process has `CAP_IPC_LOCK`. It can then lock any amount
+            // of memory, so no limit is reported.
             locked_max: if oom::may_exceed() { None } else { getrlimit(Resource::Memlock).current },
             user: rustix::process::geteuid().as_raw(),
             has_guard: self.has_guard,
@@ -67,7 +73,8 @@ impl DoctorFacts {
         WritesReport { under_way_ms: self.writing_ms(now), ..self.writing.times().report() }
     }
 
-    /// The age of a write of the state that has not finished.
+    /// Returns for how many milliseconds the current write of the node's state has been running, or
+    /// `None` if no write is in progress.
     pub(super) fn writing_ms(&self, now: Moment) -> Option<u64> {
         self.writing.since().map(|since| now.boot_ns.saturating_sub(since) / 1_000_000)
     }
@@ -86,13 +93,15 @@ fn timing(document: &Document) -> TimingReport {
     }
 }
 
-/// The alarms that are still in the event buffer, which forgets the oldest.
+/// Returns, for each kind of alarm in the event buffer, how often it occurred and how long ago it
+/// last occurred. Older alarms may already have been dropped from the buffer.
 fn alarms(driver: &Driver) -> BTreeMap<String, AlarmReport> {
     let Stamp { uptime_ms, .. } = driver.stamp();
     let mut alarms: BTreeMap<String, AlarmReport> = BTreeMap::new();
     for event in driver.events().iter().filter(|event| event.level == EventLevel::Alarm) {
         let alarm = alarms.entry(event.code.clone()).or_default();
         alarm.count += 1;
+        // The events are ordered from oldest to newest, so the last assignment wins.
         alarm.last_ms = uptime_ms.saturating_sub(event.uptime_ms);
     }
     alarms

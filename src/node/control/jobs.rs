@@ -1,5 +1,5 @@
-//! Answers to `quorate jobs`, what `quorate doctor` needs to know about jobs, and the requests
-//! between nodes that both need.
+//! Handles the control requests about cron jobs: `quorate jobs`, the masking of job output, and the
+//! time zone check of `quorate doctor`. Also answers the related requests from other nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,12 +27,14 @@ use crate::core::driver::Driver;
 use crate::peer_requests::{ANSWER_LIMIT, PeerRequests};
 use crate::workload::jobs::{self, time};
 
-/// How long `doctor` waits for the time zones of other nodes.
+/// How long `quorate doctor` waits for other nodes to report their time zones.
 const ZONES_WITHIN: Duration = Duration::from_secs(1);
-/// A shorter value, such as that of a header `X-Version: 1`, would be masked in ordinary words.
+/// The minimum length of a secret that is masked in job output. Masking a shorter value, such as
+/// the `1` of a header `X-Version: 1`, would garble ordinary text.
 const MASKED_BYTES_MIN: usize = 4;
 
 impl Control {
+    /// Returns the response for `quorate jobs`: each job with its runs, newest first.
     pub(super) fn jobs(&self) -> Response {
         let record: JobRecord = self.driver.record(JOB_RECORD).unwrap_or_default();
         let jobs = record.jobs.iter().map(|(name, job)| JobReport {
@@ -43,6 +45,8 @@ impl Control {
         Response::Jobs(JobsReport { schema: SCHEMA, master, jobs: jobs.collect() })
     }
 
+    /// Forwards `change` to the master, and waits until the committed change has been replicated to
+    /// this node.
     pub(super) fn change_jobs(&self, change: JobChange) -> Response {
         match self.peers.ask_master(&PeerJobRequest::Job(change)) {
             Ok(PeerAnswer::Recorded(position)) => {
@@ -55,12 +59,13 @@ impl Control {
         }
     }
 
-    /// The output of a job without the secrets of cluster.yaml, of the secret files and of the
-    /// service files (R274). Fails if some of those secrets cannot be read.
+    /// Returns the job output `text` with all known secrets masked: those in cluster.yaml, in
+    /// secret files and in service files (R274). Fails if any of these secrets cannot be read.
     pub(super) fn mask(&self, text: &str) -> Result<String, String> {
         if text.len() > UNMASKED_BYTES_MAX {
             return Err(format!("the text has more than {UNMASKED_BYTES_MAX} bytes"));
         }
+
         let mut secrets = masks::in_document(&self.driver.committed().body)
             .ok_or("cluster.yaml cannot be parsed")?;
         for extension in &self.extensions {
@@ -69,28 +74,32 @@ impl Control {
         if let Some(services) = &self.services {
             secrets.extend(services.secrets()?);
         }
-        // A password in a URL is stored with escapes, which a program need not print.
+
+        // A password in a URL is stored percent-encoded, but a program may print it decoded.
         let decoded: Vec<_> =
             secrets.iter().filter(|it| it.contains('%')).map(|it| percent_decoded(it)).collect();
         secrets.extend(decoded);
-        // Line by line, so that no mask joins two lines of the output.
+
+        // Mask each line of a multi-line secret separately, so that masking never joins two lines
+        // of the output.
         let lines = secrets.iter().flat_map(|secret| secret.lines());
         let lines: Vec<String> =
             lines.filter(|line| line.trim().len() >= MASKED_BYTES_MIN).map(str::to_owned).collect();
         Ok(redact(text, &lines))
     }
 
-    /// Compares the time zones of the nodes that may run jobs, if the cluster has any jobs.
+    /// Returns a warning for `quorate doctor` if the cluster has jobs, and the reachable nodes that
+    /// may run them are in different time zones.
     pub(super) fn time_zone_obstacle(&self) -> Option<ObstacleReport> {
-        self.driver.record::<JobRecord>(JOB_RECORD).filter(|record| !record.jobs.is_empty())?;
-        let config = self.driver.committed().config;
-        let status = self.driver.status();
-        let nodes = config.members.all().filter(|member| {
-            let is_heard = status.peers.iter().any(|peer| peer.id == member.id && peer.is_heard);
-            member.may_lead() && (is_heard || member.id == status.node)
-        });
-        let nodes: Vec<Name> = nodes.map(|it| it.id.as_str().into()).collect();
+        let record: JobRecord = self.driver.record(JOB_RECORD)?;
+        if record.jobs.is_empty() {
+            return None;
+        }
+
+        let nodes = self.reachable_job_nodes();
         let answers = self.peers.ask_each(&nodes, PeerJobRequest::TimeZone, ZONES_WITHIN);
+
+        // Group the nodes by their UTC offsets.
         let mut zones: BTreeMap<UtcOffsets, Vec<Name>> = BTreeMap::new();
         for (node, answer) in answers {
             match answer {
@@ -99,9 +108,10 @@ impl Control {
                 Err(why) => log::debug!("no time zone of {node}: {why}"),
             }
         }
+
         let zones = zones.iter().map(|(offsets, nodes)| {
             let nodes: Vec<&str> = nodes.iter().map(AsRef::as_ref).collect();
-            format!("{} on {}", zone(*offsets), names::listed(&nodes))
+            format!("{} on {}", format_offsets(*offsets), names::listed(&nodes))
         });
         let zones: Vec<String> = zones.collect();
         (zones.len() > 1).then(|| ObstacleReport {
@@ -114,19 +124,35 @@ impl Control {
             ),
         })
     }
+
+    /// Returns the reachable nodes, including this one, that may become master and thus run jobs.
+    fn reachable_job_nodes(&self) -> Vec<Name> {
+        let config = self.driver.committed().config;
+        let status = self.driver.status();
+        let nodes = config.members.all().filter(|member| {
+            let is_heard = status.peers.iter().any(|peer| peer.id == member.id && peer.is_heard);
+            member.may_lead() && (is_heard || member.id == status.node)
+        });
+        nodes.map(|it| it.id.as_str().into()).collect()
+    }
 }
 
-/// Answers the requests of nodes about jobs.
+/// Registers the handler for the job-related requests of other nodes.
 pub(super) fn register(driver: &Arc<Driver>, peers: &PeerRequests) {
     let driver = Arc::clone(driver);
+    // The handler returns an answer and a binary payload. Job requests need no payload, so it is
+    // empty.
     peers.register(move |peer, request, _| Some((answer(&driver, peer, request), Vec::new())));
 }
 
+/// Returns the answer to a job-related `request` of the node `peer`.
 fn answer(driver: &Driver, peer: &NodeId, request: PeerJobRequest) -> PeerAnswer {
     match request {
         PeerJobRequest::Job(change) => match jobs::commit(driver, &peer.as_str().into(), &change) {
             Ok(Ok(())) => PeerAnswer::Recorded(driver.committed().position),
+            // The change itself is invalid, so a retry would not help.
             Ok(Err(why)) => PeerAnswer::Refused(why),
+            // The commit has failed, and may succeed later.
             Err(error) => PeerAnswer::Unavailable(error.to_string()),
         },
         PeerJobRequest::Time => PeerAnswer::Time(WallTime(clock::wall_ms())),
@@ -152,14 +178,16 @@ fn run_report(run: &JobRun) -> JobRunReport {
     }
 }
 
-fn zone(UtcOffsets { january, july }: UtcOffsets) -> String {
+/// Formats a time zone by its offsets, as in `UTC+01:00 (UTC+02:00 in July)`.
+fn format_offsets(UtcOffsets { january, july }: UtcOffsets) -> String {
     let offset = |seconds: i32| {
         let sign = if seconds < 0 { '-' } else { '+' };
         let minutes = seconds.unsigned_abs() / 60;
         format!("UTC{sign}{:02}:{:02}", minutes / 60, minutes % 60)
     };
-    match january == july {
-        true => offset(january),
-        false => format!("{} ({} in July)", offset(january), offset(july)),
+    if january == july {
+        offset(january)
+    } else {
+        format!("{} ({} in July)", offset(january), offset(july))
     }
 }

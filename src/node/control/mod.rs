@@ -1,5 +1,19 @@
-//! The control socket's protocol: serves local clients on the unix socket. Frame lengths are
-//! checked, each client has deadlines, and their number is limited (H43, H44).
+//! The server side of the control socket, the Unix socket through which commands and local programs
+//! talk to the daemon.
+//!
+//! Each client gets its own thread, which reads requests and dispatches them. To protect the
+//! daemon, frame lengths are checked, each client has deadlines, and the number of clients is
+//! limited (H43, H44).
+//!
+//! `run` accepts the clients, `serve` reads the requests of one client, and `answer` dispatches
+//! those that need only a single response. The modules `status`, `edits` and `handovers` handle the
+//! requests of those names.
+//!
+//! Access is checked in three places. A local client must pass `ControlSocket::admits`, which may
+//! admit the whole group `quorate`. A remote operator's permission is checked for each request, in
+//! `serve`. Some requests about services also require `is_privileged`, which accepts only root and
+//! the daemon's user. A remote operator would pass that test, because the daemon itself is at the
+//! other end of the stream, so `permissions::needed` must deny those requests.
 
 pub(crate) mod assessor;
 pub(crate) mod client_limit;
@@ -12,6 +26,9 @@ mod records;
 pub mod report;
 pub mod socket;
 pub mod time_of_day;
+mod status;
+mod edits;
+mod handovers;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -21,42 +38,29 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use log::Level;
-use quorate_config::assessment;
-use quorate_config::settings::{cluster, masks};
 use quorate_config::wire::codec::quoted;
-use quorate_config::wire::control::{
-    ErrorReport, FactsReport, KeyReport, Request, Response, StatusReport,
-};
+use quorate_config::wire::control::{ErrorReport, KeyReport, Request, Response};
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_config::wire::run_session::RunWhile;
 use quorate_config::wire::services::{FileQuery, ServiceRequest};
-use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::durable::Byline;
 use quorate_protocol::effects::{ClientRequest, StepDownReason};
-use quorate_protocol::status::MasterSource;
 use quorate_protocol::types::{Moment, NodeId};
-use quorate_system::clock::{self, pause};
+use quorate_system::clock::pause;
 use quorate_system::peer_credentials::Credentials;
-use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
-use quorate_system::time_zone;
 
 use crate::control::client_limit::{ClientLimit, ClientSlot};
 use crate::control::doctor::DoctorFacts;
 use crate::control::operators::RemoteCaller;
 use crate::control::own_findings::Examination;
-use crate::control::report::StatusInputs;
 use crate::control::socket::ControlSocket;
-use crate::core::driver::{Driver, View};
+use crate::core::driver::Driver;
 use crate::core::lease_holders::HOLDERS_MAX;
-use crate::documents::voter_support;
 use crate::events::logger::repeated;
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
-use crate::membership::author;
-use crate::membership::joining_members;
 use crate::membership::key_rotation::KeyRotation;
 use crate::network::keys::KeyError;
 use crate::peer_requests::PeerRequests;
@@ -64,23 +68,25 @@ use crate::rate_limit::LogThrottle;
 use crate::services::Services;
 use crate::services::session::is_privileged;
 use crate::workload::backup_session::BackupSession;
-use crate::workload::connection::{Limited, refuse_client, send};
+use crate::workload::connection::{FrameTimeout, refuse_client, send};
 use crate::workload::master_session::MasterSession;
 
-/// The pause after the system refused a connection, mostly for lack of file descriptors.
+/// The delay after `accept` has failed, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The interval between checks whether a new master's heartbeat has arrived.
-const HEARTBEAT_POLL: Duration = Duration::from_millis(5);
-/// No step-down keeps a node from becoming master for longer than a year, whatever was requested.
+
+/// The maximum time for which a node that steps down can be barred from becoming master again. A
+/// longer requested time is reduced to this.
 const HOLD_OFF_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
 const NOT_ADMITTED: &str = "only root and the daemon's user may use this socket";
 
-/// Everything that a client's thread needs.
+/// The state that is shared by all threads that serve control clients.
 #[derive(Debug)]
 pub struct Control {
     driver: Arc<Driver>,
+    /// The health of this node, which decides whether it is eligible to be master.
     fitness: Arc<NodeHealth>,
+    /// Sends requests to the other nodes, and dispatches their requests.
     peers: Arc<PeerRequests>,
     extensions: Vec<Arc<dyn Extension>>,
     started: Moment,
@@ -88,18 +94,23 @@ pub struct Control {
     /// The path of node.yaml.
     config: Option<PathBuf>,
     doctor_facts: DoctorFacts,
+    /// Manages the node's key, if the daemon has one.
     rotation: Option<Arc<KeyRotation>>,
     services: Option<Arc<Services>>,
     client_limit: Arc<ClientLimit>,
-    lines: LogThrottle<IpAddr>,
+    /// Limits the log messages about failures to accept a connection.
+    accept_log: LogThrottle<IpAddr>,
+    /// The changed keys of node.yaml that only take effect at the next start.
     needs_restart: Mutex<Vec<&'static str>>,
+    /// The cached result of the last examination of this machine's files and network.
     examination: Mutex<Examination>,
+    /// The comparison of this machine's time of day with that of the peers.
     clocks: Mutex<time_of_day::ClockComparison>,
 }
 
 impl Control {
-    /// Serves `driver` and its `fitness`. The daemon started at `started` and keeps its history in
-    /// `state_dir`; `doctor_facts` has the facts for `quorate doctor`.
+    /// Creates the control service. `started` is when the daemon started, and `state_dir` is the
+    /// directory that contains the event history.
     pub fn new(
         driver: Arc<Driver>,
         fitness: Arc<NodeHealth>,
@@ -109,9 +120,7 @@ impl Control {
         doctor_facts: DoctorFacts,
     ) -> Self {
         jobs::register(&driver, &peers);
-        let lines = LogThrottle::about_strangers();
-        let client_limit = Arc::default();
-        let rotation = None;
+
         Self {
             driver,
             fitness,
@@ -120,33 +129,33 @@ impl Control {
             started,
             state_dir,
             doctor_facts,
-            rotation,
+            rotation: None,
             services: None,
             config: None,
-            client_limit,
-            lines,
+            client_limit: Arc::default(),
+            accept_log: LogThrottle::about_strangers(),
             needs_restart: Mutex::default(),
             examination: Mutex::default(),
             clocks: Mutex::default(),
         }
     }
 
-    /// The same, with a key rotation that clients can ask about.
+    /// Lets clients query and rotate the node's key through `rotation`.
     pub fn with_key(self, rotation: &Arc<KeyRotation>) -> Self {
         Self { rotation: Some(Arc::clone(rotation)), ..self }
     }
 
-    /// The same, with a node.yaml that is examined for mistakes.
+    /// Sets the path of node.yaml, which is then checked periodically for errors.
     pub(crate) fn with_config(self, path: PathBuf) -> Self {
         Self { config: Some(path), ..self }
     }
 
-    /// The same, with the services of this node.
+    /// Lets clients query and control the services of this node.
     pub(crate) fn with_services(self, services: &Arc<Services>) -> Self {
         Self { services: Some(Arc::clone(services)), ..self }
     }
 
-    /// The same, with the extensions of this build.
+    /// Sets the extensions, such as monitoring, that this build of quorate includes.
     pub(crate) fn with_extensions(self, extensions: Vec<Arc<dyn Extension>>) -> Self {
         Self { extensions, ..self }
     }
@@ -156,11 +165,12 @@ impl Control {
         *lock(&self.needs_restart) = keys;
     }
 
-    /// Accepts connections, each of which gets a thread; never returns.
+    /// Accepts connections forever, and serves each on its own thread.
     pub fn run(self: &Arc<Self>, socket: &ControlSocket) {
         loop {
             match socket.accept() {
                 Ok(Some(stream)) => self.accept_client(socket, stream),
+                // No client has connected in time.
                 Ok(None) => {}
                 Err(error) => {
                     self.log_failure(&error);
@@ -170,86 +180,45 @@ impl Control {
         }
     }
 
-    /// Logs one line for many failures, since a connection that was not accepted is still there at
-    /// the next attempt.
+    /// Logs a failure to accept a connection. The message is rate-limited because the failure tends
+    /// to repeat: the connection stays in the backlog, and the next `accept` fails on it again.
     fn log_failure(&self, error: &io::Error) {
-        if let Some(suppressed) = self.lines.admit(IpAddr::V4(Ipv4Addr::LOCALHOST)) {
+        // The log throttle is keyed by IP address. Clients of a Unix socket have none, so use
+        // localhost for all of them.
+        if let Some(suppressed) = self.accept_log.admit(IpAddr::V4(Ipv4Addr::LOCALHOST)) {
             log::warn!(
                 "cannot accept a control connection: {error} ({suppressed} more suppressed)"
             );
         }
     }
 
-    /// The full status, as `quorate status` shows it.
-    pub fn status(&self) -> StatusReport {
-        self.status_of(&self.driver.view())
-    }
-
-    /// The same at the moment of `view`.
-    pub(crate) fn status_of(&self, view: &View) -> StatusReport {
-        self.assessed_status(view).0
-    }
-
-    /// The same, with the obstacles that the extensions have found in the cluster.
-    fn assessed_status(&self, view: &View) -> (StatusReport, Vec<ObstacleReport>) {
-        let mut status = self.plain_status(view);
-        let obstacles: Vec<_> =
-            self.extensions.iter().flat_map(|it| it.extend_status(&mut status)).collect();
-        let mut own = self.self_report(view, &status);
-        // The peers see the checks, so they do not get this finding.
-        own.findings.extend(self.unseen_checks());
-        let reports = self.self_reports(own);
-        assessment::assess(&mut status, &reports, &obstacles);
-        (status, obstacles)
-    }
-
-    /// The status without checks and findings.
-    fn plain_status(&self, view: &View) -> StatusReport {
-        let View { status, committed, accepted, connections, .. } = view;
-        let now = clock::now();
-        let removal = joining_members::removal(accepted, &status.node);
-        let of_network = self.driver.network().into_iter().flat_map(|it| it.identity_problems());
-        let needs_restart = lock(&self.needs_restart);
-        let around = StatusInputs {
-            services: self.services.as_ref().map(|it| it.report(view)).unwrap_or_default(),
-            core_age: self.driver.loop_progress().age(now.boot_ns),
-            uptime: now.waited_since(self.started),
-            fitness: self.fitness.report(now),
-            newcomers: joining_members::reports(committed, status, connections),
-            identity_problems: removal
-                .into_iter()
-                .chain(status.withdrawn.clone())
-                .chain(of_network)
-                .collect(),
-            forced: cluster::ClusterDocument::of(committed).forced.clone(),
-            room: self.doctor_facts.writing.volume().report(),
-            needs_restart: needs_restart.clone(),
-            uncontained: self.fitness.survivors().uncontained().len(),
-        };
-        report::status(view, around)
-    }
-
-    /// The running extensions; none in the small build.
+    /// Returns the running extensions. The small build, which has no monitoring, has none.
     pub fn extensions(&self) -> &[Arc<dyn Extension>] {
         &self.extensions
     }
 
-    /// The facts for `quorate doctor`.
+    /// Returns the facts that are kept for `quorate doctor`.
     pub(crate) fn doctor_facts(&self) -> &DoctorFacts {
         &self.doctor_facts
     }
 
+    /// Starts a thread that serves the new client `stream`, unless the client lacks permission or
+    /// all slots are taken.
     fn accept_client(self: &Arc<Self>, socket: &ControlSocket, stream: UnixStream) {
-        match socket.admits(&stream) {
-            Ok(true) => {}
-            Ok(false) => return refuse_client(&stream, &refusal(NOT_ADMITTED)),
+        let is_admitted = match socket.admits(&stream) {
+            Ok(is_admitted) => is_admitted,
             Err(error) => {
                 return repeated(Level::Warn, format!("cannot read the peer credentials: {error}"));
             }
+        };
+        if !is_admitted {
+            return refuse_client(&stream, &refusal(NOT_ADMITTED));
         }
+
         let Some(slot) = self.client_limit.take() else {
             return refuse_client(&stream, &busy("too many clients are connected to this daemon"));
         };
+
         let control = Arc::clone(self);
         let spawned = spawn("client", move || {
             if let Err(error) = control.serve(&stream, slot, None) {
@@ -262,6 +231,8 @@ impl Control {
         }
     }
 
+    /// Serves the requests of one client until it disconnects. `remote` identifies a remote
+    /// operator, whose permissions are checked for each request; it is `None` for a local client.
     fn serve(
         &self,
         stream: &UnixStream,
@@ -269,11 +240,16 @@ impl Control {
         remote: Option<&RemoteCaller>,
     ) -> Result<(), ControlFrameError> {
         loop {
-            let request = control_frame::read(&mut Limited::new(stream));
+            let request = control_frame::read(&mut FrameTimeout::new(stream));
+
+            // Pass monitoring and web requests to their extension. Only the extension can decode
+            // them, and so tell which permission they need.
             if let Ok(request @ (Request::Monitor { .. } | Request::Web {})) = &request {
                 self.serve_extension(stream, remote, request)?;
                 continue;
             }
+
+            // For any other request from a remote operator, check the operator's permission here.
             if let (Ok(request), Some(caller)) = (&request, remote)
                 && let Some(answer) =
                     caller.refusal(request, &self.driver.committed(), &self.extensions)
@@ -281,22 +257,29 @@ impl Control {
                 send(stream, &answer)?;
                 continue;
             }
+
+            // Handle the requests that need the stream or the client's identity, and pass all
+            // others to `answer`. The arms with a `return` take over the connection, so no further
+            // request is read from it.
             match request {
                 Ok(Request::Events { follow: false }) => self.send_events(stream)?,
-                Ok(Request::Events { follow: true }) if slot.may_follow() => {
+                Ok(Request::Events { follow: true }) if slot.try_add_follower() => {
                     return self.follow_events(stream);
                 }
                 Ok(Request::Events { follow: true }) => {
                     return send(stream, &busy("too many clients are following events"));
                 }
                 Ok(Request::Hold { gathers, role: RunWhile::Master }) => {
-                    return self.hold(stream, slot, gathers);
+                    return self.serve_master_session(stream, slot, gathers);
                 }
+                // Clients such as `quorate run` and the service runner stay connected for a long
+                // time. They give up their slot in the pool of client connections, so that they do
+                // not block other clients.
                 Ok(Request::Hold { role: RunWhile::Backup, .. }) => {
                     drop(slot);
                     return match BackupSession::of(&self.driver) {
                         Some(mut backing) => backing.serve(stream),
-                        None => send(stream, &no_room()),
+                        None => send(stream, &too_many_holders()),
                     };
                 }
                 Ok(Request::Service { request: ServiceRequest::Attach }) => {
@@ -326,6 +309,8 @@ impl Control {
         }
     }
 
+    /// Passes `request` to the extension that handles it, after checking a remote operator's
+    /// permission.
     fn serve_extension(
         &self,
         stream: &UnixStream,
@@ -343,44 +328,38 @@ impl Control {
                 return send(stream, &refusal(&why));
             }
         };
+
         if let Some(answer) =
             remote.and_then(|it| it.refusal_of_call(&call, &self.driver.committed()))
         {
             return send(stream, &answer);
         }
+
         let answers = (call.run)(self.byline(stream, remote));
         answers.iter().try_for_each(|answer| send(stream, answer))
     }
 
+    /// Returns the response to a request that needs no access to the client's stream.
     fn answer(&self, request: Request) -> Response {
         match request {
             Request::Status {} => Response::Status(Box::new(self.status())),
             Request::Acting {} => {
-                Response::Acting { left_ms: self.driver.acting_left().map(milliseconds) }
+                Response::Acting { left_ms: self.driver.remaining_acting_time().map(milliseconds) }
             }
-            Request::Doctor {} => {
-                self.examine();
-                let view = self.driver.view();
-                let (status, mut obstacles) = self.assessed_status(&view);
-                let facts = self.doctor_facts.facts(&self.driver, &view, status, clock::now());
-                let uncontained = self.fitness.survivors().uncontained();
-                obstacles.extend(
-                    self.extensions.iter().flat_map(|it| it.doctor_obstacles(&facts.status)),
-                );
-                obstacles.extend(self.time_zone_obstacle());
-                Response::Doctor(Box::new(FactsReport { uncontained, obstacles, ..facts }))
-            }
+            Request::Doctor {} => Response::Doctor(Box::new(self.doctor_report())),
             Request::Key {} => self.key(KeyRotation::report),
             Request::RotateKey {} => self.key(KeyRotation::begin),
+            // `serve` passes this request through `committed_document_for`, which masks the secrets
+            // if the client may not see them.
             Request::Show {} => {
                 Response::Document(crate::documents::document_report(&self.driver.committed()))
             }
             Request::Revision { revision } => self.document_of(revision),
-            Request::Transfer { to } => match to.as_deref().map(named).transpose() {
+            Request::Transfer { to } => match to.as_deref().map(parse_node_name).transpose() {
                 Ok(to) => self.hand_over(ClientRequest::Transfer { to }),
                 Err(why) => refusal(&why),
             },
-            Request::ForceTransfer { to } => match named(&to) {
+            Request::ForceTransfer { to } => match parse_node_name(&to) {
                 Ok(to) => self.hand_over(ClientRequest::ForceTransfer { to }),
                 Err(why) => refusal(&why),
             },
@@ -407,25 +386,21 @@ impl Control {
             },
             Request::ForgetPrograms {} => self.forget_programs(),
             Request::Service { request: ServiceRequest::Reload } => {
-                let outcome = self.services().and_then(|services| services.reload_and_wait());
-                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+                taken_or_refused(self.services().and_then(|services| services.reload_and_wait()))
             }
             Request::Service { request: ServiceRequest::Choose(name) } => {
-                let outcome = self.services().and_then(|services| services.choose(&name));
-                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+                taken_or_refused(self.services().and_then(|services| services.choose(&name)))
             }
             Request::Service { request: ServiceRequest::Restart(name) } => {
-                let outcome = self.services().and_then(|services| services.restart(&name));
-                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+                taken_or_refused(self.services().and_then(|services| services.restart(&name)))
             }
             Request::Service { request: ServiceRequest::StopFailed { name, digest } } => {
-                let outcome = self.services().and_then(|it| it.repeat_stop(name, &digest));
-                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+                taken_or_refused(self.services().and_then(|it| it.repeat_stop(name, &digest)))
             }
             Request::Service { request: ServiceRequest::Proven { name, digest, worked_ms } } => {
                 let outcome =
                     self.services().and_then(|it| it.clear_failure(&name, digest, worked_ms));
-                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+                taken_or_refused(outcome)
             }
             Request::Locate { node, address } => self.locate(&node, &address),
             Request::Jobs {} => self.jobs(),
@@ -437,6 +412,7 @@ impl Control {
             Request::Gone { .. } | Request::Kept(_) | Request::Job { .. } => {
                 refusal("this request is valid only after `hold`")
             }
+            // `serve` handles these requests itself, and never passes them here.
             Request::Events { .. }
             | Request::History {}
             | Request::Documents {}
@@ -452,8 +428,9 @@ impl Control {
         }
     }
 
-    fn key(&self, ask: impl Fn(&KeyRotation) -> Result<KeyReport, KeyError>) -> Response {
-        match self.rotation.as_ref().map(|rotation| ask(rotation)) {
+    /// Runs `operation` on the node's key, and returns its report as a response.
+    fn key(&self, operation: impl Fn(&KeyRotation) -> Result<KeyReport, KeyError>) -> Response {
+        match self.rotation.as_ref().map(|rotation| operation(rotation)) {
             Some(Ok(report)) => Response::Key(Box::new(report)),
             Some(Err(error)) => refusal(&error.to_string()),
             None => refusal("this daemon has no node key"),
@@ -464,145 +441,74 @@ impl Control {
         self.services.as_ref().ok_or_else(|| "this daemon has no services".into())
     }
 
+    /// Fetches service files from `node`, if the client is root or the daemon's user.
     fn fetch_service_files(&self, stream: &UnixStream, node: &str, query: FileQuery) -> Response {
         if !Credentials::of_peer(stream).is_ok_and(is_privileged) {
             let message = "service files may contain secrets: run the command as root".to_owned();
             return Response::Error(ErrorReport { message, retry: false, denied: true });
         }
+
         let files = self.services().and_then(|services| services.fetch(node, query));
         files.map_or_else(|why| refusal(&why), |files| Response::ServiceFiles { files })
     }
 
+    /// Records that a supervisor process has stopped the service step that it was running. `run` is
+    /// the id of that step.
     fn note_stopped_step(&self, stream: &UnixStream, run: u64) -> Response {
         if !Credentials::of_peer(stream).is_ok_and(is_privileged) {
             return refusal("only root and the daemon's user may run services");
         }
-        let outcome = self.services().map(|services| services.note_stopped(run));
-        outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+        taken_or_refused(self.services().map(|services| services.note_stopped(run)))
     }
 
+    /// Resets the list of `quorate run` programs that every master is expected to run. The new list
+    /// holds the programs that currently run on this node, which must be the master.
     fn forget_programs(&self) -> Response {
         match self.driver.status().master {
             Some(master) if master.id == *self.driver.name() => {}
             Some(master) => return refusal(&format!("run this on the master, {}", master.id)),
             None => return busy("there is no master"),
         }
+
         match self.fitness.survivors().programs().reset_expected(&self.driver) {
             Ok(()) => Response::Taken,
             Err(why) => busy(&format!("cannot forget the programs: {why}")),
         }
     }
 
+    /// Makes this node connect to `node` at `address`, as an operator has requested.
     fn locate(&self, node: &str, address: &str) -> Response {
-        let located = named(node).and_then(|it| self.driver.locate(&it, address).map(|()| it));
-        match located {
-            Ok(member) => {
-                log::info!("connecting to {member} at {address}, as an operator requested");
-                Response::Taken
-            }
-            Err(why) => refusal(&why),
+        let member = match parse_node_name(node) {
+            Ok(member) => member,
+            Err(why) => return refusal(&why),
+        };
+        if let Err(why) = self.driver.locate(&member, address) {
+            return refusal(&why);
         }
+
+        log::info!("connecting to {member} at {address}, as an operator requested");
+        Response::Taken
     }
 
+    /// Records an operator's confirmation that the former master `node` is switched off or cleaned
+    /// up.
     fn confirm_fenced(&self, byline: Option<Byline>, node: &str) -> Response {
         let author = byline.as_ref().map_or("an operator", Byline::author);
-        match named(node).and_then(|node| self.driver.confirm_fenced(&node, author)) {
+        match parse_node_name(node).and_then(|node| self.driver.confirm_fenced(&node, author)) {
             Ok(()) => Response::Taken,
             Err(why) => refusal(&why),
         }
     }
 
-    /// The author of an edit. If the system does not report the user, the edit is valid without.
-    fn byline(&self, stream: &UnixStream, remote: Option<&RemoteCaller>) -> Option<Byline> {
-        match remote {
-            Some(caller) => author::of_operator(&caller.name, self.driver.name()),
-            None => author::of(Credentials::of_peer(stream).ok()?.user, self.driver.name()),
-        }
-    }
-
-    fn edit_of_client(
-        &self,
-        stream: &UnixStream,
-        remote: Option<&RemoteCaller>,
-        revision: u64,
-        body: &str,
-    ) -> Response {
-        let committed = self.driver.committed();
-        let byline = self.byline(stream, remote);
-        // An operator who gets masks in place of secrets sends them back.
-        let body = masks::restored(body, &committed.body);
-        let Some(caller) = remote else { return self.edit(byline, revision, &body) };
-        let name = byline.as_ref().map_or(caller.name.as_str(), Byline::author);
-        match author::stamp_overrides(&body, &committed.config, name) {
-            Ok(body) => self.edit(byline, revision, &body),
-            Err(error) => refusal(&error.to_string()),
-        }
-    }
-
-    /// An edit in the name of an operator, whatever its permission is: that of its own password.
-    pub fn edit_as(&self, operator: &NodeId, revision: u64, body: &str) -> Response {
-        self.edit(author::of_operator(operator, self.driver.name()), revision, body)
-    }
-
-    /// The document is parsed here, for the client, and again by every node that receives it.
-    fn edit(&self, byline: Option<Byline>, revision: u64, body: &str) -> Response {
-        let committed = self.driver.committed();
-        let parsed =
-            cluster::document_and_zones(body, "cluster.yaml", committed.position, revision);
-        let checked = parsed.and_then(|(document, zones)| {
-            zones.check(&committed.body, body, "cluster.yaml", time_zone::is_unknown)?;
-            Ok(document)
-        });
-        let mut document = match checked {
-            Ok(document) => document,
-            Err(problem) => return refusal(&problem.to_string()),
-        };
-        if let Err(why) = voter_support::check_edit(&self.driver, &committed, &document) {
-            return refusal(&why);
-        }
-        document.byline = byline;
-        let answer = self.driver.propose(revision, &mut document);
-        let report = report::edit(answer.as_ref());
-        Response::Edit(report::edit_advised(report, || self.driver.view()))
-    }
-
-    fn hand_over(&self, client_request: ClientRequest) -> Response {
-        if matches!(client_request, ClientRequest::Transfer { .. })
-            && let Some(refusal) = report::waits_for_holder(&self.driver.view())
-        {
-            return Response::Handover(refusal);
-        }
-        let to = match &client_request {
-            ClientRequest::Transfer { to } => to.clone(),
-            ClientRequest::ForceTransfer { to } => Some(to.clone()),
-            ClientRequest::StepDown { .. }
-            | ClientRequest::Online { .. }
-            | ClientRequest::Attach { .. }
-            | ClientRequest::Propose { .. } => None,
-        };
-        let report = report::handover(self.driver.outcome_of(client_request).as_ref(), to.as_ref());
-        if report.outcome == HandoverOutcome::HandedOver {
-            self.await_heartbeat_of_master();
-        }
-        Response::Handover(report::with_outlook(report, &self.driver.view()))
-    }
-
-    /// A peer may report the new master before that master's own heartbeat arrives. Only the
-    /// heartbeat announces a failback. It never arrives if there is no direct link.
-    fn await_heartbeat_of_master(&self) {
-        let deadline = Deadline::after(self.driver.committed().config.timing.heartbeat() * 2);
-        let is_only_reported = || {
-            let master = self.driver.status().master;
-            master.is_some_and(|it| matches!(it.master_source, MasterSource::ToldBy(_)))
-        };
-        while is_only_reported() && !deadline.has_passed() {
-            pause(HEARTBEAT_POLL);
-        }
-    }
-
-    /// Holders have slots of their own: they stay connected, and must not keep other clients
-    /// waiting.
-    fn hold(
+    /// Serves a client whose program may run only while this node is master, such as `quorate run`.
+    ///
+    /// Such a client stays connected for a long time. So its `slot` is released at once for other
+    /// clients, and `HOLDERS_MAX` limits the number of these clients instead.
+    ///
+    /// `gathers` is true if the client is a child subreaper (`PR_SET_CHILD_SUBREAPER`). Orphaned
+    /// processes of the program then become children of the client, where the daemon can still find
+    /// them.
+    fn serve_master_session(
         &self,
         stream: &UnixStream,
         slot: ClientSlot,
@@ -611,31 +517,41 @@ impl Control {
         drop(slot);
         match MasterSession::of(&self.driver, self.fitness.survivors(), stream, gathers) {
             Some(mut holding) => holding.serve(stream),
-            None => send(stream, &no_room()),
+            None => send(stream, &too_many_holders()),
         }
     }
 }
 
-fn named(name: &str) -> Result<NodeId, String> {
+fn parse_node_name(name: &str) -> Result<NodeId, String> {
     NodeId::new(name).ok_or_else(|| format!("`{}` is not a valid node name", quoted(&name)))
 }
 
-/// Ends a connection whose stream cannot be used any more.
+/// Sends `error` to the client, and returns it so that the connection is closed.
 fn reject(stream: &UnixStream, error: ControlFrameError) -> Result<(), ControlFrameError> {
-    // The message helps the author of the client.
+    // Sending is best effort. The message only helps to debug the client.
     send(stream, &refusal(&error.to_string())).ok();
     Err(error)
 }
 
+/// Returns an error response for a request that is not worth retrying.
 pub fn refusal(message: &str) -> Response {
     Response::Error(ErrorReport { message: message.to_owned(), retry: false, denied: false })
 }
 
-fn no_room() -> Response {
+/// Returns `Response::Taken` for a success, and a refusal with the error message otherwise.
+fn taken_or_refused(outcome: Result<(), String>) -> Response {
+    match outcome {
+        Ok(()) => Response::Taken,
+        Err(why) => refusal(&why),
+    }
+}
+
+/// Returns the response for a program whose session would exceed `HOLDERS_MAX`.
+fn too_many_holders() -> Response {
     busy(&format!("{HOLDERS_MAX} programs already hold or await mastership on this node"))
 }
 
-/// The reply if a later attempt may succeed.
+/// Returns an error response that tells the client to try again later.
 fn busy(message: &str) -> Response {
     Response::Error(ErrorReport {
         message: format!("{message}: try again"),

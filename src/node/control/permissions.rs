@@ -14,8 +14,11 @@ use quorate_protocol::durable::Document;
 
 use crate::extension::Extension;
 
-/// The least permission for `request`, while `committed` is in force. `None` if only programs on
-/// the node itself may send it. An edit is as the client sent it, with its masks.
+/// Returns the minimum permission that a remote operator needs for `request`, or `None` if only
+/// local programs may send it. `committed` is the current cluster.yaml.
+///
+/// Pass an edit exactly as the client sent it, before its placeholders are replaced by the real
+/// secrets.
 pub fn needed(
     request: &Request,
     committed: &Document,
@@ -41,22 +44,28 @@ pub fn needed(
         | Request::ConfirmFenced { .. }
         | Request::StepDown { .. }
         | Request::Online { .. } => Some(Permission::Operate),
+        // An edit that only sets or clears temporary overrides, such as `standby`, is routine
+        // operation.
         Request::Edit { body, .. } if changes_only_overrides(committed, body, extensions) => {
             Some(Permission::Operate)
         }
-        // A forced transfer may lose data.
+        // A forced transfer needs the admin permission, because it may lose data.
         Request::ForceTransfer { .. }
         | Request::Edit { .. }
         | Request::Locate { .. }
         | Request::RotateKey {} => Some(Permission::Admin),
-        // The extension that decodes one of these states its permission.
+        // These requests never get a permission from this function. The extension that decodes them
+        // decides which permission they need.
         Request::Monitor { .. } | Request::Web {} => None,
-        // Service files may contain secrets that only root reads.
+        // Deny this to remote operators, because service files may contain secrets that only root
+        // may read.
         Request::Service { request: ServiceRequest::Fetch { .. } } => None,
-        // The answer would confirm a guessed secret.
+        // Remote operators may not ask the daemon to mask the secrets in a text, because that would
+        // let them test a guess. If the guess came back masked, it would be a real secret.
         Request::Mask { .. } => None,
-        // A lease is measured by this machine's clocks and enforced on its processes, and only its
-        // own programs know how fresh its data is.
+        // Only local programs may send these requests. Most of them concern the master's lease,
+        // which is tied to the clocks and processes of this machine. `SetPosition` reports how
+        // recent this node's data is, which a remote client cannot know.
         Request::Hold { .. }
         | Request::Service { request: ServiceRequest::Attach | ServiceRequest::Reload }
         | Request::Service {
@@ -72,28 +81,43 @@ pub fn needed(
     }
 }
 
-/// Whether both texts are the same without `maintenance`, `standby`, stopped services, maintenance
-/// windows and the pauses of checks. Comparing texts covers every other key, also those that are
-/// added later.
+/// Returns whether the edit from `old` to `body` changes only temporary overrides: `maintenance`,
+/// `standby`, stopped services, maintenance windows and paused checks.
+///
+/// The overrides are removed from both texts, and the rest must be equal. That way, a change of any
+/// other key is detected, even of a key that a later release adds.
 fn changes_only_overrides(old: &Document, body: &str, extensions: &[Arc<dyn Extension>]) -> bool {
-    // Otherwise a guessed secret would be permitted exactly if it is right.
+    // An operator without admin permission sees placeholders instead of secrets. Require that the
+    // edit keeps all placeholders. Otherwise the operator could replace one by a guessed secret: if
+    // the edit were then permitted as "no change", the guess would be right.
     if !masks::keeps_masks(body, &old.body) {
         return false;
     }
-    // The text as it would be stored.
+
+    // Restore the masked secrets and normalize the spelling, to get the text that would be stored.
     let restored = masks::restored(body, &old.body);
     let Ok(body) = &cluster::usual_spelling(&restored, "cluster.yaml") else { return false };
     let Ok(new) = ClusterDocument::parse(body, "cluster.yaml") else { return false };
-    let changed = old.config.members.all().filter(|member| {
+
+    // Build the edits that remove the temporary overrides from a cluster.yaml:
+    // - the `standby` key of each node for which it differs between `old` and `new`;
+    // - the top-level keys for maintenance, silences and stopped services;
+    // - the overrides that extensions define, such as paused checks.
+    let standby_changed = old.config.members.all().filter(|member| {
         new.config.members.find(&member.id).is_some_and(|it| it.standby != member.standby)
     });
-    let removals: Vec<YamlEdit> = changed
-        .map(|member| YamlEdit::of_node(&member.id, "standby", None))
-        .chain(["maintenance", "silences", STOPPED_KEY].map(|key| YamlEdit::at(&[key], None)))
-        .chain(
-            extensions.iter().flat_map(|it| it.override_removals(ClusterDocument::of(old), &new)),
-        )
-        .collect();
-    let [before, after] = [&*old.body, body].map(|text| yaml_edit::write(text, &removals));
+    let mut removals: Vec<YamlEdit> =
+        standby_changed.map(|member| YamlEdit::of_node(&member.id, "standby", None)).collect();
+    for key in ["maintenance", "silences", STOPPED_KEY] {
+        removals.push(YamlEdit::at(&[key], None));
+    }
+    for extension in extensions {
+        removals.extend(extension.override_removals(ClusterDocument::of(old), &new));
+    }
+
+    // Remove the overrides from both texts, and compare the rest. If that fails for either text,
+    // return false to be safe.
+    let before = yaml_edit::write(&old.body, &removals);
+    let after = yaml_edit::write(body, &removals);
     matches!((before, after), (Ok(before), Ok(after)) if before.trim_end() == after.trim_end())
 }

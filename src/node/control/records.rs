@@ -1,4 +1,5 @@
-//! Answers with what this node has recorded: events, history and earlier documents.
+//! Handles the control requests for data that this node has recorded: recent events, the event
+//! history on disk, and earlier revisions of cluster.yaml.
 
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
@@ -19,12 +20,14 @@ use super::{Control, refusal};
 use crate::events::{EventStream, Stamp};
 use crate::workload::connection::{has_left, send};
 
-/// How long the latest lines of the history may take to be written before it is read.
+/// How long a history request waits for the latest events to be written to disk.
 const WRITTEN_WITHIN: Duration = Duration::from_millis(200);
-/// How often a follower without events is checked, so that one that left frees its slot.
+/// How often an idle client that follows events is checked for a disconnect, so that its slot is
+/// freed.
 const FOLLOWER_CHECK: Duration = Duration::from_secs(1);
 
 impl Control {
+    /// Sends the recent events that the daemon keeps in memory.
     pub(super) fn send_events(&self, stream: &UnixStream) -> Result<(), ControlFrameError> {
         for event in self.driver.events() {
             send(stream, &event_response(&event))?;
@@ -32,7 +35,9 @@ impl Control {
         send(stream, &Response::EndOfEvents)
     }
 
-    /// Only a client that may edit the document gets the secrets in it, and no browser does.
+    /// Masks the secrets in a `reply` that contains cluster.yaml, unless the client may see them.
+    /// Local clients and admins who connect with a key may see secrets. An operator who is logged
+    /// in to the web interface never sees them.
     pub(super) fn shown_to(&self, remote: Option<&RemoteCaller>, mut reply: Response) -> Response {
         if let (Response::Document(document), Some(caller)) = (&mut reply, remote)
             && !caller.gets_secrets(&self.driver.committed())
@@ -42,8 +47,12 @@ impl Control {
         reply
     }
 
-    /// The small build masks all texts of the sections that it does not read. A client would take
-    /// them for other checks and contacts, or for errors.
+    /// Returns the committed cluster.yaml, with its secrets masked if the client may not see them.
+    ///
+    /// The small build of quorate cannot parse the monitoring sections, so it cannot find the
+    /// secrets in them. If such sections exist and would need masking, that build refuses the
+    /// request. Masking every string in them is no alternative, because the client would then show
+    /// wrong checks and contacts, or fail.
     pub(super) fn committed_document_for(&self, remote: Option<&RemoteCaller>) -> Response {
         let committed = self.driver.committed();
         if remote.is_some_and(|it| !it.gets_secrets(&committed))
@@ -55,15 +64,17 @@ impl Control {
                  from the rest: name a node with the full build with --host"
             ));
         }
+
         self.shown_to(remote, self.answer(Request::Show {}))
     }
 
-    /// The document of that revision, if this node has it.
+    /// Returns the given revision of cluster.yaml, or an error if this node does not have it.
     pub(super) fn document_of(&self, revision: u64) -> Response {
         let committed = self.driver.committed();
         if committed.revision == revision {
             return Response::Document(crate::documents::document_report(&committed));
         }
+
         match document_archive::find(&self.state_dir, revision) {
             Some(document) => Response::Document(document),
             None => refusal(&format!(
@@ -73,8 +84,9 @@ impl Control {
         }
     }
 
-    /// Reads the files on this thread, without the lock. The latest document may not be written
-    /// yet.
+    /// Sends all revisions of cluster.yaml that this node has. The archive is read on the client's
+    /// thread, without holding the driver's lock. The newest revision is taken from memory, because
+    /// it may not have been archived yet.
     pub(super) fn send_documents(
         &self,
         stream: &UnixStream,
@@ -90,6 +102,7 @@ impl Control {
                 );
             }
         };
+
         let revision = newest.revision;
         let older = archive.documents.into_iter().filter(|one| one.revision != revision);
         for document in older.chain([newest]) {
@@ -98,7 +111,8 @@ impl Control {
         self.end_of_history(stream, archive.unreadable)
     }
 
-    /// Reads the files on this thread, without the lock.
+    /// Sends the event history from disk. The files are read on the client's thread, without
+    /// holding the driver's lock.
     pub(super) fn send_history(&self, stream: &UnixStream) -> Result<(), ControlFrameError> {
         self.driver.flush_history(WRITTEN_WITHIN);
         let event_log = match EventLog::read(&self.state_dir) {
@@ -107,12 +121,14 @@ impl Control {
                 return send(stream, &refusal(&format!("cannot read the history: {error}")));
             }
         };
+
         for event in event_log.events {
             send(stream, &Response::Event(Box::new(event)))?;
         }
         self.end_of_history(stream, event_log.unreadable)
     }
 
+    /// Sends the end marker of a history. `unreadable` counts the entries that could not be read.
     fn end_of_history(
         &self,
         stream: &UnixStream,
@@ -122,29 +138,36 @@ impl Control {
         send(stream, &Response::EndOfHistory(HistoryEnd { time, uptime_ms, unreadable }))
     }
 
+    /// Sends the recent events, and then each new event until the client disconnects.
     pub(super) fn follow_events(&self, stream: &UnixStream) -> Result<(), ControlFrameError> {
-        let (kept, news) = self.driver.follow_events();
-        for event in kept {
+        let (buffered, new_events) = self.driver.follow_events();
+        for event in buffered {
             send(stream, &event_response(&event))?;
         }
-        pass_on(stream, news)
+        forward_events(stream, new_events)
     }
 }
 
-/// One event, for one of possibly many clients.
+/// Wraps a copy of `event` in a response. The event is copied because other clients may share it.
 fn event_response(event: &EventReport) -> Response {
     Response::Event(Box::new(event.clone()))
 }
 
-/// Sends every event until the client leaves. A client that does not read is waited for; `news`
-/// counts the events that it misses, and the client gets the number.
-fn pass_on(stream: &UnixStream, mut news: EventStream) -> Result<(), ControlFrameError> {
+/// Sends each new event until the client disconnects.
+///
+/// If the client stops reading, this function waits, and further events may be dropped.
+/// `new_events` counts those, so that the client can later be told how many it has missed.
+fn forward_events(
+    stream: &UnixStream,
+    mut new_events: EventStream,
+) -> Result<(), ControlFrameError> {
     loop {
-        let room = wait(stream, Interest::Writing, Deadline::after(FOLLOWER_CHECK));
-        if !room.map_err(ControlFrameError::Stream)? {
+        let is_writable = wait(stream, Interest::Writing, Deadline::after(FOLLOWER_CHECK));
+        if !is_writable.map_err(ControlFrameError::Stream)? {
             continue;
         }
-        match news.next(FOLLOWER_CHECK, clock::wall_text) {
+
+        match new_events.next(FOLLOWER_CHECK, clock::wall_text) {
             Ok(event) => send(stream, &event_response(&event))?,
             Err(RecvTimeoutError::Timeout) if has_left(stream) => return Ok(()),
             Err(RecvTimeoutError::Timeout) => {}

@@ -1,5 +1,7 @@
-//! The control socket in the file system: its permissions, and the replacement of a stale socket,
-//! which never displaces a running daemon (H41, H42).
+//! The Unix socket through which local clients control the daemon.
+//!
+//! This module creates the socket with safe permissions. It replaces a stale socket, but never the
+//! socket of a running daemon (H41, H42).
 
 use std::fs;
 use std::io;
@@ -20,25 +22,32 @@ use rustix::process::{getegid, geteuid};
 
 use crate::events::logger::repeated;
 
-/// The longest socket path that the system accepts, less the suffix of the unfinished one.
+/// The maximum length of the socket path. The kernel accepts 107 bytes, and the temporary path
+/// needs room for its suffix.
 const PATH_BYTES_MAX: usize = 107 - UNFINISHED.len();
-/// The suffix of the path until permissions are set.
+/// The suffix of the temporary path at which the socket stays until its permissions are set.
 const UNFINISHED: &str = ".new";
-/// The members of this group may use a daemon that runs as root, or with this as its primary group.
+/// The group whose members may use the socket. The group gets access only if the daemon runs as
+/// root, or with this group as its primary group.
 const GROUP: &str = "quorate";
-/// How long `accept` waits before it checks whether the socket is still there.
+/// How long `accept` waits for a connection before it checks whether the socket file still exists.
 const ACCEPT_WITHIN: Duration = Duration::from_secs(5);
 
-/// Who may use the socket.
+// The bits of a file mode that decide whether other users can replace files in a directory.
+const GROUP_WRITE: u32 = 0o020;
+const OTHERS_WRITE: u32 = 0o002;
+const STICKY: u32 = 0o1000;
+
+/// The users who may connect to the socket.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum SocketAccess {
     /// Root and the daemon's own user.
     Owner,
-    /// The same, and this group.
+    /// Root, the daemon's own user, and the members of the group with this id.
     Group(u32),
 }
 
-/// The bound socket.
+/// The daemon's listening control socket.
 #[derive(Debug)]
 pub struct ControlSocket {
     bound: Mutex<Bound>,
@@ -48,16 +57,18 @@ pub struct ControlSocket {
     access: SocketAccess,
 }
 
-/// The listener, and its identity in the file system.
+/// A listener, together with the device and inode numbers that identify its socket file.
 #[derive(Clone, Debug)]
 struct Bound {
     listener: Arc<UnixListener>,
     device_and_inode: (u64, u64),
-    /// Whether the daemon removed it at its end. It is not recreated then.
+    /// Whether the daemon has removed the socket file during shutdown. If so, the file is not
+    /// recreated.
     is_removed: bool,
 }
 
 impl Bound {
+    /// Returns whether the file at `path` is still this listener's socket.
     fn is_at(&self, path: &Path) -> bool {
         let ours = self.device_and_inode;
         fs::symlink_metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == ours)
@@ -65,38 +76,52 @@ impl Bound {
 }
 
 impl ControlSocket {
-    /// Binds `path`. The socket is created under another name, gets its permissions, and is then
-    /// renamed: no client can connect in between, and an existing socket is replaced in one step.
+    /// Creates the control socket at `path`.
+    ///
+    /// The socket is created under a temporary name, and is renamed once its permissions are set.
+    /// So no client can connect before the permissions apply. The rename also replaces a stale
+    /// socket atomically.
     ///
     /// # Errors
-    /// A daemon answers there, something else is there, or the system refuses. Nothing was replaced
-    /// then.
+    /// Fails if another daemon is listening at `path`, if `path` is not a socket, or if a system
+    /// call fails. In all these cases, an existing file is left in place.
     pub fn bind(path: &Path) -> Result<Self, Failure> {
         check_length(path)?;
         let access = access();
-        let bound = Mutex::new(make(path, access)?);
+        let bound = Mutex::new(create_socket(path, access)?);
         let waker = Waker::new().map_err(|error| cannot_make(path, &error))?;
         Ok(Self { bound, waker, path: path.to_owned(), access })
     }
 
-    /// Recreates the socket if it is gone from the file system, as after a cleanup of temporary
-    /// directories. Existing connections continue. True if it was recreated.
+    /// Recreates the socket if its file has disappeared or was replaced, for example after a
+    /// cleanup of temporary directories. Existing connections stay open. Returns whether the socket
+    /// was recreated.
+    ///
+    /// Like `bind`, this fails if the path has a file that is not a stale socket. After `remove`,
+    /// it does nothing.
     pub fn renew(&self) -> Result<bool, Failure> {
-        // Locked until the end, since two threads may notice it.
+        // Hold the lock throughout, because two threads may notice the missing file at the same
+        // time.
         let mut bound = self.lock();
         if bound.is_removed || bound.is_at(&self.path) {
             return Ok(false);
         }
-        *bound = make(&self.path, self.access)?;
+
+        *bound = create_socket(&self.path, self.access)?;
         self.waker.wake();
         Ok(true)
     }
 
-    /// The same, and logs the outcome: a failure once an hour.
+    /// Calls `renew` and logs the outcome. A recurring failure is logged once an hour.
+    ///
+    /// The daemon calls this at each reload, and `accept` calls it if the socket file is missing.
     pub fn restore(&self) {
         match self.renew() {
-            Ok(false) => {}
-            Ok(true) => log::warn!("{} was removed and has been recreated", self.path.display()),
+            Ok(was_recreated) => {
+                if was_recreated {
+                    log::warn!("{} was removed and has been recreated", self.path.display());
+                }
+            }
             Err(failure) => {
                 let message =
                     format!("the control socket was removed and cannot be recreated: {failure}");
@@ -105,20 +130,26 @@ impl ControlSocket {
         }
     }
 
-    /// Whether nothing is at its path. Another daemon's socket there is left alone.
+    /// Returns whether no file exists at the socket's path. `accept` recreates the socket only if
+    /// this is true, so that it never replaces the socket of another daemon.
     fn is_missing(&self) -> bool {
         let found = fs::symlink_metadata(&self.path);
         found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Waits some seconds for the next connection; none if there was none, the listener was
-    /// replaced meanwhile, or the client has already left. Recreates a socket that was removed.
+    /// Waits a few seconds for the next connection, and recreates the socket if its file was
+    /// removed.
+    ///
+    /// Returns `None` if no client connected in time, if the listener was replaced during the wait,
+    /// or if the client has already disconnected.
     pub fn accept(&self) -> io::Result<Option<UnixStream>> {
         let listener = Arc::clone(&self.lock().listener);
         let deadline = Deadline::after(ACCEPT_WITHIN);
         wait_with_waker(&*listener, Interest::Reading, &self.waker, Some(deadline))?;
+
         match listener.accept() {
             Ok((stream, _)) => Ok(Some(stream)),
+            // No client is waiting. Use the idle moment to check that the socket file still exists.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -140,16 +171,18 @@ impl ControlSocket {
         lock(&self.bound)
     }
 
-    /// The path of the socket.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Whether the process at the other end of `stream` may use it. The permissions of the socket
-    /// ensure that already. If they admit only one user, the user is checked again, since a umask
-    /// or mount options may have opened the directory.
+    /// Returns whether the client on `stream` is allowed to control the daemon.
+    ///
+    /// The socket's file permissions normally enforce this. But a umask or mount options may have
+    /// made its directory accessible to other users. So if access is meant for the owner only, the
+    /// client's credentials are checked as well.
     pub(crate) fn admits(&self, stream: &UnixStream) -> io::Result<bool> {
         match self.access {
+            // The kernel has already checked the file permissions when the client connected.
             SocketAccess::Group(_) => Ok(true),
             SocketAccess::Owner => {
                 let user = Credentials::of_peer(stream)?.user;
@@ -158,10 +191,11 @@ impl ControlSocket {
         }
     }
 
-    /// Removes the socket from the file system, unless it has been replaced by another one.
+    /// Removes the socket file, unless another socket has replaced it.
     pub fn remove(&self) {
         let mut bound = self.lock();
         bound.is_removed = true;
+
         if bound.is_at(&self.path)
             && let Err(error) = fs::remove_file(&self.path)
         {
@@ -173,18 +207,21 @@ impl ControlSocket {
     }
 }
 
-fn make(path: &Path, access: SocketAccess) -> Result<Bound, Failure> {
+/// Binds a socket under a temporary name, sets its permissions, and renames it to `path`.
+fn create_socket(path: &Path, access: SocketAccess) -> Result<Bound, Failure> {
     make_parent(path, access)?;
     check_free(path)?;
+
     let unfinished = PathBuf::from(format!("{}{UNFINISHED}", path.display()));
-    let cannot = |error: io::Error| cannot_make(path, &error);
-    remove_if_there(&unfinished).map_err(cannot)?;
-    let listener = UnixListener::bind(&unfinished).map_err(cannot)?;
-    listener.set_nonblocking(true).map_err(cannot)?;
-    set_access(&unfinished, access, 0o600, 0o660).map_err(cannot)?;
-    let found = fs::metadata(&unfinished).map_err(cannot)?;
-    fs::rename(&unfinished, path).map_err(cannot)?;
-    let device_and_inode = (found.dev(), found.ino());
+    let to_failure = |error: io::Error| cannot_make(path, &error);
+    remove_if_there(&unfinished).map_err(to_failure)?;
+    let listener = UnixListener::bind(&unfinished).map_err(to_failure)?;
+    listener.set_nonblocking(true).map_err(to_failure)?;
+    set_access(&unfinished, access, 0o600, 0o660).map_err(to_failure)?;
+
+    let metadata = fs::metadata(&unfinished).map_err(to_failure)?;
+    fs::rename(&unfinished, path).map_err(to_failure)?;
+    let device_and_inode = (metadata.dev(), metadata.ino());
     Ok(Bound { listener: Arc::new(listener), device_and_inode, is_removed: false })
 }
 
@@ -197,6 +234,7 @@ fn check_length(path: &Path) -> Result<(), Failure> {
     if path.as_os_str().len() <= PATH_BYTES_MAX {
         return Ok(());
     }
+
     let message = format!(
         "the control socket's path {} is longer than {PATH_BYTES_MAX} bytes: choose a shorter one \
          with --socket",
@@ -205,65 +243,80 @@ fn check_length(path: &Path) -> Result<(), Failure> {
     Err(Failure::new(Exit::Config, message))
 }
 
-/// Checks the directory of the socket. It is created as private if it is missing, and refused if it
-/// belongs to or is writable by another user, who could replace the socket. A symbolic link is
-/// followed only if no other user could have created it.
+/// Creates the socket's directory with restricted permissions if it is missing, and checks that it
+/// is safe.
+///
+/// The directory is rejected if another user owns it or can write to it, because that user could
+/// replace the socket. A symbolic link is followed only if no other user could have created it.
 fn make_parent(path: &Path, access: SocketAccess) -> Result<(), Failure> {
     let parent = match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         Some(_) | None => Path::new("."),
     };
-    let cannot = |error: io::Error| {
+    let to_failure = |error: io::Error| {
         let what = format!("cannot create {} for the control socket", parent.display());
         Failure::of_system(Exit::CannotCreate, &what, &error)
     };
+
     if fs::symlink_metadata(parent).is_err() {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(parent).map_err(cannot)?;
-        set_access(parent, access, 0o700, 0o750).map_err(cannot)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(parent).map_err(to_failure)?;
+        set_access(parent, access, 0o700, 0o750).map_err(to_failure)?;
     }
-    for found in [fs::symlink_metadata(parent), fs::metadata(parent)] {
-        check_parent(parent, &found.map_err(cannot)?)?;
+
+    // If `parent` is a symbolic link, check both the link and its target.
+    for metadata in [fs::symlink_metadata(parent), fs::metadata(parent)] {
+        check_parent(parent, &metadata.map_err(to_failure)?)?;
     }
     Ok(())
 }
 
-fn check_parent(parent: &Path, found: &fs::Metadata) -> Result<(), Failure> {
-    let me = rustix::process::geteuid().as_raw();
-    if found.uid() != me && found.uid() != 0 {
+/// Fails if an unprivileged user other than the daemon's own could replace files in `parent`.
+fn check_parent(parent: &Path, metadata: &fs::Metadata) -> Result<(), Failure> {
+    let own_uid = rustix::process::geteuid().as_raw();
+    if metadata.uid() != own_uid && metadata.uid() != 0 {
         let message = format!(
             "{} belongs to user {}, who could impersonate the daemon: choose another directory \
              with --socket",
             parent.display(),
-            found.uid()
+            metadata.uid()
         );
         return Err(Failure::new(Exit::Permission, message));
     }
-    // Where the umask permits group write, the user's own group has no other members. In a sticky
-    // directory, such as /tmp, users cannot move each other's files.
-    let is_own_group = found.gid() == rustix::process::getegid().as_raw();
-    let foreign_write = if is_own_group { 0o002 } else { 0o022 };
-    let is_shared = found.mode() & foreign_write != 0 && found.mode() & 0o1000 == 0;
-    if !found.is_symlink() && is_shared {
+
+    // Allow the directory to be group-writable if its group is the daemon's own. That mode usually
+    // comes from a umask of 002. Systems with that umask give each user a private group, so the
+    // group contains no other user.
+    let is_own_group = metadata.gid() == rustix::process::getegid().as_raw();
+    let foreign_write = if is_own_group { OTHERS_WRITE } else { GROUP_WRITE | OTHERS_WRITE };
+
+    // The directory is unsafe if other users can write to it, unless it is sticky like /tmp, where
+    // users cannot rename each other's files. Skip the check for a symbolic link, because the
+    // kernel ignores a link's mode.
+    let is_shared = metadata.mode() & foreign_write != 0 && metadata.mode() & STICKY == 0;
+    if !metadata.is_symlink() && is_shared {
         let message = format!(
             "other users can write to {} (mode {:04o}) and could impersonate the daemon: run \
              `chmod go-w` on it, or choose another directory with --socket",
             parent.display(),
-            found.mode() & 0o7777
+            metadata.mode() & 0o7777
         );
         return Err(Failure::new(Exit::Permission, message));
     }
+
     Ok(())
 }
 
+/// Checks that `path` may be replaced, because it either does not exist or is a stale socket.
 fn check_free(path: &Path) -> Result<(), Failure> {
-    let Ok(found) = fs::symlink_metadata(path) else { return Ok(()) };
-    if !found.file_type().is_socket() {
+    let Ok(metadata) = fs::symlink_metadata(path) else { return Ok(()) };
+    if !metadata.file_type().is_socket() {
         let message = format!(
             "{} exists and is not a socket: remove it, or choose another path with --socket",
             path.display()
         );
         return Err(Failure::new(Exit::CannotCreate, message));
     }
+
     match UnixStream::connect(path) {
         Ok(_) => Err(Failure::new(
             Exit::TryAgain,
@@ -273,8 +326,9 @@ fn check_free(path: &Path) -> Result<(), Failure> {
                 path.display()
             ),
         )),
-        // Nothing listens: this is the socket of a daemon that was killed.
+        // No process is listening, so the socket was left behind by a daemon that was killed.
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Ok(()),
+        // The file has been removed since it was inspected above.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => {
             let what = format!("cannot check whether a daemon is listening on {}", path.display());
@@ -283,37 +337,52 @@ fn check_free(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Sets the mode `alone` if only the owner may use it; otherwise gives `path` to the group, with
-/// the mode `together`.
-fn set_access(path: &Path, access: SocketAccess, alone: u32, together: u32) -> io::Result<()> {
+/// Sets the permissions of `path`. With owner-only access, the mode is `owner_mode`. With group
+/// access, the file is assigned to that group and the mode is `group_mode`.
+fn set_access(
+    path: &Path,
+    access: SocketAccess,
+    owner_mode: u32,
+    group_mode: u32,
+) -> io::Result<()> {
     let mode = match access {
-        SocketAccess::Owner => alone,
+        SocketAccess::Owner => owner_mode,
         SocketAccess::Group(group) => {
             rustix::fs::chown(path, None, Some(Gid::from_raw(group)))?;
-            together
+            group_mode
         }
     };
     fs::set_permissions(path, fs::Permissions::from_mode(mode))
 }
 
+/// Decides who may use the socket, based on the daemon's user and on the `quorate` group.
 fn access() -> SocketAccess {
     let is_root = geteuid().is_root();
-    let own = getegid().as_raw();
+    let primary_group = getegid().as_raw();
     let groups = users::read("/etc/group");
-    // Only for root's daemon may this be any group: a supplementary group of a user says nothing
-    // about who may use that user's daemon.
-    match group_of(&groups, GROUP).filter(|group| is_root || *group == own) {
+
+    // Grant access to the group `quorate` if the daemon runs as root, or has `quorate` as its
+    // primary group. If `quorate` is only a supplementary group of the daemon's user, grant
+    // nothing, because that user may not want the group's other members to control the daemon.
+    match group_of(&groups, GROUP).filter(|group| is_root || *group == primary_group) {
         Some(group) => SocketAccess::Group(group),
         None => SocketAccess::Owner,
     }
 }
 
-/// The id of the group `name` in the text of group(5). The file is read directly: a static binary
-/// has no name service, and the group of this daemon is a local one.
+/// Returns the id of the group `name`, given the contents of a group(5) file.
+///
+/// The daemon parses /etc/group itself, because a static binary cannot use the name service switch.
+/// It thus misses groups from sources such as LDAP, but the daemon's own group is a local one.
 pub fn group_of(groups: &str, name: &str) -> Option<u32> {
     groups.lines().find_map(|line| {
+        // A line has the form `NAME:PASSWORD:ID:MEMBERS`.
         let mut fields = line.split(':');
-        (fields.next() == Some(name)).then(|| fields.nth(1)?.parse().ok()).flatten()
+        if fields.next() != Some(name) {
+            return None;
+        }
+        let id = fields.nth(1)?;
+        id.parse().ok()
     })
 }
 

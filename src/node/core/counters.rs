@@ -1,5 +1,6 @@
-//! Counters of this node since the daemon started, for the metrics. Their lock is held for one
-//! addition or one copy.
+//! Counts what has happened on this node since the daemon started, for the metrics.
+//!
+//! The counters have their own lock, which is held only briefly to update or copy them.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -12,59 +13,62 @@ use quorate_system::thread::lock;
 use crate::events::{DaemonEvent, describe};
 use crate::storage::histogram::Histogram;
 
-/// Buckets of the time without a master, in microseconds.
+/// The histogram buckets for the duration of a failover, in microseconds.
 const FAILOVER_STEPS_US: &[u64] = &[
     5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000,
     10_000_000, 30_000_000,
 ];
 
-/// All counters.
+/// The values of all counters.
 #[derive(Clone, Debug)]
 pub(crate) struct Counts {
-    /// Events by their codes, and changes of the known master by their reasons.
+    /// The number of events for each event code. A change of master is counted twice: under
+    /// `Code::MasterChanged`, and under the code of its reason.
     codes: Vec<(Code, u64)>,
-    /// Each time it became master: from the last sign of the previous master until it acted.
+    /// The durations of the failovers that made this node master. Each is measured from the last
+    /// message of the previous master until this node began to act.
     pub failovers: Histogram,
-    /// How often the election loop ran far too late.
+    /// The number of stalls, in which the election loop ran long after its deadline.
     pub stalls: u64,
-    /// The total delay of these.
+    /// The total duration of all stalls.
     pub stalled: Duration,
-    /// Completed runs of hooks, by result.
+    /// The completed runs of hooks, grouped by hook and result.
     pub hooks: Vec<Runs>,
     /// Whether node.yaml was valid when it was last read.
     pub is_sound: bool,
-    /// When node.yaml was last read and applied, in nanoseconds since 1970; zero for the start of
-    /// the daemon.
+    /// When node.yaml was last reloaded successfully, in nanoseconds since 1970. Zero if it has not
+    /// been reloaded since the daemon started.
     pub read_at_ns: u64,
 }
 
-/// The runs of one hook with one result.
+/// The totals for all runs of one hook that had the same result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Runs {
     pub hook: HookName,
+    /// The label for the result in the metrics, such as `ok` or `timed-out`.
     pub result: &'static str,
     /// The number of runs.
     pub count: u64,
-    /// Their total duration.
+    /// The total duration of the runs.
     pub took: Duration,
 }
 
 impl Counts {
-    /// How often `code` occurred.
+    /// Returns how often `code` has occurred.
     pub(crate) fn of(&self, code: Code) -> u64 {
-        let found = self.codes.iter().find(|(known, _)| *known == code);
+        let found = self.codes.iter().find(|(counted, _)| *counted == code);
         found.map_or(0, |(_, count)| *count)
     }
 
     fn bump(&mut self, code: Code) {
-        match self.codes.iter_mut().find(|(known, _)| *known == code) {
+        match self.codes.iter_mut().find(|(counted, _)| *counted == code) {
             Some((_, count)) => *count += 1,
             None => self.codes.push((code, 1)),
         }
     }
 }
 
-/// The counters, behind a lock.
+/// The counters, shared between threads.
 #[derive(Debug)]
 pub(crate) struct Counters(Mutex<Counts>);
 
@@ -83,13 +87,14 @@ impl Default for Counters {
 }
 
 impl Counters {
-    /// A copy of all counters.
+    /// Returns a copy of all counters.
     pub(crate) fn read(&self) -> Counts {
         self.lock().clone()
     }
 
-    /// Counts events of the node.
-    pub(crate) fn note(&self, events: &[Event]) {
+    /// Counts events of the election protocol, and records the duration of each failover that this
+    /// node won.
+    pub(crate) fn count_protocol_events(&self, events: &[Event]) {
         for event in events {
             let DaemonEvent { code, reason, .. } = describe(event);
             let mut counts = self.lock();
@@ -97,6 +102,7 @@ impl Counters {
             if let (Code::MasterChanged, Some(reason)) = (code, reason) {
                 counts.bump(reason);
             }
+
             if let Event::Elected { election_timing: timing, .. } = event {
                 let span = timing.detect + timing.vote + timing.commit;
                 counts.failovers.note(u64::try_from(span.as_micros()).unwrap_or(u64::MAX));
@@ -104,12 +110,13 @@ impl Counters {
         }
     }
 
-    /// Counts an event of the daemon.
+    /// Counts one event with `code`. This is for events that do not come from the election
+    /// protocol.
     pub(crate) fn count(&self, code: Code) {
         self.lock().bump(code);
     }
 
-    /// Counts a clock or scheduling fault.
+    /// Counts `clock_fault` if it is a stall. Other kinds of fault are ignored.
     pub(crate) fn count_clock_fault(&self, clock_fault: &ClockFault) {
         if let ClockFault::Stall(by) = clock_fault {
             let mut counts = self.lock();
@@ -119,11 +126,12 @@ impl Counters {
     }
 
     /// Counts a completed run of a hook.
-    pub(crate) fn ran(&self, hook: HookName, result: &'static str, took_ms: u64) {
+    pub(crate) fn count_hook_run(&self, hook: HookName, result: &'static str, took_ms: u64) {
         let took = Duration::from_millis(took_ms);
         let mut counts = self.lock();
-        let is_it = |runs: &&mut Runs| runs.hook == hook && runs.result == result;
-        match counts.hooks.iter_mut().find(is_it) {
+
+        let is_match = |runs: &&mut Runs| runs.hook == hook && runs.result == result;
+        match counts.hooks.iter_mut().find(is_match) {
             Some(runs) => {
                 runs.count += 1;
                 runs.took = runs.took.saturating_add(took);
@@ -132,14 +140,15 @@ impl Counters {
         }
     }
 
-    /// Notes that node.yaml was read again and applied, at `now_ns` since 1970.
-    pub(crate) fn taken(&self, now_ns: u64) {
+    /// Records a successful reload of node.yaml. `now_ns` is the time in nanoseconds since 1970.
+    pub(crate) fn record_reload(&self, now_ns: u64) {
         let mut counts = self.lock();
-        (counts.is_sound, counts.read_at_ns) = (true, now_ns);
+        counts.is_sound = true;
+        counts.read_at_ns = now_ns;
     }
 
-    /// Notes that node.yaml was read again and rejected.
-    pub(crate) fn refused(&self) {
+    /// Records that a reload of node.yaml was rejected.
+    pub(crate) fn record_rejected_reload(&self) {
         self.lock().is_sound = false;
     }
 

@@ -1,4 +1,5 @@
-//! The queue of committed documents between the driver and the thread that writes them to disk.
+//! The queue that passes committed revisions of cluster.yaml from the driver to the thread that
+//! writes them to disk.
 
 use std::io;
 
@@ -6,41 +7,43 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use quorate_protocol::durable::Document;
 use quorate_system::poll::Waker;
 
-/// Where the driver puts each committed document with new content.
+/// A bounded queue that receives each committed revision of cluster.yaml.
 #[derive(Debug)]
 pub(crate) struct DocumentQueue {
-    documents: (Sender<Document>, Receiver<Document>),
+    sender: Sender<Document>,
+    receiver: Receiver<Document>,
     waker: Waker,
 }
 
 impl DocumentQueue {
-    /// An empty queue.
+    /// Creates an empty queue.
     pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self { documents: bounded(WAITING_MAX), waker: Waker::new()? })
+        let (sender, receiver) = bounded(WAITING_MAX);
+        Ok(Self { sender, receiver, waker: Waker::new()? })
     }
 
     /// Adds `document` without blocking. If the queue is full, the oldest document is dropped.
     pub(crate) fn put(&self, document: Document) {
-        let (sender, receiver) = &self.documents;
-        if let Err(full) = sender.try_send(document) {
-            drop(receiver.try_recv());
-            // There is only one producer, so the slot that was just freed is still free.
-            sender.try_send(full.into_inner()).ok();
+        if let Err(full) = self.sender.try_send(document) {
+            // Make room by discarding the oldest document.
+            drop(self.receiver.try_recv());
+            // This send cannot fail, because no other producer could have taken the freed slot.
+            self.sender.try_send(full.into_inner()).ok();
         }
         self.waker.wake();
     }
 
-    /// Takes all documents, in order.
+    /// Removes and returns all queued documents, oldest first.
     pub(crate) fn take_all(&self) -> Vec<Document> {
-        self.documents.1.try_iter().collect()
+        self.receiver.try_iter().collect()
     }
 
-    /// Wakes the reader when a document arrives.
+    /// Returns the waker that signals the arrival of a document.
     pub(crate) fn waker(&self) -> &Waker {
         &self.waker
     }
 }
 
-/// The most documents that may wait for the thread. If more arrive at once, the oldest are not
-/// archived.
+/// The maximum number of documents in the queue. If the thread that archives them falls further
+/// behind, the oldest are dropped and never archived.
 pub(crate) const WAITING_MAX: usize = 64;

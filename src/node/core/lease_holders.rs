@@ -1,5 +1,7 @@
-//! The mailboxes through which the holders of this node's mastership get the updates of
-//! [`LeaseHolders`]. Each holds only the latest message, so nothing here waits for a program.
+//! The mailboxes that deliver the updates of [`LeaseHolders`] to the *lease holders*: the programs,
+//! jobs, hooks and service runner that act under this node's lease.
+//!
+//! Each mailbox holds only the latest message, so the sender never has to wait for a slow program.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,26 +17,29 @@ pub(crate) use quorate_protocol::lease_holders::{
     MastershipPhase, StopTime,
 };
 
-/// The mailbox of each holder.
+/// The mailboxes of all lease holders.
 #[derive(Debug, Default)]
 pub(crate) struct Mailboxes(BTreeMap<HolderId, Arc<Mailbox>>);
 
 impl Mailboxes {
-    /// Sets the mailbox of a holder that has just joined.
+    /// Adds the mailbox of a lease holder that has just registered.
     pub(crate) fn insert(&mut self, id: HolderId, mailbox: &Arc<Mailbox>) {
         self.0.insert(id, Arc::clone(mailbox));
     }
 
-    /// Delivers the new updates of `holders`, and drops the mailboxes of those that have left.
+    /// Passes each pending lease update to the mailbox of its *holder*, a program that runs under
+    /// the master's lease. Drops the mailboxes of programs that are not in `holders` any more.
     pub(crate) fn deliver(&mut self, holders: &mut LeaseHolders) {
         self.0.retain(|id, _| holders.contains(*id));
         for (id, lease_update) in holders.take_updates() {
-            self.0.get(&id).inspect(|mailbox| mailbox.put(lease_update));
+            if let Some(mailbox) = self.0.get(&id) {
+                mailbox.put(lease_update);
+            }
         }
     }
 }
 
-/// The latest message to one holder, and the waker that announces it.
+/// The latest lease update for one holder, and a waker that signals its arrival.
 #[derive(Debug)]
 pub struct Mailbox {
     newest: Mutex<Option<LeaseUpdate>>,
@@ -42,30 +47,37 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// An empty mailbox.
+    /// Creates an empty mailbox.
     pub fn new() -> io::Result<Self> {
         Ok(Self { newest: Mutex::new(None), waker: Waker::new()? })
     }
 
-    /// Wakes the reader when there is a message.
+    /// Returns the waker that signals a new message.
     pub fn waker(&self) -> &Waker {
         &self.waker
     }
 
-    /// The latest message, once.
+    /// Removes and returns the latest message, if there is one.
     pub fn take(&self) -> Option<LeaseUpdate> {
         self.lock().take()
     }
 
-    /// As [`Self::take`], but a grant stays unread unless `admits` accepts its term.
+    /// Like [`Self::take`], but lets the caller put off the start of a term. If the message is
+    /// `Granted` and `admits` returns false for its term, the message stays in the mailbox.
     pub(crate) fn take_admitted(
         &self,
         mut admits: impl FnMut(Term) -> bool,
     ) -> Option<LeaseUpdate> {
-        self.lock().take_if(|it| !matches!(it, LeaseUpdate::Granted(span) if !admits(span.term)))
+        self.lock().take_if(|update| {
+            if let LeaseUpdate::Granted(span) = update { admits(span.term) } else { true }
+        })
     }
 
-    /// Replaces a message that was not read yet. An unread grant that is extended remains a grant.
+    /// Stores `lease_update` in the mailbox, replacing any unread message.
+    ///
+    /// A program starts only when it reads `Granted`, so a lease renewal must not overwrite that
+    /// message. If `Extended` arrives while `Granted` for the same term is unread, the mailbox
+    /// keeps `Granted` and takes the new deadlines.
     fn put(&self, lease_update: LeaseUpdate) {
         let mut newest = self.lock();
         *newest = Some(match (*newest, lease_update) {
@@ -76,6 +88,7 @@ impl Mailbox {
             }
             (_, lease_update) => lease_update,
         });
+
         drop(newest);
         self.waker.wake();
     }
@@ -85,14 +98,16 @@ impl Mailbox {
     }
 }
 
-/// The core at one moment, as the hardware watchdog sees it.
+/// The part of the driver's state that the hardware watchdog needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct CoreState {
+    /// The current phase of this node's mastership.
     pub task: MastershipPhase,
-    /// How long ending and killing take.
+    /// How long it may take to stop the programs and then kill them.
     pub stop: Duration,
-    /// The longest time from a ping until the device fires that fits into a lease.
+    /// The longest timeout that the hardware watchdog may have. With a longer one, the lease of a
+    /// hung master could expire before the watchdog resets its machine.
     pub reach: Duration,
-    /// The latest time at which the core should run, by boot time.
+    /// The time by which the election loop should run next, in nanoseconds on the boot-time clock.
     pub due_boot_ns: Option<u64>,
 }

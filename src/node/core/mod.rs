@@ -1,4 +1,5 @@
-//! The node's state behind the daemon's one lock, and everything that must change together with it.
+//! The core of the daemon: the election state behind one lock, and all state that must change
+//! together with it.
 
 pub(crate) mod acting_window;
 pub(crate) mod clock_watch;

@@ -1,8 +1,11 @@
-//! Reasons why this node should not be master, by source, and how fresh its data is. The node is
-//! told of every change (R67-R69, R175).
+//! Collects what decides whether this node is fit to be master: how recent its data is, and any
+//! *objections*, such as a failing health command.
 //!
-//! One objection is enough; sources have no weights. Do not call this while holding the driver's
-//! lock: it calls the driver.
+//! Each source, such as the health command or the hooks, raises at most one objection. Any single
+//! objection makes the node unfit. Every change is reported to the election state machine (R67-R69,
+//! R175).
+//!
+//! The methods here call the driver, so they must not be called while the driver's lock is held.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -12,27 +15,30 @@ use quorate_protocol::types::Label;
 
 pub use quorate_config::wire::objections::ObjectionSource;
 
-/// One objection to this node as master.
+/// One reason why this node should not be master.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Objection {
-    /// What it means for the election.
+    /// How the objection affects the election.
     pub unfitness: Unfitness,
-    /// The reason, for people.
+    /// A human-readable explanation.
     pub reason: String,
 }
 
 #[derive(Debug, Default)]
 struct State {
     objections: BTreeMap<ObjectionSource, Objection>,
+    /// For each service, whether this node is fit to run it.
     services: BTreeMap<Label, ServiceFitness>,
+    /// The position of this node's data, if it is known. A greater value means more recent data.
     freshness: Option<u64>,
+    /// The value that was last passed to the `on_change` callback.
     reported: Fitness,
 }
 
-/// The objections of all sources.
+/// All current reasons why this node should not be master.
 pub struct Objections {
     state: Mutex<State>,
-    tell: Box<dyn Fn(Fitness) + Send + Sync>,
+    on_change: Box<dyn Fn(Fitness) + Send + Sync>,
 }
 
 impl std::fmt::Debug for Objections {
@@ -42,25 +48,28 @@ impl std::fmt::Debug for Objections {
 }
 
 impl Objections {
-    /// Starts without objections and with unknown freshness. `tell` is called for every change, one
-    /// at a time and in order.
-    pub fn new(tell: impl Fn(Fitness) + Send + Sync + 'static) -> Self {
-        Self { state: Mutex::default(), tell: Box::new(tell) }
+    /// Creates a set without objections, and with an unknown data freshness. `on_change` is called
+    /// for every change, one call at a time and in order.
+    pub fn new(on_change: impl Fn(Fitness) + Send + Sync + 'static) -> Self {
+        Self { state: Mutex::default(), on_change: Box::new(on_change) }
     }
 
-    /// Sets the objection of `source`, by which this node is broken as a whole.
-    pub(crate) fn object(&self, source: ObjectionSource, reason: impl Into<String>) {
-        self.object_as(source, Objection { unfitness: Unfitness::Broken, reason: reason.into() });
+    /// Records `reason` as the objection of `source` to this node being master. The objection has
+    /// the severity `Unfitness::Broken`, which means that the node cannot do a master's work at
+    /// all.
+    pub(crate) fn raise(&self, source: ObjectionSource, reason: impl Into<String>) {
+        self.raise_as(source, Objection { unfitness: Unfitness::Broken, reason: reason.into() });
     }
 
     /// Sets the objection of `source`, and replaces its earlier one.
-    pub(crate) fn object_as(&self, source: ObjectionSource, objection: Objection) {
+    pub(crate) fn raise_as(&self, source: ObjectionSource, objection: Objection) {
         let mut state = self.lock();
         state.objections.insert(source, objection);
-        self.pass_on(state);
+        self.report_change(state);
     }
 
-    /// Sets the services of this node, and sets or removes their objections, as one change.
+    /// Sets the fitness of this node's services and applies `objections`, as a single change. Each
+    /// pair in `objections` sets the objection of one source, or removes it if the value is `None`.
     pub(crate) fn set_services(
         &self,
         services: BTreeMap<Label, ServiceFitness>,
@@ -68,55 +77,58 @@ impl Objections {
     ) {
         let mut state = self.lock();
         state.services = services;
+
         for (source, objection) in objections {
             match objection {
                 Some(objection) => state.objections.insert(source, objection),
                 None => state.objections.remove(&source),
             };
         }
-        self.pass_on(state);
+
+        self.report_change(state);
     }
 
     /// Removes the objection of `source`.
     pub(crate) fn withdraw(&self, source: ObjectionSource) {
         let mut state = self.lock();
         state.objections.remove(&source);
-        self.pass_on(state);
+        self.report_change(state);
     }
 
-    /// Sets the objection of `source`, or removes it.
+    /// Sets the objection of `source` to `reason`, or removes it if `reason` is `None`.
     pub fn set(&self, source: ObjectionSource, reason: Option<String>) {
         match reason {
-            Some(reason) => self.object(source, reason),
+            Some(reason) => self.raise(source, reason),
             None => self.withdraw(source),
         }
     }
 
-    /// Whether `source` objects.
+    /// Returns whether `source` currently has an objection.
     pub fn has(&self, source: ObjectionSource) -> bool {
         self.lock().objections.contains_key(&source)
     }
 
-    /// What the objection of `source` means for the election, if it has one.
+    /// Returns how the objection of `source` affects the election, or `None` if `source` has no
+    /// objection.
     pub(crate) fn unfitness_by(&self, source: ObjectionSource) -> Option<Unfitness> {
         self.lock().objections.get(&source).map(|objection| objection.unfitness.clone())
     }
 
-    /// Sets the freshness of the data; none if it is unknown.
+    /// Sets the freshness of this node's data. `None` means that it is unknown.
     pub(crate) fn set_freshness(&self, freshness: Option<u64>) {
         let mut state = self.lock();
         state.freshness = freshness;
-        self.pass_on(state);
+        self.report_change(state);
     }
 
-    /// All objections, as `health: REASON`.
+    /// Returns all objections as text, each prefixed with its source, as in `health: REASON`.
     pub fn objections(&self) -> Vec<String> {
         let state = self.lock();
         let shown = state.objections.iter();
         shown.map(|(source, it)| source.entry(&it.reason)).collect()
     }
 
-    /// The reason of each source that objects.
+    /// Returns the source and the reason of each objection.
     pub(crate) fn by_source(&self) -> Vec<(ObjectionSource, String)> {
         self.lock().objections.iter().map(|(source, it)| (*source, it.reason.clone())).collect()
     }
@@ -125,15 +137,18 @@ impl Objections {
         self.state.lock().expect("a panic under the lock ends the process")
     }
 
-    /// Reports a change to the node, under the lock, so that changes arrive in order.
-    fn pass_on(&self, mut state: MutexGuard<'_, State>) {
+    /// Calls `on_change` if the node's fitness has changed. The lock stays held during the call, so
+    /// that changes are reported in order.
+    fn report_change(&self, mut state: MutexGuard<'_, State>) {
+        // Combine the effects of all objections into one. `None` means that the node is fit.
         let unfitness =
             state.objections.values().map(|it| it.unfitness.clone()).reduce(Unfitness::and);
-        let now =
+        let fitness =
             Fitness { unfitness, services: state.services.clone(), freshness: state.freshness };
-        if now != state.reported {
-            state.reported.clone_from(&now);
-            (self.tell)(now);
+
+        if fitness != state.reported {
+            state.reported.clone_from(&fitness);
+            (self.on_change)(fitness);
         }
     }
 }

@@ -1,9 +1,9 @@
-//! Detects that the core makes no progress; the process then aborts, so that a node that hangs does
-//! not hold mastership.
+//! Detects that the election loop has stopped making progress. The daemon then aborts, so that a
+//! hung node does not remain master.
 //!
-//! Elapsed time alone proves nothing: a process that was stopped or suspended made no progress
-//! either, and is sound. The detector therefore counts its own turns, which stop with the process,
-//! and three of them must see the same standstill.
+//! The detector checks the loop periodically, and reacts when three checks in a row see the same
+//! stall. It uses no timeout, because a timeout would also expire while a healthy process is
+//! stopped or suspended. The checks simply do not run during such a pause.
 
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
@@ -11,46 +11,50 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use quorate_system::clock;
 
-/// The time between two turns: three turns that see the same standstill span two seconds.
+/// The interval between two checks for a stalled election loop.
 pub(crate) const TURN: Duration = Duration::from_secs(1);
 
-/// How many turns must see the same standstill.
+/// The number of checks in a row that must see the same stall before the election loop counts as
+/// dead.
 pub(crate) const STRIKES_MAX: u32 = 3;
 
-/// The progress of the core, readable without the lock.
+/// The progress counters of the election loop, which can be read without the driver's lock. See
+/// `Marks` for the meaning of the first three fields.
 #[derive(Debug, Default)]
 pub(crate) struct LoopProgress {
     begun: AtomicU64,
     ended: AtomicU64,
     due_boot_ns: AtomicU64,
+    /// When the last step ended, in nanoseconds on the boot-time clock.
     last_boot_ns: AtomicU64,
 }
 
-/// The progress at one moment.
+/// A copy of the election loop's progress counters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Marks {
-    /// Steps of the core begun so far.
+    /// The number of steps of the state machine that have begun.
     pub begun: u64,
-    /// Steps completed so far.
+    /// The number of steps that have completed.
     pub ended: u64,
-    /// The latest time at which the core should run, by boot time; zero means no deadline.
+    /// When the next step of the state machine is due, in nanoseconds on the boot-time clock. Zero
+    /// means that there is no deadline.
     pub due_boot_ns: u64,
 }
 
 impl LoopProgress {
-    /// A step of the core begins: the lock has been acquired.
+    /// Records the start of a step. The caller has just acquired the driver's lock.
     pub(crate) fn begin(&self) {
         self.begun.fetch_add(1, SeqCst);
     }
 
-    /// A step ends; the next one is due at `due_boot_ns`.
+    /// Records the end of a step, and that the next step is due at `due_boot_ns`.
     pub(crate) fn end(&self, now_boot_ns: u64, due_boot_ns: Option<u64>) {
         self.last_boot_ns.store(now_boot_ns, SeqCst);
         self.due_boot_ns.store(due_boot_ns.unwrap_or(0), SeqCst);
         self.ended.fetch_add(1, SeqCst);
     }
 
-    /// The current progress.
+    /// Returns the current progress counters.
     pub(crate) fn marks(&self) -> Marks {
         Marks {
             begun: self.begun.load(SeqCst),
@@ -59,53 +63,59 @@ impl LoopProgress {
         }
     }
 
-    /// The time since the last step.
+    /// Returns the time that has passed since the last completed step.
     pub(crate) fn age(&self, now_boot_ns: u64) -> Duration {
         Duration::from_nanos(now_boot_ns.saturating_sub(self.last_boot_ns.load(SeqCst)))
     }
 }
 
-/// The result of one turn of the detector.
+/// The result of one check by the stall detector.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StallVerdict {
-    /// There was progress, or nothing was due.
+    /// No step is running or overdue.
     Alive,
-    /// There was no progress since the last turn, although something was due.
+    /// A step is still running or is overdue, which may be temporary.
     Stalled,
-    /// The same for so many turns that the core must have stopped.
+    /// No step has completed for so many checks that the election loop must be hung.
     Dead,
 }
 
-/// Counts the turns that saw the same standstill.
+/// Counts how many checks in a row have seen the same stall.
 #[derive(Debug, Default)]
 pub(crate) struct StallDetector {
+    /// The progress at the previous check.
     last: Marks,
+    /// The number of checks in a row that have seen the current stall.
     strikes: u32,
 }
 
 impl StallDetector {
-    /// One turn: checks the progress at `now_boot_ns`.
+    /// Checks the progress `marks`, which were read at `now_boot_ns`.
     pub(crate) fn step(&mut self, marks: Marks, now_boot_ns: u64) -> StallVerdict {
-        let is_inside = marks.begun != marks.ended;
+        let is_in_step = marks.begun != marks.ended;
         let is_overdue = marks.due_boot_ns != 0 && marks.due_boot_ns < now_boot_ns;
         let has_moved = marks.ended != self.last.ended;
         self.last = marks;
-        if !is_inside && !is_overdue {
+
+        if !is_in_step && !is_overdue {
             self.strikes = 0;
             return StallVerdict::Alive;
         }
-        // The first sight of a standstill counts as one; any completed step starts the count again.
+
+        // The loop is in the middle of a step, or is late for one, so it may be stalled. `strikes`
+        // counts the checks in a row that have seen the same stall. If the loop has completed a
+        // step since the last check, this is a new stall, so restart at 1.
         self.strikes = if has_moved { 1 } else { self.strikes + 1 };
         if self.strikes >= STRIKES_MAX { StallVerdict::Dead } else { StallVerdict::Stalled }
     }
 }
 
-/// Watches `loop_progress` until `stop` closes. Calls `dead` when the core makes no progress; that
-/// must not return to a running daemon.
+/// Checks `loop_progress` periodically until the `stop` channel closes. Calls `dead` if the
+/// election loop hangs; that callback must end the daemon.
 pub(crate) fn watch(loop_progress: &LoopProgress, stop: &Receiver<()>, dead: impl Fn()) {
-    let mut watchdog = StallDetector::default();
+    let mut detector = StallDetector::default();
     while let Err(RecvTimeoutError::Timeout) = stop.recv_timeout(TURN) {
-        if watchdog.step(loop_progress.marks(), clock::now().boot_ns) == StallVerdict::Dead {
+        if detector.step(loop_progress.marks(), clock::now().boot_ns) == StallVerdict::Dead {
             dead();
         }
     }

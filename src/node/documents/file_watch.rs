@@ -8,45 +8,52 @@ use std::path::Path;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::Errno;
 
-/// The buffer for some notifications; the rest is read next time.
-const ROOM: usize = 4096;
+/// The size of the buffer for inotify events. Events that do not fit are returned by the next read.
+const BUFFER_BYTES: usize = 4096;
 
 /// An inotify watch on one directory.
 #[derive(Debug)]
 pub(super) struct FileWatch(OwnedFd);
 
 impl FileWatch {
-    /// Watches `directory` from now on.
-    pub(super) fn about(directory: &Path) -> io::Result<Self> {
-        let notices = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
-        // Editors replace the file by a new one, or write to it and close it.
+    /// Starts watching `directory`.
+    pub(super) fn new(directory: &Path) -> io::Result<Self> {
+        let inotify_fd = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
+
+        // An editor either replaces the file with a new one, or writes to the file and closes it.
         let touched = WatchFlags::CLOSE_WRITE
             | WatchFlags::MOVED_TO
             | WatchFlags::MOVED_FROM
             | WatchFlags::CREATE
             | WatchFlags::DELETE
             | WatchFlags::ONLYDIR;
-        inotify::add_watch(&notices, directory, touched)?;
-        Ok(Self(notices))
+
+        inotify::add_watch(&inotify_fd, directory, touched)?;
+        Ok(Self(inotify_fd))
     }
 
-    /// Reads all pending notifications. Returns whether one of them may concern `name`.
+    /// Reads all pending inotify events. Returns whether the file `name` may have changed.
     pub(super) fn take(&self, name: &str) -> io::Result<bool> {
-        let mut room = [MaybeUninit::uninit(); ROOM];
-        let mut notices = inotify::Reader::new(&self.0, &mut room);
+        let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
+        let mut reader = inotify::Reader::new(&self.0, &mut buffer);
         let mut is_touched = false;
+
         loop {
-            let notice = match notices.next() {
-                Ok(notice) => notice,
+            let event = match reader.next() {
+                Ok(event) => event,
+                // All pending events have been read.
                 Err(Errno::AGAIN) => return Ok(is_touched),
                 Err(Errno::INTR) => continue,
                 Err(error) => return Err(error.into()),
             };
-            if notice.events().contains(ReadFlags::IGNORED) {
+            // The kernel has removed the watch, because the directory was deleted or unmounted.
+            if event.events().contains(ReadFlags::IGNORED) {
                 return Err(io::Error::other("the directory is gone"));
             }
-            is_touched |= notice.events().contains(ReadFlags::QUEUE_OVERFLOW)
-                || notice.file_name().is_some_and(|found| found.to_bytes() == name.as_bytes());
+
+            // After a queue overflow, any file may have changed.
+            is_touched |= event.events().contains(ReadFlags::QUEUE_OVERFLOW)
+                || event.file_name().is_some_and(|found| found.to_bytes() == name.as_bytes());
         }
     }
 }

@@ -1,6 +1,8 @@
-//! Reads, replaces and renames files that people may edit: complete, by name in one directory, and
-//! without trusting what is there. The files are not flushed to disk; what a power failure takes is
-//! written again at the next start.
+//! File operations for a directory whose files users may edit.
+//!
+//! Each file is addressed by its name in the directory, and is read or written as a whole. A user
+//! may have replaced a file with anything, so its type and size are checked first. Nothing is
+//! flushed to disk: a file that is lost in a power failure is written again at the next start.
 
 use std::ffi::CString;
 use std::fs::File;
@@ -11,20 +13,21 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags};
 use rustix::fs::{fstat, openat, renameat, renameat_with, unlinkat};
 use rustix::io::Errno;
 
-/// The name of a file while another replaces it, on file systems that cannot exchange two files.
+/// The temporary name of the old file during `exchange`, on file systems that cannot swap two files
+/// atomically.
 const PARKED: &str = ".cluster.yaml.parked";
 
-/// One directory, even if it is moved.
+/// A handle to a directory. It stays valid even if the directory is moved.
 #[derive(Debug)]
 pub(super) struct Folder(OwnedFd);
 
-/// The content of a file.
+/// The contents of a file, its owner, and whether other users have access to it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct FileText {
     pub(super) bytes: Vec<u8>,
-    /// The owner of the file.
+    /// The user id of the file's owner.
     pub(super) owner: u32,
-    /// Whether its mode gives anybody else access.
+    /// Whether the file's mode gives any access to its group or to other users.
     pub(super) is_shared: bool,
 }
 
@@ -33,19 +36,21 @@ impl Folder {
         Self(handle)
     }
 
-    /// The subdirectory `name`, created if it does not exist.
+    /// Opens the subdirectory `name`, and creates it first if it does not exist.
     pub(super) fn inner(&self, name: &str) -> io::Result<Self> {
         match rustix::fs::mkdirat(&self.0, name, Mode::RWXU) {
             Ok(()) | Err(Errno::EXIST) => {}
             Err(error) => return Err(error.into()),
         }
+
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         Ok(Self(openat(&self.0, name, flags, Mode::empty())?))
     }
 
-    /// The regular file `name`, of at most `limit` bytes; none if it does not exist.
+    /// Reads the file `name`. Returns `None` if it does not exist, and fails if it is not a regular
+    /// file or is larger than `limit` bytes.
     pub(super) fn read(&self, name: &str, limit: u64) -> io::Result<Option<FileText>> {
-        // NOFOLLOW refuses links, NONBLOCK prevents a FIFO from blocking the open.
+        // NOFOLLOW rejects symbolic links, and NONBLOCK prevents a FIFO from blocking the open.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = match openat(&self.0, name, flags, Mode::empty()) {
             Ok(file) => File::from(file),
@@ -53,26 +58,32 @@ impl Folder {
             Err(Errno::LOOP) => return Err(io::Error::other("it is a symbolic link")),
             Err(error) => return Err(error.into()),
         };
-        let found = fstat(&file)?;
-        if !FileType::from_raw_mode(found.st_mode).is_file() {
+
+        let stat = fstat(&file)?;
+        if !FileType::from_raw_mode(stat.st_mode).is_file() {
             return Err(io::Error::other("it is not a regular file"));
         }
+
+        // Read one byte more than the limit, to detect a file that is too large.
         let mut bytes = Vec::new();
         file.take(limit + 1).read_to_end(&mut bytes)?;
         if u64::try_from(bytes.len()).is_ok_and(|length| length > limit) {
             return Err(io::Error::other(format!("it is larger than {limit} bytes")));
         }
-        Ok(Some(FileText { bytes, owner: found.st_uid, is_shared: found.st_mode & 0o077 != 0 }))
+
+        // 0o077 covers all permission bits of the group and of other users.
+        let is_shared = stat.st_mode & 0o077 != 0;
+        Ok(Some(FileText { bytes, owner: stat.st_uid, is_shared }))
     }
 
-    /// Gives `name` mode 0600.
+    /// Sets the mode of `name` to 0600.
     pub(super) fn make_private(&self, name: &str) -> io::Result<()> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = openat(&self.0, name, flags, Mode::empty())?;
         Ok(rustix::fs::fchmod(file, Mode::RUSR | Mode::WUSR)?)
     }
 
-    /// Creates `name` with these bytes, replacing any existing file.
+    /// Creates the file `name` with the contents `bytes`. An existing file is removed first.
     pub(super) fn make(&self, name: &str, bytes: &[u8], mode: Mode) -> io::Result<()> {
         self.remove(name)?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW;
@@ -80,7 +91,8 @@ impl Folder {
         File::from(file).write_all(bytes)
     }
 
-    /// Replaces `name` with these bytes, written under the name `unfinished` first.
+    /// Replaces `name` atomically, by writing `bytes` to the temporary file `unfinished` and
+    /// renaming that file.
     pub(super) fn replace(&self, name: &str, unfinished: &str, bytes: &[u8]) -> io::Result<()> {
         self.make(unfinished, bytes, Mode::RUSR | Mode::WUSR)?;
         self.rename(unfinished, name)
@@ -90,14 +102,20 @@ impl Folder {
         Ok(renameat(&self.0, from, &self.0, to)?)
     }
 
-    /// Exchanges `new` and `old` in one step. False if there was no `old`. Some file systems cannot
-    /// do that; there, `old` is missing for a moment.
+    /// Swaps the files `new` and `old`, and returns whether `old` existed. If it did not, `new` is
+    /// simply renamed to `old`.
+    ///
+    /// The swap is atomic if the file system supports that. Otherwise `old` is missing for a
+    /// moment.
     pub(super) fn exchange(&self, new: &str, old: &str) -> io::Result<bool> {
         match renameat_with(&self.0, new, &self.0, old, RenameFlags::EXCHANGE) {
             Ok(()) => return Ok(true),
+            // `old` is missing, or the kernel or file system cannot swap files.
             Err(Errno::NOENT | Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) => {}
             Err(error) => return Err(error.into()),
         }
+
+        // Fall back to plain renames, by way of a temporary name.
         let had_old = match renameat(&self.0, old, &self.0, PARKED) {
             Ok(()) => true,
             Err(Errno::NOENT) => false,
@@ -110,7 +128,8 @@ impl Folder {
         Ok(had_old)
     }
 
-    /// Completes an interrupted `exchange`: the parked file is renamed to `new`.
+    /// Completes an `exchange` that was interrupted, by renaming the old file from its temporary
+    /// name to `new`.
     pub(super) fn finish_exchange(&self, new: &str) -> io::Result<()> {
         if self.has(PARKED) { self.rename(PARKED, new) } else { Ok(()) }
     }
@@ -123,21 +142,21 @@ impl Folder {
         }
     }
 
-    /// Whether `name` exists.
+    /// Returns whether `name` exists.
     pub(super) fn has(&self, name: &str) -> bool {
         rustix::fs::statat(&self.0, name, AtFlags::SYMLINK_NOFOLLOW).is_ok()
     }
 
-    /// The names in the directory, with the sizes.
+    /// Returns the name and size of each entry in the directory.
     pub(super) fn list(&self) -> io::Result<Vec<(CString, u64)>> {
-        let mut found = Vec::new();
+        let mut entries = Vec::new();
         for entry in rustix::fs::Dir::read_from(self.0.as_fd())? {
             let name = entry?.file_name().to_owned();
-            // A file that has been removed meanwhile takes no space.
+            // A file that has been removed since it was listed counts as empty.
             let stat = rustix::fs::statat(&self.0, &name, AtFlags::SYMLINK_NOFOLLOW);
             let size = stat.map_or(0, |stat| u64::try_from(stat.st_size).unwrap_or(0));
-            found.push((name, size));
+            entries.push((name, size));
         }
-        Ok(found)
+        Ok(entries)
     }
 }

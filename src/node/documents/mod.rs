@@ -1,5 +1,8 @@
-//! The thread that keeps the committed document in files: in the archive, and as cluster.yaml in
-//! the state directory, where a manual edit is proposed like any other. An edit is never destroyed.
+//! The thread that writes each committed cluster.yaml to disk: to the archive, and to the file
+//! cluster.yaml in the state directory.
+//!
+//! If a user edits that file, the thread proposes the edit to the master like any other change. A
+//! manual edit is never overwritten; at worst it is moved to another file.
 //!
 //! ```text
 //! driver ── committed document ──► DocumentQueue ──► archive, cluster.yaml
@@ -40,26 +43,31 @@ use crate::events::logger::repeated;
 use crate::membership::revocations;
 use crate::storage::state_dir::StateDir;
 
-/// A changed file is checked once it has not changed for this long.
+/// How long a changed file must stay untouched before it is read.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// The state of the thread.
+/// The state of the thread that maintains the exported cluster.yaml and its archive.
 pub(crate) struct DocumentFiles {
     document_queue: Arc<DocumentQueue>,
+    /// The state directory.
     state: Folder,
+    /// The inotify watch on the state directory, or `None` if it has failed.
     file_watch: Option<FileWatch>,
     manual_edits: ManualEdits,
-    /// Documents for which the disk had no space, and when to try again.
-    unkept: (Vec<Document>, Option<Deadline>),
-    /// The file is not read before this time, since somebody may still be writing it.
+    /// The documents that could not be archived yet, for example because the disk was full.
+    unarchived: Vec<Document>,
+    /// When to try again to archive the documents in `unarchived`.
+    archive_retry_at: Option<Deadline>,
+    /// The earliest time at which to read the changed file. Until then, an editor may still be
+    /// writing it.
     quiet_at: Option<Deadline>,
 }
 
 impl DocumentFiles {
-    /// The document files of the node behind `driver`, in its state directory.
+    /// Prepares the thread's state for the state directory `directory`.
     ///
     /// # Errors
-    /// The system has no file descriptor left.
+    /// Fails if the system has no file descriptor left.
     pub(crate) fn of(
         driver: &Arc<Driver>,
         directory: &StateDir,
@@ -68,49 +76,72 @@ impl DocumentFiles {
         let state = Folder::new(directory.share()?);
         let export = Export::of(Folder::new(directory.share()?));
         let path = directory.path().join(FILE);
+
         Ok(Self {
             document_queue: Arc::clone(document_queue),
             state,
-            file_watch: notices_about(directory.path()),
+            file_watch: watch_directory(directory.path()),
             manual_edits: ManualEdits::new(Arc::clone(driver), export, path),
-            unkept: (Vec::new(), None),
+            unarchived: Vec::new(),
+            archive_retry_at: None,
             quiet_at: None,
         })
     }
 
-    /// Runs the thread; never returns.
+    /// Runs the thread. Returns only if waiting for changes fails.
     pub(crate) fn run(mut self) {
         let committed = self.manual_edits.committed().clone();
-        self.keep([committed]);
-        self.poll();
+        self.archive_documents([committed]);
+        self.check_file();
+
         loop {
             if let Err(error) = self.wait() {
                 log::error!("{FILE} is not kept up to date any more: {error}");
                 return;
             }
-            let newest = self.take_documents();
+
+            let has_new_documents = self.take_documents();
+
+            // Leave the file alone while an editor may still be writing it.
             if self.quiet_at.is_some_and(|at| !at.has_passed()) {
                 continue;
             }
-            if self.quiet_at.take().is_some() || newest || self.manual_edits.is_due() {
-                self.poll();
+
+            let was_touched = self.quiet_at.take().is_some();
+            if was_touched || has_new_documents || self.manual_edits.is_due() {
+                self.check_file();
             }
         }
     }
 
-    /// Waits for a document, or until the file has to be checked.
+    /// Waits until a committed document arrives, the exported file changes, or a retry is due.
     fn wait(&mut self) -> io::Result<()> {
-        let until = self.quiet_at.or(self.manual_edits.again_at()).or(self.unkept.1);
+        // Wait until the first of these deadlines that is set:
+        // - `quiet_at`, when an editor is probably done writing the changed file;
+        // - the next scheduled check of the file;
+        // - the next attempt to archive documents.
+        let until = self.quiet_at.or(self.manual_edits.recheck_at()).or(self.archive_retry_at);
         let waker = self.document_queue.waker();
+
+        // Without inotify, wait only for the document queue's waker or for the deadline.
+        // `wait_with_waker` needs a file descriptor besides the waker, so pass the waker in that
+        // place too.
         let Some(file_watch) = &self.file_watch else {
             return wait_with_waker(waker, Interest::Reading, waker, until).map(drop);
         };
-        if !wait_with_waker(file_watch, Interest::Reading, waker, until)?.socket {
+        let readiness = wait_with_waker(file_watch, Interest::Reading, waker, until)?;
+        let has_inotify_events = readiness.socket;
+        if !has_inotify_events {
             return Ok(());
         }
+
         match file_watch.take(FILE) {
-            Ok(true) => self.quiet_at = Some(Deadline::after(QUIET)),
-            Ok(false) => {}
+            Ok(is_touched) => {
+                // Each change of the file restarts the quiet period.
+                if is_touched {
+                    self.quiet_at = Some(Deadline::after(QUIET));
+                }
+            }
             Err(error) => {
                 warn_unwatched(&error);
                 self.file_watch = None;
@@ -119,48 +150,53 @@ impl DocumentFiles {
         Ok(())
     }
 
-    /// Archives the documents from the driver. Returns whether there were any.
+    /// Archives the documents that the driver has queued. Returns whether there were any.
     fn take_documents(&mut self) -> bool {
         let documents: Vec<Document> = self.document_queue.take_all();
-        documents.iter().for_each(|document| self.manual_edits.learn(document));
-        let is_news = !documents.is_empty();
-        if is_news || self.unkept.1.is_some_and(Deadline::has_passed) {
-            self.keep(documents);
+        documents.iter().for_each(|document| self.manual_edits.record_committed(document));
+
+        let has_new_documents = !documents.is_empty();
+        if has_new_documents || self.archive_retry_at.is_some_and(Deadline::has_passed) {
+            self.archive_documents(documents);
         }
-        is_news
+        has_new_documents
     }
 
-    /// Archives `documents`, after those for which there was no space before.
-    fn keep(&mut self, documents: impl IntoIterator<Item = Document>) {
-        let mut waiting = mem::take(&mut self.unkept.0);
+    /// Archives `documents`, after first retrying those that could not be archived earlier.
+    /// Schedules another retry if any of them fails.
+    fn archive_documents(&mut self, documents: impl IntoIterator<Item = Document>) {
+        let mut waiting = mem::take(&mut self.unarchived);
         waiting.extend(documents);
+        // Bound the backlog by dropping the oldest documents.
         waiting.drain(..waiting.len().saturating_sub(WAITING_MAX));
+
         for document in waiting {
             let outcome = archive::keep(&self.state, &document_report(&document));
             if outcome.is_err() {
-                self.unkept.0.push(document);
+                self.unarchived.push(document);
             }
-            note("keep cluster.yaml in the archive", outcome);
+            warn_on_error("keep cluster.yaml in the archive", outcome);
         }
-        let is_done = self.unkept.0.is_empty();
-        self.unkept.1 = (!is_done).then(|| Deadline::after(AFTER_FAILURE));
+
+        let is_done = self.unarchived.is_empty();
+        self.archive_retry_at = (!is_done).then(|| Deadline::after(AFTER_FAILURE));
     }
 
-    fn poll(&mut self) {
+    fn check_file(&mut self) {
         let outcome = self.manual_edits.check_file();
-        note("bring cluster.yaml up to date", outcome);
+        warn_on_error("bring cluster.yaml up to date", outcome);
     }
 }
 
-/// Logs a failure of the disk.
-fn note(what: &str, outcome: io::Result<()>) {
+/// Logs a warning if `outcome` is an error. `what` describes the operation that was attempted.
+fn warn_on_error(what: &str, outcome: io::Result<()>) {
     if let Err(error) = outcome {
         repeated(Level::Warn, format!("cannot {what}: {error}; elections are not affected"));
     }
 }
 
-fn notices_about(directory: &Path) -> Option<FileWatch> {
-    FileWatch::about(directory).inspect_err(warn_unwatched).ok()
+fn watch_directory(directory: &Path) -> Option<FileWatch> {
+    FileWatch::new(directory).inspect_err(warn_unwatched).ok()
 }
 
 fn warn_unwatched(error: &io::Error) {
@@ -170,9 +206,10 @@ fn warn_unwatched(error: &io::Error) {
     );
 }
 
-/// The content of `Response::Document`.
+/// Converts `document` to the form that clients receive in `Response::Document`.
 pub(crate) fn document_report(document: &Document) -> DocumentReport {
     let byline = document.byline.as_ref();
+
     DocumentReport {
         schema: SCHEMA,
         position: position_report(document.position),

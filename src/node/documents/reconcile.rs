@@ -1,67 +1,72 @@
-//! Decides what to do about the exported cluster.yaml: from the content of the file, the last
-//! export and the committed document.
+//! Decides what to do about the exported cluster.yaml. The decision compares the content of the
+//! file with the last export (the version that the daemon last wrote to the file) and with the
+//! committed document.
 //!
 //! | the file contains | the committed document | action |
 //! |---|---|---|
-//! | nothing | | write it |
+//! | nothing | | export the committed document |
 //! | the committed document | | none |
-//! | the last export | is newer | write it |
-//! | the last export | is not yet known to be as new | none |
-//! | something else | differs from the last export | move the file aside, write it |
-//! | something else, not valid | is the last export | report once, leave the file |
-//! | something else, valid | is the last export | propose it |
+//! | the last export | is newer than the export | export the committed document |
+//! | the last export | is older than the export, as far as this node knows | none |
+//! | a manual edit | differs from the last export | move the edit aside, then export |
+//! | an invalid manual edit | is the last export | report the error once, and leave the file |
+//! | a valid manual edit | is the last export | propose the edit |
 
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{Hash, Position};
 
-/// Identifies a document: its content, and its place in history.
+/// Identifies one version of cluster.yaml by its content and by its place in the cluster's history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct DocumentVersion {
-    /// The position at which it was committed.
+    /// The term and version with which the document was committed.
     pub position: Position,
-    /// Its content revision.
+    /// The revision number of the document.
     pub revision: u64,
-    /// The SHA-256 of its bytes.
+    /// The SHA-256 hash of the document's text.
     pub hash: Hash,
 }
 
 impl DocumentVersion {
-    /// The version of `document`.
+    /// Returns the version of `document`.
     pub(crate) fn of(document: &Document) -> Self {
         let Document { position, revision, .. } = *document;
         Self { position, revision, hash: document.body_hash() }
     }
 }
 
+/// What the exported file currently contains.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum FileContent {
     /// The file does not exist, or a power failure left it empty.
     Nothing,
-    /// A valid cluster.yaml.
+    /// The file is a valid cluster.yaml, whose content has this hash.
     Valid(Hash),
-    /// Anything else, identified by this hash.
+    /// The file is invalid or unreadable. The hash tells different invalid contents apart.
     Invalid(Hash),
 }
 
-/// What to do about the file.
+/// The action to take on the exported file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ReconcileAction {
-    /// Nothing.
+    /// Leave the file as it is.
     Nothing,
-    /// Note that the file contains the committed document.
+    /// Record that the file already contains the committed document.
     Note,
-    /// Write the committed document.
+    /// Overwrite the file with the committed document.
     Export,
-    /// Keep the file under another name, then write the committed document.
+    /// Move the edited file to another name, and then write the committed document.
     SetAside,
-    /// Report what is wrong with the file, and leave it.
+    /// Report why the file is invalid, and leave it unchanged.
     ReportInvalid,
-    /// Propose it to the master.
+    /// Propose the edited file to the master.
     Propose,
 }
 
-/// Decides what to do. `reported` is the content that was last reported as invalid; `exported` is
-/// none if the last export is unknown.
+/// Decides what to do about the cluster.yaml in the state directory, whose content is `found`. See
+/// the table in the module documentation.
+///
+/// `exported` is the version that the daemon last wrote to the file, or `None` if that is unknown.
+/// `reported` is the hash of the content that was last reported as invalid.
 pub(crate) fn next_action(
     found: FileContent,
     exported: Option<DocumentVersion>,
@@ -72,21 +77,37 @@ pub(crate) fn next_action(
         FileContent::Nothing => return ReconcileAction::Export,
         FileContent::Valid(hash) | FileContent::Invalid(hash) => hash,
     };
+
+    // The file already contains the committed document, so it need not be written. However, the
+    // daemon's record of what it last wrote (`exported`) may be out of date. The action `Note` then
+    // updates only that record.
     if hash == committed.hash {
         let is_noted = exported.is_some_and(|exported| {
             (exported.revision, exported.hash) == (committed.revision, committed.hash)
         });
         return if is_noted { ReconcileAction::Nothing } else { ReconcileAction::Note };
     }
+
+    // The file differs from the committed document, so it may hold a manual edit. If the daemon has
+    // no record of what it last wrote there, it cannot tell on which revision that edit is based.
+    // Move the file aside instead of proposing it.
     let Some(exported) = exported else { return ReconcileAction::SetAside };
+
+    // The file has not been edited since the daemon wrote it, so it can be overwritten with the
+    // committed document. But leave it alone if the version that the daemon wrote is newer than
+    // `committed`.
     if hash == exported.hash {
         let is_ahead = exported.position > committed.position;
         return if is_ahead { ReconcileAction::Nothing } else { ReconcileAction::Export };
     }
+
+    // The file has been edited by hand, starting from the version `exported`. If another version
+    // has been committed since, the edit is outdated, so move it aside instead of proposing it.
     if exported.hash != committed.hash {
         return ReconcileAction::SetAside;
     }
     match found {
+        // `Nothing` cannot occur here, because it was handled above.
         FileContent::Nothing | FileContent::Valid(_) => ReconcileAction::Propose,
         FileContent::Invalid(_) if reported == Some(hash) => ReconcileAction::Nothing,
         FileContent::Invalid(_) => ReconcileAction::ReportInvalid,

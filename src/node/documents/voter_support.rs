@@ -1,6 +1,8 @@
-//! Rejects an edit that begins to use something that a voter's release or build does not know. That voter
-//! would store the document, but could no longer become master (R44). Keys and values declare
-//! their [`Release`].
+//! Rejects an edit of cluster.yaml that introduces a feature which some voter does not support,
+//! because of its release or its build.
+//!
+//! That voter would still store the new cluster.yaml, but could not become master any more (R44).
+//! Each key and value of cluster.yaml declares the [`Release`] that it needs.
 
 use quorate_config::settings::Requirement;
 use quorate_config::settings::cluster::ClusterDocument;
@@ -13,28 +15,37 @@ use quorate_protocol::types::NodeId;
 
 use crate::core::driver::Driver;
 
-/// Checks the edit from `old` to `new` against the voters that have greeted this process.
+/// Checks that the voters support the edit from `old` to `new`. Only the voters that have connected
+/// since this daemon started are considered, because the releases of the others are unknown.
 pub(crate) fn check_edit(driver: &Driver, old: &Document, new: &Document) -> Result<(), String> {
-    let [old, new] = [old, new].map(ClusterDocument::of);
+    let old = ClusterDocument::of(old);
+    let new = ClusterDocument::of(new);
+
     check(Some(driver.lowest_known_level()), old, new)?;
     check_builds(&driver.small_peers(), old, new)
 }
 
-/// Rejects an edit after which one of the `small` nodes could no longer become master. A witness
-/// never does, so it may be small (R195).
+/// Rejects an edit that starts to require the full build while a voter runs the small build.
+/// `small` lists the nodes that run the small build.
+///
+/// A witness never becomes master, so it may run the small build (R195).
 pub fn check_builds(
     small: &[NodeId],
     old: &ClusterDocument,
     new: &ClusterDocument,
 ) -> Result<(), String> {
-    // A small voter that joins such a cluster later has a finding, and does not block its edits.
+    // Reject only an edit that newly requires the full build. If `old` requires it already, the
+    // edit makes nothing worse for a voter with the small build. `quorate status` already reports
+    // that voter as a problem.
     if small.is_empty() || old.sections.needs_full_build() || !new.sections.needs_full_build() {
         return Ok(());
     }
+
     let voters = new.config.members.all().filter(|it| it.role == MemberRole::Voter);
     let nodes: Vec<_> =
         voters.filter(|it| small.contains(&it.id)).map(|it| it.id.as_str()).collect();
     let Some(first) = nodes.first() else { return Ok(()) };
+
     Err(format!(
         "monitoring and the web interface need the full build of quorate on every node that can \
          become master, but the small build runs on {}; install the full build there, or run \
@@ -43,24 +54,38 @@ pub fn check_builds(
     ))
 }
 
-/// Checks the edit from `old` to `new`. `level` is the lowest among the voters, if it is known.
+/// Rejects an edit from `old` to `new` that needs a newer release than some voter runs. `level` is
+/// the lowest feature level among the voters, if it is known.
 pub fn check(
     level: Option<FeatureLevel>,
     old: &ClusterDocument,
     new: &ClusterDocument,
 ) -> Result<(), String> {
-    let Some(level) = level.filter(|level| *level < FeatureLevel::CURRENT) else { return Ok(()) };
-    // What the document needs already excludes the same voters as before.
-    let accepted = old.requirement.as_ref().map_or(level, |it| level.max(level_of(it.release)));
-    match new.requirement.as_ref().filter(|it| level_of(it.release) > accepted) {
-        None => Ok(()),
-        Some(Requirement { what, .. }) => Err(format!(
+    // There is nothing to check if it is unknown which features the voters support, or if they all
+    // support every feature of this release.
+    let Some(level) = level else { return Ok(()) };
+    if level >= FeatureLevel::CURRENT {
+        return Ok(());
+    }
+
+    // Normally `new` may use only the features that all voters support (`level`). But if `old`
+    // already requires a later release, `new` may use any feature of that release too. That does no
+    // further harm to the older voters, which already cannot become master.
+    let allowed = match &old.requirement {
+        Some(requirement) => level.max(level_of(requirement.release)),
+        None => level,
+    };
+
+    match &new.requirement {
+        Some(Requirement { what, release, .. }) if level_of(*release) > allowed => Err(format!(
             "a voter's release does not support {what}; upgrade all voters first (quorate doctor \
              --all shows their releases)"
         )),
+        Some(_) | None => Ok(()),
     }
 }
 
+/// Returns the feature level that a voter needs in order to support the features of `release`.
 fn level_of(release: Release) -> FeatureLevel {
     match release {
         Release::Any => FeatureLevel::default(),

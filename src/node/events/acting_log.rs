@@ -1,6 +1,8 @@
-//! The acting log: a line for every begin, extension and end of acting, stamped with
-//! CLOCK_BOOTTIME, as evidence that no two nodes acted at the same time. Writing it never delays
-//! the node, and missing lines are reported.
+//! The acting log: an audit log that records when this node acted as master.
+//!
+//! The log has one line for each start, extension and end of acting, timestamped with
+//! `CLOCK_BOOTTIME`. It serves as evidence that no two nodes acted at the same time. Writing the
+//! log never delays the node.
 //!
 //! ```text
 //! BOOT_NS      EVENT  TERM UNTIL_NS     NODE  PID   KEY=VALUE...
@@ -10,18 +12,24 @@
 //! 104000000000 end    7    104000000000 alpha 4711
 //! ```
 //!
-//! After a `begin` or `extend`, the node may say that it is master until UNTIL_NS or until the next
-//! line of its process, whichever comes first: a killed daemon writes no `end`. A `begin` has the
-//! time at which acting was allowed. An `end` has a time after acting was forbidden and the last
-//! program under mastership was gone. The log therefore shows too much acting rather than too
-//! little. `lost` counts lines that were dropped because the queue was full. Readers skip events
-//! and pairs that they do not know.
+//! The events have these meanings:
 //!
-//! The next daemon writes a `release` when it has found everything of a killed one dead. Acting in
-//! that term ends then at the latest.
+//! - `begin` and `extend`: the node may claim to be master until `UNTIL_NS`, or until the next line
+//!   of the same process if that comes first. The limit is needed because a killed daemon writes no
+//!   `end`.
+//! - `end`: the node has stopped acting.
+//! - `release`: a new daemon has found all processes of a killed daemon dead. Acting in that term
+//!   has ended by this time at the latest.
+//! - `lost`: lines were dropped because the queue was full. The line gives their number.
+//! - `open`: a daemon has opened the log.
+//! - `continue`: like `open`, but the process is still the same. If the file is renamed or removed,
+//!   as by logrotate, the daemon starts a new file at the same path with this line.
 //!
-//! If the file was renamed or removed, as by logrotate, the next line goes to a new file at the
-//! same path. That begins with a line like `open`, but named `continue`: the process is the same.
+//! A `begin` has the time at which acting was allowed. An `end` is timestamped after acting was
+//! forbidden and the last program of the term had exited. The log may therefore overstate the time
+//! of acting, but never understates it.
+//!
+//! Readers must skip events and `KEY=VALUE` pairs that they do not know.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -38,19 +46,19 @@ use rustix::fs::{FileType, Mode, OFlags};
 use crate::events::async_writer::{self, LineFormat, LineWriter, Writer};
 use crate::events::logger::repeated;
 
-/// The driver's end of the log.
+/// The handle through which the driver appends lines to the acting log.
 #[derive(Clone, Debug)]
 pub struct ActingLog {
     node: NodeId,
     line_writer: LineWriter,
 }
 
-/// The format of the log, and of its gaps.
-struct Acting {
+/// Formats the line that reports how many lines are missing from the acting log.
+struct ActingLogFormat {
     node: NodeId,
 }
 
-impl LineFormat for Acting {
+impl LineFormat for ActingLogFormat {
     fn name(&self) -> &'static str {
         "the acting log"
     }
@@ -60,36 +68,42 @@ impl LineFormat for Acting {
     }
 }
 
-/// Opens the acting log of `node` at `path` for appending; creates it if it does not exist.
+/// Opens the acting log of `node` at `path` for appending, and creates the file if it does not
+/// exist.
 ///
 /// # Errors
-/// It is not a regular file, or the system refuses. An audit log that was configured and is not
-/// written would be worse than none.
+/// Fails if `path` is not a regular file or cannot be opened. This is an error because an audit log
+/// that is configured but not written would be worse than none.
 pub fn open(path: &Path, node: &NodeId) -> Result<(ActingLog, Writer<LogFile>), Failure> {
     let file = LogFile { file: open_file(path)?, path: path.to_owned(), node: node.clone() };
-    let has_lines = file.file.metadata().is_ok_and(|found| found.len() > 0);
+    let has_lines = file.file.metadata().is_ok_and(|metadata| metadata.len() > 0);
+
+    // If an earlier daemon has written to the file, its last line may be incomplete.
     let (log, writer) = into(file, node);
-    let writer = if has_lines { writer.after_another() } else { writer };
+    let writer = if has_lines { writer.with_leading_newline() } else { writer };
+
     log.put(clock::now().boot_ns, "open", Term(0), 0, &origin());
     Ok((log, writer))
 }
 
 fn open_file(path: &Path) -> Result<File, Failure> {
     let what = format!("cannot open the acting log {}", path.display());
-    let refused = |error: io::Error| Failure::of_system(Exit::CannotCreate, &what, &error);
+    let to_failure = |error: io::Error| Failure::of_system(Exit::CannotCreate, &what, &error);
+
     // NONBLOCK prevents a FIFO from blocking the open; regular files ignore it.
     let flags = OFlags::WRONLY | OFlags::APPEND | OFlags::CREATE;
     let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let mode = Mode::RUSR | Mode::WUSR | Mode::RGRP;
-    let file = rustix::fs::open(path, flags, mode).map_err(|errno| refused(errno.into()))?;
-    let found = rustix::fs::fstat(&file).map_err(|errno| refused(errno.into()))?;
-    if !FileType::from_raw_mode(found.st_mode).is_file() {
+    let file = rustix::fs::open(path, flags, mode).map_err(|errno| to_failure(errno.into()))?;
+
+    let stat = rustix::fs::fstat(&file).map_err(|errno| to_failure(errno.into()))?;
+    if !FileType::from_raw_mode(stat.st_mode).is_file() {
         return Err(Failure::new(Exit::CannotCreate, format!("{what}: it is not a regular file")));
     }
     Ok(File::from(file))
 }
 
-/// The file at the path of the log, also after that was rotated.
+/// The acting log's file. It is reopened automatically after log rotation.
 #[derive(Debug)]
 pub struct LogFile {
     file: File,
@@ -98,29 +112,37 @@ pub struct LogFile {
 }
 
 impl LogFile {
-    /// Opens a new file if the path no longer names the open one. If that fails, lines still go to
-    /// the old one.
+    /// Opens a new file at the log's path if the current file has been renamed or removed, as by
+    /// logrotate. If the new file cannot be opened, lines keep going to the old file.
     fn follow_path(&mut self) {
-        let place = |found: fs::Metadata| (found.dev(), found.ino());
-        let open = self.file.metadata().map(place).ok();
-        if open.is_none() || open == fs::symlink_metadata(&self.path).map(place).ok() {
+        let file_id = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
+
+        // If the open file cannot be identified, a rotation cannot be detected.
+        let Ok(open_id) = self.file.metadata().map(file_id) else { return };
+        let id_at_path = fs::symlink_metadata(&self.path).map(file_id).ok();
+        if id_at_path == Some(open_id) {
             return;
         }
-        let first = line(clock::now().boot_ns, "continue", Term(0), 0, &self.node, &origin());
-        let opened = open_file(&self.path).and_then(|mut file| {
-            let what = format!("cannot write to the acting log {}", self.path.display());
-            let written = file.write_all(first.as_bytes());
-            written
-                .map_err(|error| Failure::of_system(Exit::InputOutput, &what, &error))
-                .map(|()| file)
-        });
-        match opened {
+
+        match self.start_new_file() {
             Ok(file) => self.file = file,
             Err(failure) => {
                 let consequence = "still writing to the renamed or removed file";
                 repeated(Level::Error, format!("{failure}: {consequence}"));
             }
         }
+    }
+
+    /// Opens a new file at the log's path after a log rotation. Its first line is the event
+    /// `continue`, which shows that the same process is still logging.
+    fn start_new_file(&self) -> Result<File, Failure> {
+        let first_line = line(clock::now().boot_ns, "continue", Term(0), 0, &self.node, &origin());
+        let mut file = open_file(&self.path)?;
+
+        let what = format!("cannot write to the acting log {}", self.path.display());
+        file.write_all(first_line.as_bytes())
+            .map_err(|error| Failure::of_system(Exit::InputOutput, &what, &error))?;
+        Ok(file)
     }
 }
 
@@ -135,34 +157,37 @@ impl Write for LogFile {
     }
 }
 
-/// An acting log of `node` that is written to `file`.
+/// Creates an acting log for `node` that writes to `file`. The caller must run the returned writer.
 pub fn into<F: Write>(file: F, node: &NodeId) -> (ActingLog, Writer<F>) {
-    let (line_writer, writer) = async_writer::into(file, Acting { node: node.clone() });
+    let (line_writer, writer) = async_writer::into(file, ActingLogFormat { node: node.clone() });
     (ActingLog { node: node.clone(), line_writer }, writer)
 }
 
 impl ActingLog {
-    /// From `at` on, the node may act in `term` until `until`. Must be called before it may.
+    /// Logs that the node may act in `term` from `at` until `until`. This must be called before the
+    /// node is allowed to act.
     pub fn begin(&self, at: Moment, term: Term, until: Moment) {
         self.put(at.boot_ns, "begin", term, until.boot_ns, "");
     }
 
-    /// From `at` on, the end is `until`, which may be later or earlier than before.
+    /// Logs that at the time `at`, the deadline for acting has moved to `until`. The new deadline
+    /// may be later or earlier than the old one.
     pub fn extend(&self, at: Moment, term: Term, until: Moment) {
         self.put(at.boot_ns, "extend", term, until.boot_ns, "");
     }
 
-    /// At `at`, the node could no longer act in `term`.
+    /// Logs that the node had stopped acting in `term` by the time `at`.
     pub fn end(&self, at: Moment, term: Term) {
         self.put(at.boot_ns, "end", term, at.boot_ns, "");
     }
 
-    /// At `at`, the earlier process that acted in `term` was dead, with all that it ran.
+    /// Logs that the previous daemon process and all its programs were dead by the time `at`.
+    /// `term` is the term in which that daemon acted as master.
     pub fn release(&self, at: Moment, term: Term) {
         self.put(at.boot_ns, "release", term, at.boot_ns, "");
     }
 
-    /// Waits until everything so far is written, at most `timeout`.
+    /// Waits up to `timeout` for all queued lines to be written.
     pub fn flush(&self, timeout: Duration) {
         self.line_writer.flush(timeout);
     }
@@ -172,12 +197,17 @@ impl ActingLog {
     }
 }
 
+/// Formats one line of the log. `more` holds additional `KEY=VALUE` pairs, each with a leading
+/// space.
 fn line(boot_ns: u64, event: &str, term: Term, until_ns: u64, node: &NodeId, more: &str) -> String {
     let pid = std::process::id();
     format!("{boot_ns} {event} {} {until_ns} {node} {pid}{more}\n", term.0)
 }
 
-/// Timestamps of two boots cannot be compared, and people need the time of day.
+/// Returns the boot id and the wall-clock time as `KEY=VALUE` pairs.
+///
+/// The boot id is needed because timestamps from different boots cannot be compared. The wall-clock
+/// time is for human readers.
 fn origin() -> String {
     let boot = clock::boot_id().unwrap_or_else(|| "unknown".to_owned());
     format!(" boot={boot} time={}", clock::wall_text())

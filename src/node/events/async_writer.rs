@@ -1,5 +1,7 @@
-//! Writes lines to a file on a thread of its own, for callers that must not wait for a disk. If the
-//! queue is full, lines are dropped, and their number is written as soon as there is room again.
+//! Writes lines to a file on a separate thread, for callers that must not wait for the disk.
+//!
+//! If the queue is full, lines are dropped. The number of dropped lines is written to the file as
+//! soon as possible.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -8,81 +10,93 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 
-/// How many lines may wait for the writer.
+/// The maximum number of lines in the queue.
 pub(crate) const LINES_MAX: usize = 1024;
-/// How often the writer tries to report lost lines if no new ones arrive.
-const OWN_UP_AGAIN: Duration = Duration::from_secs(1);
+/// The interval at which the writer retries reporting lost lines while no new lines arrive.
+const REPORT_LOST_EVERY: Duration = Duration::from_secs(1);
 
-/// A message to the writer.
+/// A message to the writer thread.
 #[derive(Debug)]
 enum Line {
-    /// A complete line, with its end.
+    /// A complete line, including its newline.
     Text(String),
-    /// A request to reply once everything before it is written.
+    /// A request to reply on this channel once all earlier lines are written.
     Flush(Sender<()>),
-    /// No line arrived; lost lines may be reported now.
-    None,
+    /// The wait for a line has timed out. This gives the writer a chance to report lost lines.
+    Timeout,
 }
 
-/// What a file contains, and how it reports missing lines.
+/// Describes a kind of log file: its name, and how missing lines are reported in it.
 pub(crate) trait LineFormat: Send {
-    /// A name for people, such as `the acting log`.
+    /// Returns the name of the file for error messages, such as `the acting log`.
     fn name(&self) -> &'static str;
 
-    /// The line, with its end, that reports `lost` missing lines before it.
+    /// Returns a line, including its newline, which reports that `lost` lines are missing before
+    /// it.
     fn report_lost(&self, lost: u64) -> String;
 }
 
-/// The sending end.
+/// The handle through which callers queue lines for the writer thread.
 #[derive(Clone, Debug)]
 pub struct LineWriter {
     lines: Sender<Line>,
+    /// The number of lines that were dropped and have not been reported yet.
     lost: Arc<AtomicU64>,
 }
 
-/// The writing end, which runs on a thread of its own.
+/// The receiving end of the queue, which writes the lines to the file on its own thread.
 pub struct Writer<F> {
     file: F,
-    matter: Box<dyn LineFormat>,
+    line_format: Box<dyn LineFormat>,
     lines: Receiver<Line>,
+    /// The number of unreported lost lines, shared with `LineWriter`.
     lost: Arc<AtomicU64>,
     /// Whether the file may end in an incomplete line.
     is_torn: bool,
-    has_complained: bool,
+    /// Whether a write error has been logged already.
+    has_logged_failure: bool,
 }
 
+/// Creates a queue of lines for `file`. The caller must run the returned `Writer` on its own
+/// thread.
 pub(crate) fn into<F: Write>(
     file: F,
-    matter: impl LineFormat + 'static,
+    line_format: impl LineFormat + 'static,
 ) -> (LineWriter, Writer<F>) {
     let (sender, lines) = bounded(LINES_MAX);
     let lost = Arc::new(AtomicU64::new(0));
     let line_writer = LineWriter { lines: sender, lost: Arc::clone(&lost) };
-    let matter = Box::new(matter);
-    (line_writer, Writer { file, matter, lines, lost, is_torn: false, has_complained: false })
+    let line_format = Box::new(line_format);
+    (
+        line_writer,
+        Writer { file, line_format, lines, lost, is_torn: false, has_logged_failure: false },
+    )
 }
 
 impl LineWriter {
-    /// Queues one line, with its end. If the queue is full, the line is counted as lost.
+    /// Queues `text`, which must be one line including its newline. If the queue is full, the line
+    /// is dropped and counted as lost.
     pub fn put(&self, text: String) {
         if self.lines.try_send(Line::Text(text)).is_err() {
             self.lost.fetch_add(1, SeqCst);
         }
     }
 
-    /// Waits until everything so far is written, at most `timeout`.
+    /// Waits up to `timeout` for all queued lines to be written.
     pub fn flush(&self, timeout: Duration) {
         let (done, written) = bounded(1);
         if self.lines.send_timeout(Line::Flush(done), timeout).is_ok() {
-            // What is not written by then is lost with the process, as after a crash.
+            // Ignore a timeout. Any lines that are still unwritten when the process exits are lost,
+            // just as they would be in a crash.
             written.recv_timeout(timeout).ok();
         }
     }
 }
 
 impl<F: Write> Writer<F> {
-    /// The same, for a file in which an earlier process may have left an incomplete last line.
-    pub(crate) fn after_another(mut self) -> Self {
+    /// Makes the writer start with a newline, because an earlier process may have left an
+    /// incomplete last line in the file.
+    pub(crate) fn with_leading_newline(mut self) -> Self {
         self.is_torn = true;
         self
     }
@@ -92,26 +106,30 @@ impl<F: Write> Writer<F> {
         while let Some(line) = self.next() {
             match line {
                 Line::Text(text) => self.write(&text),
-                // The sender may have stopped waiting.
+                // Tell the caller of `flush` that its lines are written. It may have timed out
+                // already, so ignore an error.
                 Line::Flush(done) => drop(done.try_send(())),
-                Line::None => {}
+                Line::Timeout => {}
             }
             self.report_lost();
         }
     }
 
-    /// The next message; none once all senders are gone.
+    /// Waits for the next message. Returns `None` once all senders have been dropped.
     fn next(&self) -> Option<Line> {
+        // A timeout is only needed while lost lines still have to be reported.
         if self.lost.load(SeqCst) == 0 {
             return self.lines.recv().ok();
         }
-        match self.lines.recv_timeout(OWN_UP_AGAIN) {
+
+        match self.lines.recv_timeout(REPORT_LOST_EVERY) {
             Ok(line) => Some(line),
-            Err(RecvTimeoutError::Timeout) => Some(Line::None),
+            Err(RecvTimeoutError::Timeout) => Some(Line::Timeout),
             Err(RecvTimeoutError::Disconnected) => None,
         }
     }
 
+    /// Writes `text`, and counts it as a lost line if that fails.
     fn write(&mut self, text: &str) {
         if let Err(error) = self.try_write(text) {
             self.lost.fetch_add(1, SeqCst);
@@ -119,31 +137,39 @@ impl<F: Write> Writer<F> {
         }
     }
 
+    /// Writes `text`. If an earlier write may have left an incomplete line, terminates that line
+    /// first.
     fn try_write(&mut self, text: &str) -> io::Result<()> {
         let start = if self.is_torn { "\n" } else { "" };
+
+        // `is_torn` means that the file may end in a partial line, which a failed write can leave
+        // behind. Set the flag before the write, and clear it only on success.
         self.is_torn = true;
         self.file.write_all(format!("{start}{text}").as_bytes())?;
         self.is_torn = false;
         Ok(())
     }
 
-    /// Reports how many lines are missing, as soon as that can be written.
+    /// Writes a line that reports how many lines were lost, if any. If that write fails, the count
+    /// is kept for the next attempt.
     fn report_lost(&mut self) {
         let lost = self.lost.swap(0, SeqCst);
         if lost == 0 {
             return;
         }
-        let text = self.matter.report_lost(lost);
+
+        let text = self.line_format.report_lost(lost);
         if self.try_write(&text).is_err() {
             self.lost.fetch_add(lost, SeqCst);
         }
     }
 
-    /// Logs a failure once: otherwise a full disk would fill the log, too.
+    /// Logs a write error, but only the first one. Otherwise a full disk would flood the daemon's
+    /// log.
     fn log_failure(&mut self, error: &io::Error) {
-        if !self.has_complained {
-            self.has_complained = true;
-            let name = self.matter.name();
+        if !self.has_logged_failure {
+            self.has_logged_failure = true;
+            let name = self.line_format.name();
             log::error!("cannot write {name}; dropping lines and counting them: {error}");
         }
     }

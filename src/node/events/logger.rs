@@ -1,6 +1,9 @@
-//! The log: one line per message on stderr, as text, as JSON, or with journald's priority if stderr
-//! is the journal. Logging never blocks: lines wait in a bounded queue for one writer thread. If a
-//! full pipe blocks that thread, lines are dropped and counted, and the number is logged (F58).
+//! The daemon's logger, which writes one line per message to stderr.
+//!
+//! A line is plain text or JSON, and has a journald priority prefix if stderr is the journal.
+//!
+//! Logging never blocks: lines wait in a bounded queue for a single writer thread. If a full pipe
+//! blocks that thread, further lines are dropped, and their number is logged later (F58).
 
 use std::io::{self, Write};
 use std::sync::OnceLock;
@@ -18,19 +21,21 @@ use serde::Serialize;
 
 use crate::rate_limit::LogThrottle;
 
-/// How many lines may wait for the writer.
+/// The maximum number of lines in the queue.
 const LINES_MAX: usize = 1024;
-/// How long one message of a command may take to be written.
-const SAID_WITHIN: Duration = Duration::from_secs(1);
-/// How many bytes a pipe that is ready for writing accepts without blocking.
+/// How long `write_now` waits for stderr to accept a message.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of bytes per write to stderr. A pipe that polls as writable accepts this many
+/// without blocking.
 const PIECE_BYTES: usize = 512;
 
-/// The format of the lines.
+/// The format of a log line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Shape {
-    /// Time, level, node, message.
+    /// Plain text: the time, the level, the node and the message.
     Text,
-    /// `<3>` and the message: the journal adds the time, and the unit identifies the node.
+    /// A priority prefix such as `<3>`, followed by the message. The journal adds the time, and the
+    /// systemd unit identifies the node.
     Journal,
     /// One JSON object.
     Json,
@@ -38,29 +43,31 @@ pub enum Shape {
 
 /// A message to the writer thread.
 enum Line {
-    /// A complete line, with its end.
+    /// A complete line, including its newline.
     Text(String),
-    /// A request to reply once everything before it is written.
+    /// A request to reply on this channel once all earlier lines are written.
     Flush(Sender<()>),
 }
 
-/// The only backend of the `log` macros.
+/// The logger behind the `log` macros.
 struct Backend {
     node: NodeId,
     lines: Sender<Line>,
+    /// The number of lines that were dropped and have not been reported yet.
     dropped: AtomicU64,
     is_json: AtomicBool,
+    /// Whether stderr is connected to the systemd journal.
     is_journal: bool,
     repeats: Repeats,
 }
 
 static BACKEND: OnceLock<Backend> = OnceLock::new();
 
-/// The writing end, which runs on a thread of its own.
+/// The receiving end of the queue, which writes the lines to stderr on its own thread.
 pub struct Writer(Receiver<Line>);
 
-/// Sets up the `log` macros for `node`. Lines wait until the writer runs. A second call changes
-/// nothing and returns no writer.
+/// Installs the logger for `node`, and returns the writer. Lines stay in the queue until the caller
+/// runs the writer. A second call does nothing and returns `None`.
 pub fn start(node: &NodeId, level: LevelFilter, is_json: bool) -> Option<Writer> {
     let (lines, receiver) = bounded(LINES_MAX);
     let backend = Backend {
@@ -71,13 +78,14 @@ pub fn start(node: &NodeId, level: LevelFilter, is_json: bool) -> Option<Writer>
         is_journal: journal::is_stderr(),
         repeats: Repeats::default(),
     };
+
     BACKEND.set(backend).ok()?;
     log::set_logger(BACKEND.get()?).ok()?;
     log::set_max_level(level);
     Some(Writer(receiver))
 }
 
-/// Changes the level and the format.
+/// Changes the log level and the format of the running logger.
 pub fn change(level: LevelFilter, is_json: bool) {
     if let Some(backend) = BACKEND.get() {
         backend.is_json.store(is_json, Relaxed);
@@ -85,8 +93,10 @@ pub fn change(level: LevelFilter, is_json: bool) {
     }
 }
 
-/// Logs a message that a loop would repeat: `message`, which contains the node and the reason, once
-/// an hour, with the number of repetitions since.
+/// Logs `message` at most once an hour, together with the number of suppressed repetitions. Use
+/// this for errors that a loop would otherwise log over and over.
+///
+/// Repetitions are recognized by their text, so `message` should name the node and the reason.
 pub fn repeated(level: Level, message: String) {
     let due = match BACKEND.get() {
         Some(backend) => backend.repeats.due(message),
@@ -97,7 +107,7 @@ pub fn repeated(level: Level, message: String) {
     }
 }
 
-/// Repeated messages that were logged recently.
+/// Tracks the messages that `repeated` has logged recently.
 #[derive(Debug)]
 pub(crate) struct Repeats(LogThrottle<String>);
 
@@ -108,7 +118,8 @@ impl Default for Repeats {
 }
 
 impl Repeats {
-    /// The line for `message`, if it is due. Other messages in between make no difference.
+    /// Returns the text to log for `message`, or `None` if the same message was logged recently.
+    /// Each distinct message is throttled separately.
     pub(crate) fn due(&self, message: String) -> Option<String> {
         match self.0.admit(message.clone())? {
             0 => Some(message),
@@ -119,37 +130,46 @@ impl Repeats {
     }
 }
 
-/// Waits until everything so far is written, at most `timeout`. Used before the process ends, with
-/// a limit, since stderr may be a pipe that is never read.
+/// Waits up to `timeout` for all queued lines to be written. Call this before the process exits.
+///
+/// The timeout is needed because stderr may be a pipe that is never read.
 pub fn flush(timeout: Duration) {
     let Some(backend) = BACKEND.get() else { return };
     let (done, written) = bounded(1);
     if backend.lines.send_timeout(Line::Flush(done), timeout).is_ok() {
-        // Whether it was written or timed out makes no difference to the caller.
+        // Ignore a timeout, because the caller proceeds in either case.
         written.recv_timeout(timeout).ok();
     }
 }
 
-/// Writes `message` at once, bypassing the queue and the log level: the error of a command, or a
-/// note. It is lost if stderr is closed, or not read within a second.
+/// Writes `message` to stderr immediately, bypassing the queue and the log level. Commands use this
+/// for their errors and notes.
+///
+/// The message is lost if stderr is closed, or is not read within a second.
 pub(crate) fn write_now(message: &str) {
-    let backend = BACKEND.get().filter(|backend| backend.is_json.load(Relaxed));
-    let text = match backend {
-        Some(Backend { node, .. }) => {
-            line(Shape::Json, &clock::wall_text(), Level::Error, node, message)
+    let text = match BACKEND.get() {
+        Some(backend) if backend.is_json.load(Relaxed) => {
+            line(Shape::Json, &clock::wall_text(), Level::Error, &backend.node, message)
         }
-        None => format!("quorate: {message}\n"),
+        Some(_) | None => format!("quorate: {message}\n"),
     };
     let text = journal::for_stderr(Level::Error, &text);
+
+    // Write in small pieces, so that a full pipe cannot block this thread beyond the deadline.
     let stderr = io::stderr();
-    let deadline = Deadline::after(SAID_WITHIN);
+    let deadline = Deadline::after(WRITE_TIMEOUT);
     let mut rest = text.as_bytes();
-    while !rest.is_empty() && matches!(wait(&stderr, Interest::Writing, deadline), Ok(true)) {
+    while !rest.is_empty() {
+        let is_writable = wait(&stderr, Interest::Writing, deadline).unwrap_or(false);
+        if !is_writable {
+            return;
+        }
+
         let piece = &rest[..rest.len().min(PIECE_BYTES)];
         match rustix::io::write(&stderr, piece) {
             Ok(written) => rest = &rest[written..],
             Err(Errno::INTR | Errno::AGAIN) if !deadline.has_passed() => {}
-            // stderr is closed.
+            // stderr is closed, or the deadline has passed.
             Err(_) => return,
         }
     }
@@ -161,8 +181,10 @@ impl Writer {
         let stderr = io::stderr();
         for line in self.0 {
             match line {
-                // A failure to write the log cannot be logged.
+                // Ignore write errors, because there is nowhere left to report them.
                 Line::Text(text) => drop(stderr.lock().write_all(text.as_bytes())),
+                // Tell the caller of `flush` that its lines are written. It may have timed out
+                // already, so ignore an error.
                 Line::Flush(done) => drop(done.try_send(())),
             }
             report_lost();
@@ -170,7 +192,7 @@ impl Writer {
     }
 }
 
-/// Reports how many lines were dropped, as soon as there is room again.
+/// Logs how many lines were dropped since the last report, if any.
 fn report_lost() {
     let Some(backend) = BACKEND.get() else { return };
     let dropped = backend.dropped.swap(0, Relaxed);
@@ -180,6 +202,7 @@ fn report_lost() {
 }
 
 impl Log for Backend {
+    // Accept every record, because the `log` macros have already filtered by level.
     fn enabled(&self, _: &Metadata<'_>) -> bool {
         true
     }
@@ -187,8 +210,13 @@ impl Log for Backend {
     fn log(&self, record: &Record<'_>) {
         let message = record.args().to_string();
         let line = line(self.shape(), &clock::wall_text(), record.level(), &self.node, &message);
-        let is_bare = self.is_journal && self.shape() == Shape::Json;
-        let line = if is_bare { journal::marked(record.level(), &line) } else { line };
+
+        // Every line for the journal needs a priority prefix such as `<3>`. `Shape::Journal` has
+        // one already, but a JSON line does not.
+        let needs_priority_prefix = self.is_journal && self.shape() == Shape::Json;
+        let line =
+            if needs_priority_prefix { journal::marked(record.level(), &line) } else { line };
+
         if self.lines.try_send(Line::Text(line)).is_err() {
             self.dropped.fetch_add(1, Relaxed);
         }
@@ -207,21 +235,22 @@ impl Backend {
     }
 }
 
-/// One line of the log with `log: {format: json}` in node.yaml.
+/// One line of the log, when node.yaml has `log: {format: json}`.
 #[derive(Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogLine<'a> {
-    /// The wall clock: RFC 3339 with milliseconds, UTC.
+    /// The wall-clock time in UTC, as RFC 3339 with milliseconds.
     time: &'a str,
     /// `error`, `warn`, `info`, `debug` or `trace`.
     level: &'a str,
-    /// This node.
+    /// The name of the node that logged the message.
     node: &'a str,
-    /// What happened, and what to do, for people.
+    /// A human-readable description of what happened, and what to do about it.
     message: &'a str,
 }
 
-/// One line with its end. Control characters in `message` cannot forge another line.
+/// Formats one log line, including its newline. Control characters in `message` are replaced or
+/// escaped, so that they cannot forge another line.
 pub fn line(shape: Shape, time: &str, level: Level, node: &NodeId, message: &str) -> String {
     match shape {
         Shape::Text => format!("{time} {level:<5} {node} {}\n", one_line(message)),
@@ -235,6 +264,7 @@ pub fn line(shape: Shape, time: &str, level: Level, node: &NodeId, message: &str
     }
 }
 
+/// Replaces all control characters, including newlines, by spaces.
 fn one_line(message: &str) -> String {
     message.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }

@@ -1,6 +1,10 @@
-//! Events of this daemon: severity, text, and a ring buffer of the latest ones.
-//! [`quorate_config::wire::codes`] has their stable names. Each follower has a bounded channel; if that is
-//! full, events are dropped for that follower, and their number is reported to it.
+//! The daemon's events: their severity and text, and a ring buffer of the most recent ones.
+//!
+//! [`quorate_config::wire::codes`] defines the stable names of the events.
+//!
+//! A *subscriber* (or *follower*) is a reader of new events, such as the `event` hook. Each
+//! subscriber has a bounded channel. If that channel is full, events are dropped for that
+//! subscriber, which is later told how many it has missed.
 
 pub mod acting_log;
 pub(crate) mod async_writer;
@@ -23,29 +27,31 @@ use quorate_protocol::types::{NodeId, Term};
 
 use crate::events::history::History;
 
-/// How many events are kept for later readers.
+/// The number of recent events that the ring buffer keeps.
 pub(crate) const EVENTS_KEPT: usize = 256;
 
-/// How many events a follower may lag behind before it loses some.
+/// The maximum number of unread events for each subscriber. Further events are dropped for that
+/// subscriber.
 pub(crate) const FOLLOWER_QUEUE_MAX: usize = 256;
 
-/// An event as the log and the followers get it.
+/// An event in the form in which it is logged and sent to subscribers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DaemonEvent {
     pub code: Code,
     pub severity: Severity,
+    /// The code of the event's cause, if it has one.
     pub reason: Option<Code>,
-    /// The event as one sentence.
+    /// A description of the event in one sentence.
     pub message: String,
 }
 
 impl DaemonEvent {
-    /// An event with the severity that the table has for `code`.
+    /// Creates an event with the default severity of `code`.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, severity: code.row().severity, reason: None, message: message.into() }
     }
 
-    /// For a code that reports both good and bad outcomes.
+    /// Overrides the default severity. This is for codes that report both good and bad outcomes.
     pub(crate) fn with_severity(self, severity: Severity) -> Self {
         Self { severity, ..self }
     }
@@ -55,44 +61,53 @@ impl DaemonEvent {
     }
 }
 
-/// When an event happened.
+/// The time at which an event happened.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Stamp {
-    /// By the wall clock.
+    /// The wall-clock time, as text.
     pub time: String,
     /// Milliseconds since the daemon started.
     pub uptime_ms: u64,
 }
 
-/// The change of master, if there was one.
+/// Returns the details of a `MasterChanged` event, or `None` for any other event.
 fn change(event: &Event) -> Option<Box<ChangeReport>> {
     let Event::MasterChanged { from, to, term, silent_for, .. } = event else { return None };
-    let [from, to] = [from, to].map(|id| id.as_ref().map(NodeId::to_string));
+
+    let from = from.as_ref().map(NodeId::to_string);
+    let to = to.as_ref().map(NodeId::to_string);
     let silent_ms = silent_for.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
     Some(Box::new(ChangeReport { from, to, term: term.0, silent_ms }))
 }
 
-/// The voters that refused their vote, with the codes of the reasons.
+/// For a failed election, returns why each voter did not grant its vote: the code of its refusal,
+/// or the code for a missing reply. Returns an empty map for any other event.
 fn refusals(event: &Event) -> BTreeMap<String, String> {
     let Event::ElectionFailed { refusals, silent, .. } = event else { return BTreeMap::new() };
-    let refused = refusals.iter().map(|(node, why)| (node, codes::of_refusal(why)));
-    let all = refused.chain(silent.iter().map(|node| (node, Code::NoAnswer)));
-    let mut refusals = BTreeMap::new();
-    refusals.extend(all.map(|(node, why)| (node.to_string(), why.to_string())));
-    refusals
+
+    let mut reasons = BTreeMap::new();
+    for (node, why) in refusals {
+        reasons.insert(node.to_string(), codes::of_refusal(why).to_string());
+    }
+    for node in silent {
+        reasons.insert(node.to_string(), Code::NoAnswer.to_string());
+    }
+    reasons
 }
 
+/// Returns the data positions that a `Compared` event lists, or an empty list for any other event.
 fn positions(event: &Event) -> Vec<ComparedReport> {
     let Event::Compared { positions, .. } = event else { return Vec::new() };
-    let report = |it: &ComparedPosition| ComparedReport {
-        node: it.node.to_string(),
-        value: it.value,
-        current: it.is_current,
+
+    let report = |position: &ComparedPosition| ComparedReport {
+        node: position.node.to_string(),
+        value: position.value,
+        current: position.is_current,
     };
     positions.iter().map(report).collect()
 }
 
-/// The code, reason and message of an event of the protocol.
+/// Returns the code, reason and message for an event of the election protocol.
 pub fn describe(event: &Event) -> DaemonEvent {
     let new = |code, message: String| DaemonEvent::new(code, message);
     match event {
@@ -100,16 +115,16 @@ pub fn describe(event: &Event) -> DaemonEvent {
             new(Code::Standing, format!("requesting votes for term {term}"))
         }
         Event::ElectionFailed { term, refusals, silent } => {
-            new(Code::ElectionFailed, failure(*term, refusals, silent))
+            new(Code::ElectionFailed, election_failed_message(*term, refusals, silent))
         }
         Event::Compared { term, positions, last_master } => {
-            new(Code::PositionsCompared, comparison(*term, positions, last_master.as_ref()))
+            new(Code::PositionsCompared, comparison_message(*term, positions, last_master.as_ref()))
         }
         Event::Won { term } => {
             new(Code::Won, format!("won the election for term {term}; waiting for the lease"))
         }
         Event::Elected { term, election_timing } => {
-            new(Code::Elected, elected(*term, election_timing))
+            new(Code::Elected, elected_message(*term, election_timing))
         }
         Event::Demoted { term, reason } => {
             new(Code::Demoted, format!("no longer master (term {term}): {reason}"))
@@ -171,27 +186,42 @@ pub fn describe(event: &Event) -> DaemonEvent {
     }
 }
 
-fn elected(term: Term, election_timing: &ElectionTiming) -> String {
-    let ElectionTiming { detect, vote, commit } = election_timing;
-    let [detect, vote, commit] = [detect, vote, commit].map(|part| part.as_secs_f64() * 1_000.0);
+fn elected_message(term: Term, election_timing: &ElectionTiming) -> String {
+    let as_ms = |span: Duration| span.as_secs_f64() * 1_000.0;
+    let detect = as_ms(election_timing.detect);
+    let vote = as_ms(election_timing.vote);
+    let commit = as_ms(election_timing.commit);
+
     format!(
         "this node is master (term {term}, detect {detect:.1} ms, vote {vote:.1} ms, commit \
          {commit:.1} ms)"
     )
 }
 
-fn comparison(term: Term, positions: &[ComparedPosition], last: Option<&MasterPosition>) -> String {
+/// Builds the message that lists the data positions (how recent each node's data is) that a
+/// candidate has compared in the election for `term`. `last` is the previous master's last known
+/// position.
+fn comparison_message(
+    term: Term,
+    positions: &[ComparedPosition],
+    last: Option<&MasterPosition>,
+) -> String {
     let text = |ComparedPosition { node, value, is_current }: &ComparedPosition| match value {
         Some(value) if *is_current => format!("{node} {value}"),
         Some(value) => format!("{node} {value} (last known value, no new sample)"),
         None => format!("{node} unknown"),
     };
     let positions = positions.iter().map(text).collect::<Vec<_>>().join(", ");
+
     let last = last.map(|it| format!("; the last master, {}, was at {}", it.master, it.value));
     format!("data positions compared for term {term}: {positions}{}", last.unwrap_or_default())
 }
 
-fn failure(term: Term, refusals: &[(NodeId, VoteRefusal)], silent: &[NodeId]) -> String {
+fn election_failed_message(
+    term: Term,
+    refusals: &[(NodeId, VoteRefusal)],
+    silent: &[NodeId],
+) -> String {
     let refused = refusals.iter().map(|(node, why)| format!("{node}: {why}"));
     let quiet = silent.iter().map(|node| format!("{node}: no answer"));
     let reasons: Vec<String> = refused.chain(quiet).collect();
@@ -199,38 +229,52 @@ fn failure(term: Term, refusals: &[(NodeId, VoteRefusal)], silent: &[NodeId]) ->
     format!("not elected for term {term} ({reasons})")
 }
 
-/// All events from now on, for one follower. If it lags too far behind, events are dropped, and
-/// their number is reported in their place.
+/// One subscriber's stream of new events. If the subscriber falls too far behind, events are
+/// dropped, and an `events-lost` event reports their number instead.
 #[derive(Debug)]
 pub(crate) struct EventStream {
     events: Receiver<Arc<EventReport>>,
-    /// The latest event that was dropped; the ring buffer holds the only other reference.
+    /// The sequence number of the latest event that was dropped. The `EventRing` updates it through
+    /// a weak reference.
     newest_lost: Arc<AtomicU64>,
-    /// The latest event that was returned, with its term and time.
+    /// The sequence number of the last event that was returned or reported as lost.
     seen: u64,
+    /// The term of the last event that this stream returned. If the stream has to insert an
+    /// `events-lost` event, that event gets the same term.
     term: u64,
+    /// The daemon's uptime at the time of the last event that this stream returned. It is used as
+    /// the uptime of an `events-lost` event, if the stream has to insert one.
     uptime_ms: u64,
-    /// The event after a gap, while the gap is being reported.
+    /// An event that arrived after a gap. It is held back until the gap has been reported.
     next: Option<Arc<EventReport>>,
     node: NodeId,
 }
 
 impl EventStream {
-    /// The next event, or the number of missing events before it, with the current `time`.
+    /// Waits up to `timeout` for the next event. If events were dropped, first returns an
+    /// `events-lost` event, whose timestamp comes from `time`.
     pub(crate) fn next(
         &mut self,
         timeout: Duration,
         time: impl Fn() -> String,
     ) -> Result<Arc<EventReport>, RecvTimeoutError> {
+        // Return the event that was held back while the previous call reported a gap.
         if let Some(next) = self.next.take() {
             return Ok(self.advance_to(next));
         }
-        // Read first: an event that was lost by now is either before all that follow, or shows as a
-        // gap between them.
+
+        // Report dropped events now, without waiting for a later event to reveal the gap. But first
+        // return the older events that are still in the queue.
+        //
+        // `newest_lost` is read before the queue is tested. An empty queue then proves that all
+        // events from before that loss have been returned.
         let newest_lost = self.newest_lost.load(SeqCst);
         if self.events.is_empty() && newest_lost > self.seen {
             return Ok(self.report_lost(newest_lost, time()));
         }
+
+        // Wait for the next event. If its sequence number reveals a gap, return an `events-lost`
+        // event first, and keep the received event for the next call.
         let next = self.events.recv_timeout(timeout)?;
         if next.seq > self.seen + 1 {
             let last = next.seq - 1;
@@ -240,14 +284,19 @@ impl EventStream {
         Ok(self.advance_to(next))
     }
 
+    /// Records `event` as the last returned event, and returns it.
     fn advance_to(&mut self, event: Arc<EventReport>) -> Arc<EventReport> {
-        (self.seen, self.term, self.uptime_ms) = (event.seq, event.term, event.uptime_ms);
+        self.seen = event.seq;
+        self.term = event.term;
+        self.uptime_ms = event.uptime_ms;
         event
     }
 
+    /// Returns an `events-lost` event for the missed events, up to the sequence number `last`.
     fn report_lost(&mut self, last: u64, time: String) -> Arc<EventReport> {
         let lost = last - self.seen;
         self.seen = last;
+
         let daemon_event = DaemonEvent::new(
             Code::EventsLost,
             format!("{lost} events are missing here: they were not read fast enough"),
@@ -258,38 +307,46 @@ impl EventStream {
     }
 }
 
+/// The sending end of one `EventStream`.
 #[derive(Debug)]
 struct EventSubscriber {
     events: Sender<Arc<EventReport>>,
+    /// The sequence number of the latest event that did not fit into the queue. The `EventStream`
+    /// owns this value, so `upgrade` fails once the reader has dropped its stream.
     newest_lost: Weak<AtomicU64>,
 }
 
 impl EventSubscriber {
-    /// Returns whether the follower still exists.
+    /// Sends `event`, or marks it as lost if the queue is full. Returns false if the subscriber has
+    /// dropped its stream.
     fn send(&self, event: &Arc<EventReport>) -> bool {
         match self.events.try_send(Arc::clone(event)) {
             Ok(()) => true,
             Err(TrySendError::Full(_)) => {
-                let newest_lost = self.newest_lost.upgrade();
-                newest_lost.map(|newest_lost| newest_lost.store(event.seq, SeqCst)).is_some()
+                let Some(newest_lost) = self.newest_lost.upgrade() else { return false };
+                newest_lost.store(event.seq, SeqCst);
+                true
             }
             Err(TrySendError::Disconnected(_)) => false,
         }
     }
 }
 
-/// The latest events, and the followers of the next ones.
+/// A ring buffer of recent events, together with the subscribers to new events.
 #[derive(Debug, Default)]
 pub(crate) struct EventRing {
+    /// The sequence number of the latest event. The first event has the number 1.
     last_seq: u64,
+    /// The most recent events, oldest first.
     kept: VecDeque<Arc<EventReport>>,
     followers: Vec<EventSubscriber>,
+    /// The number of times that this node has run for election since the last change of master.
     attempts: u32,
     history: Option<History>,
 }
 
 impl EventRing {
-    /// Stores and forwards `event`, which happened to `node` in `term`. Never blocks.
+    /// Publishes the protocol event `event`, which happened on `node` in `term`. Never blocks.
     pub(crate) fn push_event(&mut self, event: &Event, node: &NodeId, term: Term, stamp: Stamp) {
         let described = describe(event);
         let DaemonEvent { code, severity, reason, .. } = described;
@@ -297,14 +354,17 @@ impl EventRing {
         let change = change(event);
         let positions = positions(event);
         let report = report(described, node, term, stamp);
-        // An election is one line in the log, that of `elected`.
+
+        // A won election produces several events, but should take a single line in the log. Log
+        // only the `elected` event normally, and the others at debug level.
         let is_detail = code == Code::Won || reason == Some(Code::ElectedHere);
         let level = self.log_level(code, severity);
         let level = if is_detail { log::Level::Debug } else { level };
+
         self.publish(code, level, EventReport { refusals, change, positions, ..report });
     }
 
-    /// Stores and forwards an event of the daemon of `node`, in `term`. Never blocks.
+    /// Publishes an event that does not come from the election protocol. Never blocks.
     pub(crate) fn push_daemon_event(
         &mut self,
         event: DaemonEvent,
@@ -315,7 +375,8 @@ impl EventRing {
         self.publish(event.code, event.severity.log_level(), report(event, node, term, stamp));
     }
 
-    /// The same for `daemon-started`, with the time of the last write before that start.
+    /// Publishes the `daemon-started` event. `previous_write` is the time at which the previous
+    /// daemon last wrote its state.
     pub(crate) fn push_start(
         &mut self,
         event: DaemonEvent,
@@ -333,67 +394,88 @@ impl EventRing {
         );
     }
 
-    /// Also stores events in `history` from now on.
-    pub(crate) fn keep_in(&mut self, history: History) {
+    /// Makes the ring also write future events to `history`.
+    pub(crate) fn set_history(&mut self, history: History) {
         self.history = Some(history);
     }
 
-    /// The event history.
+    /// Returns the event history, if one has been set.
     pub(crate) fn history(&self) -> Option<&History> {
         self.history.as_ref()
     }
 
+    /// Numbers `report`, and passes it to the log, the history, the subscribers and the ring
+    /// buffer.
     fn publish(&mut self, code: Code, level: log::Level, mut report: EventReport) {
         self.last_seq += 1;
         report.seq = self.last_seq;
+
         log::log!(level, "{}", report.message);
         if let Some(history) = &self.history
             && code.row().is_kept_in_history
         {
             history.keep(&report);
         }
+
         let report = Arc::new(report);
+        // Send the event to each subscriber, and remove the subscribers that have dropped their
+        // streams.
         self.followers.retain(|follower| follower.send(&report));
+
         if self.kept.len() == EVENTS_KEPT {
             self.kept.pop_front();
         }
         self.kept.push_back(report);
     }
 
-    /// A cluster without a majority keeps trying, which must not fill its log.
+    /// Counts this node's attempts at an election, and returns the log level for an event.
+    ///
+    /// A node without a majority keeps running for election. To keep that from flooding the log,
+    /// only the first attempt is logged at info level.
     fn log_level(&mut self, code: Code, severity: Severity) -> log::Level {
         if code == Code::Standing {
             self.attempts = self.attempts.saturating_add(1);
         } else if matches!(code, Code::MasterChanged | Code::Elected) {
             self.attempts = 0;
         }
+
         let is_first_attempt = severity == Severity::Attempt && self.attempts <= 1;
         if is_first_attempt { log::Level::Info } else { severity.log_level() }
     }
 
-    /// The stored events, oldest first.
+    /// Returns the events in the ring buffer, oldest first.
     pub(crate) fn kept(&self) -> Vec<Arc<EventReport>> {
         self.kept.iter().cloned().collect()
     }
 
-    /// The stored events, and all later ones. Followers that left are also removed here, so that
-    /// they do not accumulate while there are no events.
+    /// Returns the events in the ring buffer, and a stream of all later events.
     pub(crate) fn follow(&mut self, node: &NodeId) -> (Vec<Arc<EventReport>>, EventStream) {
+        // Remove the subscribers that have dropped their streams. `publish` also removes them, but
+        // it runs only when an event occurs, so they could pile up in quiet periods.
         self.followers.retain(|follower| follower.newest_lost.strong_count() > 0);
+
         let (sender, events) = bounded(FOLLOWER_QUEUE_MAX);
         let newest_lost = Arc::new(AtomicU64::new(0));
         let follower =
             EventSubscriber { events: sender, newest_lost: Arc::downgrade(&newest_lost) };
         self.followers.push(follower);
-        let node = node.clone();
-        let (term, uptime_ms) =
-            self.kept.back().map_or((0, 0), |event| (event.term, event.uptime_ms));
-        let seen = self.last_seq;
-        (self.kept(), EventStream { events, newest_lost, seen, term, uptime_ms, next: None, node })
+
+        // The stream counts all existing events as seen, so it returns only future ones.
+        let latest = self.kept.back();
+        let stream = EventStream {
+            events,
+            newest_lost,
+            seen: self.last_seq,
+            term: latest.map_or(0, |event| event.term),
+            uptime_ms: latest.map_or(0, |event| event.uptime_ms),
+            next: None,
+            node: node.clone(),
+        };
+        (self.kept(), stream)
     }
 }
 
-/// The report of `daemon_event`, without the optional fields.
+/// Converts `daemon_event` to an `EventReport` whose optional fields are empty.
 pub(crate) fn report(
     daemon_event: DaemonEvent,
     node: &NodeId,
@@ -402,6 +484,7 @@ pub(crate) fn report(
 ) -> EventReport {
     let Stamp { time, uptime_ms } = stamp;
     let DaemonEvent { code, severity, reason, message } = daemon_event;
+
     EventReport {
         schema: SCHEMA,
         seq: 0,

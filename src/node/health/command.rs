@@ -1,4 +1,4 @@
-//! The `health` and `position` commands of node.yaml.
+//! Runs the `health` and `position` commands of node.yaml periodically.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,21 +14,27 @@ use quorate_system::{clock, sandbox, trusted_path};
 use crate::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
 use crate::probes::schedule;
 
-/// The environment variables of such a command.
+/// The environment variables of a command, as pairs of name and value.
 pub type Environment = Vec<(String, String)>;
 
-/// The environment of the health and position commands of a node in `cluster`.
+/// Returns the environment for the `health` and `position` commands. `cluster` is the cluster's
+/// name, and `socket` is the daemon's control socket.
 pub(crate) fn environment(settings: &NodeSettings, cluster: &str, socket: &Path) -> Environment {
-    let own = [
+    let quorate_variables = [
         (environment::NODE, settings.id.to_string()),
         (environment::CLUSTER, cluster.to_owned()),
         (environment::SOCKET, socket.display().to_string()),
         (environment::VERSION, env!("CARGO_PKG_VERSION").to_owned()),
     ];
-    environment::plain().into_iter().chain(own).map(|(name, value)| (name.into(), value)).collect()
+
+    environment::plain()
+        .into_iter()
+        .chain(quorate_variables)
+        .map(|(name, value)| (name.into(), value))
+        .collect()
 }
 
-/// One command and its interval.
+/// A command that runs at a fixed interval.
 #[derive(Debug)]
 pub struct PeriodicCommand {
     pub(super) argv: Vec<String>,
@@ -39,8 +45,10 @@ pub struct PeriodicCommand {
 }
 
 impl PeriodicCommand {
-    /// Runs it once per interval, and at once for each of the `requests`, until that channel
-    /// closes. `on_result` gets the start and the result of each run.
+    /// Runs the command once per interval, and also immediately for each message on `requests`.
+    /// Returns when that channel closes.
+    ///
+    /// `on_result` receives the start time and the result of each run.
     pub(super) fn repeat(
         &self,
         requests: &Receiver<()>,
@@ -53,18 +61,22 @@ impl PeriodicCommand {
         });
     }
 
-    /// Returns the standard output of a successful run.
+    /// Runs the command once. Returns its standard output on success, and otherwise an error
+    /// message.
     fn run_once(&self) -> Result<Vec<u8>, String> {
         let Self { argv, environment, timeout, runner, .. } = self;
+        // Refuse to run a program that another user could have modified.
         trusted_path::check(Path::new(&argv[0])).map_err(|untrusted| untrusted.to_string())?;
+
         let command = ProbeCommand { argv, environment, ..ProbeCommand::default() };
-        let ran = runner.run_for(command, *timeout).map_err(|EarlierRunHangs| {
+        let output = runner.run_for(command, *timeout).map_err(|EarlierRunHangs| {
             "an earlier run was killed but has not exited: it is blocked in the kernel, perhaps on \
              a disk or network file system that hangs"
         })?;
-        let stderr = stderr_suffix(&ran);
-        match ran.end {
-            ExitStatus::Code(0) => Ok(ran.stdout),
+
+        let stderr = stderr_suffix(&output);
+        match output.end {
+            ExitStatus::Code(0) => Ok(output.stdout),
             ExitStatus::Code(code) => {
                 Err(format!("exit code {code}{stderr}{}", sandbox::hint(&stderr)))
             }

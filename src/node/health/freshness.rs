@@ -1,5 +1,7 @@
-//! How fresh this node's data is: the output of its position command, or what a local program last
-//! reported; never both.
+//! Tracks the *position* of this node's data, a number that tells how recent the data is.
+//!
+//! The position comes either from the output of the `position` command, or from a local program
+//! that calls `quorate set-position`, but never from both.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -14,17 +16,18 @@ use quorate_system::clock;
 use crate::core::objections::Objections;
 use crate::health::command::PeriodicCommand;
 
-/// The source of the value.
+/// The source of the data position.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Origin {
+    /// Neither a command nor a program reports a position.
     None,
-    /// A client of `quorate set-position`.
+    /// A local program reports the position with `quorate set-position`.
     Pushed,
-    /// This command of node.yaml.
+    /// The position is the output of the command with this name.
     Command(String),
 }
 
-/// The current value, for `status`.
+/// The current position of this node's data, which tells how recent the data is.
 #[derive(Debug)]
 pub struct Freshness {
     objections: Arc<Objections>,
@@ -34,22 +37,28 @@ pub struct Freshness {
 #[derive(Debug)]
 struct State {
     origin: Origin,
+    /// The position, or `None` if it is unknown.
     value: Option<u64>,
+    /// When the position was last updated.
     at: Moment,
-    /// Why the value is unknown.
+    /// The error message of the command's last run, if that run has failed.
     reason: Option<String>,
 }
 
 impl Freshness {
-    /// Starts with an unknown value; `command` of node.yaml will provide it, if there is one.
+    /// Creates the state with an unknown position. `command` names the `position` command of
+    /// node.yaml, if there is one.
     pub fn new(command: Option<String>, objections: Arc<Objections>) -> Self {
         let origin = command.map_or(Origin::None, Origin::Command);
         let state = State { origin, value: None, at: clock::now(), reason: None };
         Self { objections, state: Mutex::new(state) }
     }
 
-    /// Runs the command at its interval and for each of the `requests`, until those close. After
-    /// the result is reported, `on_sample` gets the time at which the run began.
+    /// Runs `command` at its interval, and also for each message on `requests`, until that channel
+    /// closes.
+    ///
+    /// After the result of a run has been recorded, `on_sample` is called with the time at which
+    /// the run began.
     pub fn run(
         &self,
         command: &PeriodicCommand,
@@ -62,13 +71,13 @@ impl Freshness {
         });
     }
 
-    /// Processes the result of one run: the value, or why it is unknown.
+    /// Records the result of one run of the command: either the position or an error message.
     pub(crate) fn record_result(&self, result: Result<u64, String>) {
-        let (value, reason) = match result {
-            Ok(value) => (Some(value), None),
-            Err(reason) => (None, Some(reason)),
-        };
+        let value = result.as_ref().ok().copied();
+        let reason = result.err();
+
         let mut state = self.state();
+        // Log only the transitions between success and failure.
         match &reason {
             Some(reason) if state.reason.is_none() => {
                 log::warn!("position: unknown, which counts as lowest: {reason}");
@@ -76,19 +85,26 @@ impl Freshness {
             None if state.reason.is_some() => log::info!("position: known again"),
             Some(_) | None => {}
         }
-        (state.value, state.reason, state.at) = (value, reason, clock::now());
+
+        state.value = value;
+        state.reason = reason;
+        state.at = clock::now();
         drop(state);
+
         self.objections.set_freshness(value);
     }
 
-    /// Makes the `position` of a service the source, or ends that. The value is unknown then.
+    /// Makes `command`, the `position` command of a service, the source of this node's data
+    /// position (a number that tells how recent the data is). `None` removes the source. In both
+    /// cases, the position is reset to unknown.
     pub(crate) fn set_command(&self, command: Option<String>) {
         let origin = command.map_or(Origin::None, Origin::Command);
         *self.state() = State { origin, value: None, at: clock::now(), reason: None };
         self.objections.set_freshness(None);
     }
 
-    /// Sets the value that a program reports.
+    /// Sets the position to a value that a local program reports. Fails if the position comes from
+    /// a command.
     pub fn push(&self, value: u64) -> Result<(), String> {
         let mut state = self.state();
         if let Origin::Command(command) = &state.origin {
@@ -97,18 +113,22 @@ impl Freshness {
                  it by hand, remove that command and restart the daemon"
             ));
         }
-        (state.origin, state.value, state.at) = (Origin::Pushed, Some(value), clock::now());
+
+        state.origin = Origin::Pushed;
+        state.value = Some(value);
+        state.at = clock::now();
         drop(state);
+
         self.objections.set_freshness(Some(value));
         Ok(())
     }
 
-    /// Whether a program reports the value.
+    /// Returns whether a local program reports the position, with `quorate set-position`.
     pub(crate) fn is_pushed(&self) -> bool {
         self.state().origin == Origin::Pushed
     }
 
-    /// The report for `status`; none without a source.
+    /// Returns the report for `quorate status`, or `None` if the position has no source.
     pub fn report(&self, now: Moment) -> Option<FreshnessReport> {
         let state = self.state();
         let from = match &state.origin {
@@ -116,6 +136,7 @@ impl Freshness {
             Origin::Pushed => "set-position".to_owned(),
             Origin::Command(command) => command.clone(),
         };
+
         Some(FreshnessReport {
             value: state.value,
             from,
@@ -129,20 +150,34 @@ impl Freshness {
     }
 }
 
-/// Parses the integer that a program printed, possibly in quotes, and in the encoding and with the
-/// line ends of any system.
+/// Parses the output of a `position` command as an unsigned integer.
+///
+/// The number may be in quotes. Text encodings and line endings from other operating systems are
+/// accepted.
 pub(crate) fn parse_position(printed: &[u8]) -> Result<u64, String> {
+    // Output that cannot be decoded counts as empty, and is rejected below.
     let text = settings::text(printed, "output").unwrap_or_default();
-    let text = text.trim();
-    let in_quotes = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
-    let text = in_quotes('"').or_else(|| in_quotes('\'')).unwrap_or(text).trim();
+    let text = strip_quotes(text.trim()).trim();
+
+    // `parse` alone would also accept a leading `+`.
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    match text.parse() {
-        Ok(value) if is_number => Ok(value),
-        Ok(_) | Err(_) => Err(match last_line(printed) {
-            None => "it printed nothing".to_owned(),
-            Some(line) if is_number => format!("it printed {line}, larger than {}", u64::MAX),
-            Some(line) => format!("it printed `{line}`, which is not a whole number"),
-        }),
+    if is_number && let Ok(value) = text.parse::<u64>() {
+        return Ok(value);
     }
+
+    Err(match last_line(printed) {
+        None => "it printed nothing".to_owned(),
+        Some(line) if is_number => format!("it printed {line}, larger than {}", u64::MAX),
+        Some(line) => format!("it printed `{line}`, which is not a whole number"),
+    })
+}
+
+/// Removes one pair of double or single quotes around `text`, if there is one.
+fn strip_quotes(text: &str) -> &str {
+    for quote in ['"', '\''] {
+        if let Some(inner) = text.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)) {
+            return inner;
+        }
+    }
+    text
 }

@@ -1,6 +1,8 @@
-//! The health of this node: runs the health command, counts results, objects to this node as master
-//! while it is unhealthy or unknown, and reports each change. An unhealthy node stands last, and
-//! can still be the last resort (R69).
+//! Tracks the health of this node by running its `health` command.
+//!
+//! While the node is unhealthy or has not been checked yet, this module marks it as unfit to be
+//! master by raising an *objection*. Each change of health is reported as an event. An unhealthy
+//! node is the last to run for election, but can still be elected as a last resort (R69).
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -24,12 +26,14 @@ pub mod command;
 
 use rise_fall::{Health, RiseFall};
 
-/// The first objection.
+/// The reason that is shown for this node being unfit to be master before the health command's
+/// first result.
 const NOT_CHECKED: &str = "not checked yet";
 
-/// The current health, for `status`.
+/// Runs the health command, and keeps track of the node's current health.
 #[derive(Debug)]
 pub(crate) struct HealthWatch {
+    /// The program of the health command, for reports and messages.
     command: String,
     objections: Arc<Objections>,
     state: Mutex<State>,
@@ -37,23 +41,28 @@ pub(crate) struct HealthWatch {
 
 #[derive(Debug)]
 struct State {
-    tally: RiseFall,
+    /// The current health, and the count of results that contradict it.
+    rise_fall: RiseFall,
+    /// When the health last changed.
     since: Moment,
     /// Why the last run failed, if it did.
     reason: Option<String>,
 }
 
 impl HealthWatch {
-    /// The health of `command` is unknown at first, which is an objection.
-    pub(crate) fn new(command: String, tally: RiseFall, objections: Arc<Objections>) -> Self {
+    /// Creates a watch for `command`. Until the first result arrives, the health is unknown, and
+    /// the node is marked as unfit to be master.
+    pub(crate) fn new(command: String, rise_fall: RiseFall, objections: Arc<Objections>) -> Self {
         let not_checked =
             Objection { unfitness: Unfitness::Starting, reason: NOT_CHECKED.to_owned() };
-        objections.object_as(ObjectionSource::Health, not_checked);
-        let state = Mutex::new(State { tally, since: clock::now(), reason: None });
+        objections.raise_as(ObjectionSource::Health, not_checked);
+
+        let state = Mutex::new(State { rise_fall, since: clock::now(), reason: None });
         Self { command, objections, state }
     }
 
-    /// Runs the command until `stop` closes. `on_event` is called for each change.
+    /// Runs `command` periodically until the `stop` channel closes. `on_event` is called for each
+    /// change of health.
     pub(crate) fn run(
         &self,
         command: &PeriodicCommand,
@@ -67,12 +76,16 @@ impl HealthWatch {
         });
     }
 
-    /// Processes the result of one run: success, or the reason of a failure. Returns an event if
-    /// the health changed.
+    /// Records the result of one run. `reason` is the error message, or `None` if the run has
+    /// succeeded. Returns an event if the health has changed.
     pub(crate) fn record_result(&self, reason: Option<String>) -> Option<DaemonEvent> {
         let mut state = self.state();
-        let changed = state.tally.count(reason.is_none());
-        let (against, need) = state.tally.against();
+        let new_health = state.rise_fall.count(reason.is_none());
+
+        // Warn about the first failure of a healthy node, and log other failures at debug level.
+        // `against` is the number of results in a row that contradict the current health, and
+        // `need` is how many it takes to change the health.
+        let (against, need) = state.rise_fall.contrary_streak();
         match &reason {
             Some(reason) if against == 1 => {
                 log::warn!("health: {reason} (failure {against} of {need})");
@@ -80,23 +93,30 @@ impl HealthWatch {
             Some(reason) => log::debug!("health: {reason}"),
             None => {}
         }
-        let health = state.tally.health();
-        if changed.is_some() {
+
+        let health = state.rise_fall.health();
+        if new_health.is_some() {
             state.since = clock::now();
         }
         state.reason.clone_from(&reason);
         drop(state);
+
+        // Mark this node as unfit to be master while it is unhealthy, and clear that mark once it
+        // is healthy.
         match (health, reason) {
             (Health::Healthy, _) => self.objections.withdraw(ObjectionSource::Health),
             (Health::Unhealthy, Some(reason)) => {
-                self.objections.object(ObjectionSource::Health, reason)
+                self.objections.raise(ObjectionSource::Health, reason)
             }
-            // It recovers, but is not healthy yet: the last objection stays.
+            // The command has succeeded, but not yet often enough in a row for the node to count as
+            // healthy. Keep the last objection.
             (Health::Unhealthy | Health::Unknown, _) => {}
         }
-        changed.map(|health| self.daemon_event(health))
+
+        new_health.map(|health| self.daemon_event(health))
     }
 
+    /// Builds the event that reports a change to `health`.
     fn daemon_event(&self, health: Health) -> DaemonEvent {
         let command = &self.command;
         let reason = self.state().reason.clone();
@@ -107,13 +127,14 @@ impl HealthWatch {
         DaemonEvent::new(Code::HealthChanged, message).with_severity(severity)
     }
 
-    /// The report for `status`.
+    /// Returns the report on this node's health for `quorate status`.
     pub(crate) fn report(&self, now: Moment) -> HealthReport {
         let state = self.state();
-        let (against, need) = state.tally.against();
+        let (against, need) = state.rise_fall.contrary_streak();
+
         HealthReport {
             command: self.command.clone(),
-            state: state.tally.health().into(),
+            state: state.rise_fall.health().into(),
             since_ms: milliseconds(now.waited_since(state.since)),
             against,
             need,

@@ -1,31 +1,37 @@
-//! Decides from successive good and bad runs whether a node is healthy (R68): a number of good runs
-//! in a row makes it healthy, a number of bad ones unhealthy.
+//! Decides from consecutive results of the health command whether a node is healthy (R68).
+//!
+//! The node becomes healthy after `rise` successes in a row, and unhealthy after `fall` failures in
+//! a row.
 
 pub(crate) use quorate_config::wire::words::Health;
 
-/// Counts the runs.
+/// The current health, with a count of the consecutive results that contradict it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct RiseFall {
+    /// The number of successes in a row that make an unhealthy node healthy.
     rise: u32,
+    /// The number of failures in a row that make a healthy node unhealthy.
     fall: u32,
     health: Health,
-    /// Successive runs that contradict `health`.
+    /// The number of results in a row that contradict the current health, such as failures while
+    /// the node counts as healthy.
     against: u32,
 }
 
 impl RiseFall {
-    /// Unknown at first; the first run decides alone.
+    /// Creates a counter whose health is unknown. The first result alone decides the initial
+    /// health.
     pub(crate) fn new(rise: u32, fall: u32) -> Self {
         Self { rise, fall, health: Health::Unknown, against: 0 }
     }
 
-    /// The current health.
     pub(crate) fn health(&self) -> Health {
         self.health
     }
 
-    /// How many successive runs contradict it, and how many would change it.
-    pub(crate) fn against(&self) -> (u32, u32) {
+    /// Returns the number of consecutive results that contradict the current health, and the number
+    /// that is needed to change it.
+    pub(crate) fn contrary_streak(&self) -> (u32, u32) {
         let need = match self.health {
             Health::Unknown => 1,
             Health::Healthy => self.fall,
@@ -34,19 +40,22 @@ impl RiseFall {
         (self.against, need)
     }
 
-    /// Counts one more run; returns the health if it changed.
+    /// Counts the result of one run. Returns the new health if it has changed.
     pub(crate) fn count(&mut self, is_good: bool) -> Option<Health> {
-        let says = if is_good { Health::Healthy } else { Health::Unhealthy };
-        if says == self.health {
+        let observed = if is_good { Health::Healthy } else { Health::Unhealthy };
+        if observed == self.health {
             self.against = 0;
             return None;
         }
-        let (against, need) = self.against();
+
+        let (against, need) = self.contrary_streak();
         self.against = against.saturating_add(1);
         if self.against < need {
             return None;
         }
-        (self.health, self.against) = (says, 0);
-        Some(says)
+
+        self.health = observed;
+        self.against = 0;
+        Some(observed)
     }
 }

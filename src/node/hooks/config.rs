@@ -1,5 +1,7 @@
-//! The current `hooks` settings of node.yaml. A reload replaces them; they apply from the next run
-//! on. What the old ones did is still undone by their `backup`.
+//! The current `hooks` settings of node.yaml.
+//!
+//! A reload replaces the settings, and the new ones apply from the next run of a hook. Whatever the
+//! old `master` hook has set up is still cleaned up by the old `backup` hook.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -16,57 +18,60 @@ use quorate_system::thread::lock;
 use crate::core::lease_holders::Mailbox;
 use crate::hooks::scheduler::HookPolicy;
 
-/// The current hooks, and the mailbox of the thread that runs them.
+/// The current hook settings, and the mailbox of the thread that runs the hooks.
 #[derive(Debug)]
 pub(crate) struct HookConfig {
     newest: Mutex<Arc<Hooks>>,
     mailbox: Arc<Mailbox>,
     limits: ChildLimits,
-    gates_fence: AtomicBool,
+    /// Whether this node waits for the `fence` hook before it acts as master.
+    has_fence_gate: AtomicBool,
+    /// Whether the `backup` hook is running or is about to run, so that a shutdown has to wait for
+    /// it.
     is_undoing: AtomicBool,
 }
 
 impl HookConfig {
-    /// Starts with these hooks; their programs have `limits`.
+    /// Creates the configuration. The hook programs will run with the resource limits `limits`.
     pub(crate) fn new(hooks: Hooks, mailbox: Arc<Mailbox>, limits: ChildLimits) -> Self {
-        let gates_fence = AtomicBool::new(false);
         Self {
             newest: Mutex::new(Arc::new(hooks)),
             mailbox,
             limits,
-            gates_fence,
+            has_fence_gate: AtomicBool::new(false),
             is_undoing: AtomicBool::new(true),
         }
     }
 
-    /// Replaces the hooks, from the next run on.
+    /// Replaces the hook settings. The new settings apply from the next run of a hook.
     pub(crate) fn set(&self, hooks: Hooks) {
         *lock(&self.newest) = Arc::new(hooks);
         self.mailbox.waker().wake();
     }
 
-    /// The current hooks.
+    /// Returns the current hook settings.
     pub(crate) fn read(&self) -> Arc<Hooks> {
         Arc::clone(&lock(&self.newest))
     }
 
-    /// The limits that their programs get back, after this daemon changed its own.
+    /// Returns the resource limits for hook programs. These are the limits that the daemon had
+    /// before it changed its own.
     pub(crate) fn limits(&self) -> ChildLimits {
         self.limits
     }
 
-    /// Whether this node waits for the `fence` hook before it acts. That is decided when the daemon
-    /// starts.
-    pub(crate) fn gates_fence(&self) -> bool {
-        self.gates_fence.load(SeqCst)
+    /// Returns whether this node waits for the `fence` hook before it acts as master. This is
+    /// decided once, when the daemon starts.
+    pub(crate) fn has_fence_gate(&self) -> bool {
+        self.has_fence_gate.load(SeqCst)
     }
 
-    /// Makes this node wait for the `fence` hook.
-    pub(crate) fn gate_fence(&self) {
-        self.gates_fence.store(true, SeqCst);
+    /// Records that this node waits for the `fence` hook before it acts as master.
+    pub(crate) fn set_fence_gate(&self) {
+        self.has_fence_gate.store(true, SeqCst);
     }
 
-    /// Whether `backup` is running, or about to run for the first time.
+    /// Returns whether the `backup` hook is running, or has yet to run for the first time.
     pub(crate) fn is_undoing(&self) -> bool {
         self.is_undoing.load(SeqCst)
     }
@@ -75,13 +80,14 @@ impl HookConfig {
         self.is_undoing.store(is_undoing, SeqCst);
     }
 
-    /// Receives changes of mastership.
+    /// Returns the mailbox through which the hooks' thread learns of changes of mastership.
     pub(crate) fn mailbox(&self) -> &Arc<Mailbox> {
         &self.mailbox
     }
 }
 
-/// The settings that affect scheduling.
+/// Extracts the settings that the hook scheduler needs. `kill_time` is how long it may take to kill
+/// the hooks' processes.
 pub fn policy(hooks: &Hooks, kill_time: Duration) -> HookPolicy {
     HookPolicy {
         has_master: hooks.master.is_some(),
@@ -94,16 +100,20 @@ pub fn policy(hooks: &Hooks, kill_time: Duration) -> HookPolicy {
     }
 }
 
-/// What a node reports until its hooks run: nothing is known to be undone (R84).
+/// Returns the cleanup state that a node reports before its hooks have run. If the `backup` hook is
+/// required to succeed, the cleanup counts as pending until the hook's first success (R84).
 pub(crate) fn first_report(settings: &NodeSettings) -> UndoReport {
     let Some(hooks) = &settings.hooks else { return UndoReport::default() };
+
+    // `requires_backup_success` does not depend on the kill time, so pass zero.
     let requires_backup_success = policy(hooks, Duration::ZERO).requires_backup_success();
     let state =
         if requires_backup_success { UndoState::Pending(Term::default()) } else { UndoState::Done };
     UndoReport { state, has_fence: hooks.fence.is_some() }
 }
 
-/// The lock file that allows one hook supervisor per state directory.
+/// Returns the path of the lock file which ensures that only one hook supervisor runs per state
+/// directory.
 pub(crate) fn lock_file(state_dir: &Path) -> PathBuf {
     state_dir.join("hooks.lock")
 }

@@ -1,5 +1,7 @@
-//! Records what hooks leave running under mastership. If their supervisor is killed together with
-//! the daemon and there is no control group, the next daemon finds the processes by this record.
+//! Records the background processes that hooks start while this node is master.
+//!
+//! If the daemon and the hook supervisor are both killed, those processes keep running, and the
+//! next daemon has to find them. It uses this record for the processes that are not in a cgroup.
 
 use std::sync::Arc;
 
@@ -12,10 +14,12 @@ use crate::core::lease_holders::HolderId;
 use crate::workload::reaper::TrackedRun;
 use crate::workload::survivors::Survivors;
 
-/// The processes below the supervisor of hooks.
+/// Tracks the descendant processes of the hook supervisor.
 pub(super) struct Descendants {
     survivors: Arc<Survivors>,
+    /// The id under which the hooks' processes are recorded.
     holder: HolderId,
+    /// The supervisor's process tree, and the term in which its processes were started.
     tracked: Option<(TrackedRun, Term)>,
 }
 
@@ -24,29 +28,34 @@ impl Descendants {
         Self { survivors, holder, tracked: None }
     }
 
-    /// The supervisor `pid` is about to run the hook `master` in `term`.
+    /// Starts tracking the descendants of the supervisor `pid`, which is about to run the `master`
+    /// hook in `term`.
     pub(super) fn watch(&mut self, pid: i32, term: Term) {
         if self.tracked.is_none() {
-            // A supervisor that has just died starts nothing.
+            // If the supervisor process has just died, there is nothing to track.
             let Ok(Some(process)) = Process::read(pid) else { return };
             match PidFd::of(&process) {
                 Ok(supervisor) => self.tracked = Some((TrackedRun::of(supervisor), term)),
                 Err(error) => log::warn!("cannot record the processes of hooks: {error}"),
             }
         }
-        self.tracked.iter_mut().for_each(|(run, _)| run.observe_soon());
+
+        if let Some((run, _)) = &mut self.tracked {
+            run.observe_soon();
+        }
     }
 
-    /// Updates the record if that is due. Returns when it is due next.
+    /// Updates the record of processes if a scan is due. Returns the time of the next scan.
     pub(super) fn observe(&mut self) -> Option<Moment> {
         let (run, term) = self.tracked.as_mut()?;
-        if run.observe(self.survivors.processes(), clock::now()) {
+        let has_scanned = run.observe(self.survivors.processes(), clock::now());
+        if has_scanned {
             self.survivors.record().put(self.holder, Some(run.record(*term)));
         }
         run.next_poll()
     }
 
-    /// None of them is alive.
+    /// Stops tracking and clears the record. Call this when all tracked processes are dead.
     pub(super) fn forget(&mut self) {
         self.tracked = None;
         self.survivors.record().put(self.holder, None);

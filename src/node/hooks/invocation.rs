@@ -1,5 +1,6 @@
-//! Builds the command for the hook supervisor from node.yaml and the state of this node. Programs
-//! that other users could have written are refused.
+//! Builds the command that the hook supervisor runs, from node.yaml and the state of this node.
+//!
+//! A hook is rejected if another user could have modified its program.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,59 +16,70 @@ use quorate_system::trusted_path;
 use crate::hooks::context::{HookContext, HookRole};
 use crate::hooks::scheduler::State;
 
-/// The reason for one run of a hook.
+/// The reason why a hook runs, with the values that are specific to this run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HookTrigger<'a> {
     pub(crate) hook: HookName,
-    /// The role of that name, or the code of an event.
+    /// The name of the new role, or the code of an event.
     pub(crate) event: &'a str,
     /// This node's current role.
     pub(crate) role: HookRole,
-    /// The fencing token.
+    /// The election term, which hooks can use as a fencing token.
     pub(crate) term: Term,
-    /// The sequence number.
+    /// The sequence number, which the hook receives as `QUORATE_SEQ`.
     pub(crate) seq: u64,
-    /// The code of the reason; for a change of role, it is the one in `status`.
+    /// For the `event` hook, the code of the event's reason. The hooks for a change of role have
+    /// `None` here, and get their reason from the node's status.
     pub(crate) reason: Option<&'a str>,
-    /// How many events were dropped before this one.
+    /// The number of events that were dropped before this one.
     pub(crate) lost: Option<u64>,
 }
 
-/// What hooks were told so far.
+/// Builds the commands for hooks. It remembers the previous role and the previous master, which are
+/// passed to each hook.
 #[derive(Debug)]
 pub(crate) struct InvocationBuilder {
     socket: PathBuf,
     prev_role: Option<HookRole>,
+    /// The current master, as of the last call to `note_master`.
     master: Option<String>,
+    /// The last known master before `master`.
     prev_master: Option<String>,
 }
 
 impl InvocationBuilder {
-    /// Hooks reach the daemon at `socket`; the last hook before this daemon was for `prev_role`.
+    /// Creates a builder. `socket` is the control socket's path, and `prev_role` is the role that
+    /// the previous daemon's last hook has applied.
     pub(crate) fn new(socket: &Path, prev_role: Option<HookRole>) -> Self {
         Self { socket: socket.to_owned(), prev_role, master: None, prev_master: None }
     }
 
-    /// Notes the master that this node knows.
+    /// Records the current master from `status`. If the master has changed, the old one becomes the
+    /// previous master.
     pub(crate) fn note_master(&mut self, status: &Status) {
         let master = status.master.as_ref().map(|master| master.id.to_string());
         if master != self.master {
-            let before = std::mem::replace(&mut self.master, master);
-            self.prev_master = before.or(self.prev_master.take());
+            // Update `prev_master` only if there was a master until now. A period without a master
+            // therefore does not erase it.
+            if let Some(old_master) = std::mem::replace(&mut self.master, master) {
+                self.prev_master = Some(old_master);
+            }
         }
     }
 
-    /// Sets the previous master, whatever was seen.
-    pub(crate) fn is_after(&mut self, prev_master: Option<String>) {
+    /// Overrides the previous master that is passed to the next hook.
+    pub(crate) fn set_prev_master(&mut self, prev_master: Option<String>) {
         self.prev_master = prev_master;
     }
 
-    /// A hook set up that role.
-    pub(crate) fn is_now(&mut self, role: Option<HookRole>) {
+    /// Records that a hook has applied `role`, which later hooks receive as the previous role. If
+    /// `role` is `None`, the recorded role is kept.
+    pub(crate) fn record_applied_role(&mut self, role: Option<HookRole>) {
         self.prev_role = role.or(self.prev_role);
     }
 
-    /// The command for the run `id` of the hook in `trigger`; none if the hook is not configured.
+    /// Returns the command for the hook in `trigger`, or `None` if that hook is not configured.
+    /// `id` identifies the run. Fails if another user could have modified the hook's program.
     pub(crate) fn spec(
         &self,
         id: u64,
@@ -75,38 +87,45 @@ impl InvocationBuilder {
         hooks: &Hooks,
         status: &Status,
     ) -> Result<Option<HookSpec>, String> {
-        let Some(own) = hooks.command(trigger.hook) else { return Ok(None) };
-        trusted_path::check(Path::new(&own[0])).map_err(|unsound| unsound.to_string())?;
-        Ok(Some(self.spec_of(own, id, trigger, hooks, status)))
+        let Some(command) = hooks.command(trigger.hook) else { return Ok(None) };
+        trusted_path::check(Path::new(&command[0])).map_err(|untrusted| untrusted.to_string())?;
+        Ok(Some(self.spec_of(command, id, trigger, hooks, status)))
     }
 
-    /// The same for the command `own`, which was checked before. It accesses no file.
+    /// Like `spec`, but for a `command` whose program the caller has already checked. This function
+    /// does not access the file system.
     pub(crate) fn spec_of(
         &self,
-        own: &[String],
+        command: &[String],
         id: u64,
         trigger: HookTrigger<'_>,
         hooks: &Hooks,
         status: &Status,
     ) -> HookSpec {
         let hook_context = self.hook_context(trigger, status);
-        let argv = hook_context.argv(own, hooks.argv);
+        let argv = hook_context.argv(command, hooks.argv);
+
         HookSpec {
             id,
             cmd: argv.iter().map(|word| word.to_string_lossy().into_owned()).collect(),
             environment: hook_context.environment(),
             stdin: String::from_utf8_lossy(&hook_context.stdin()).into_owned(),
             timeout_ms: milliseconds(hooks.timeout),
+            // A failed `check` must not kill the background processes that `master` has started.
             spares_others: trigger.hook == HookName::Check,
         }
     }
 
     fn hook_context(&self, trigger: HookTrigger<'_>, status: &Status) -> HookContext {
         let is_master = trigger.role == HookRole::Master;
+        let current_master = status.master.as_ref();
+
+        // The `event` hook gets only the reason of its event. All other hooks get the reason for
+        // the last change of master.
         let is_event = trigger.hook == HookName::Event;
         let change = if is_event { None } else { status.reason.as_ref() };
-        let reason = change.map(codes::of_change).map(Code::name);
-        let known = status.master.as_ref();
+        let change_reason = change.map(codes::of_change).map(Code::name);
+
         HookContext {
             event: trigger.event.to_owned(),
             role: trigger.role,
@@ -114,12 +133,12 @@ impl InvocationBuilder {
             node: status.node.to_string(),
             cluster: status.cluster_name.to_string(),
             cluster_id: status.cluster.to_string(),
-            master: known.map(|master| master.id.to_string()),
-            master_address: known.map(|master| master.address.to_string()),
+            master: current_master.map(|master| master.id.to_string()),
+            master_address: current_master.map(|master| master.address.to_string()),
             prev_master: self.prev_master.clone(),
             term: trigger.term.0,
             seq: trigger.seq,
-            reason: trigger.reason.or(reason).map(str::to_owned),
+            reason: trigger.reason.or(change_reason).map(str::to_owned),
             lease_ms: if is_master { status.lease_left.map(milliseconds) } else { None },
             timestamp: clock::wall_text(),
             socket: self.socket.clone(),
@@ -129,7 +148,7 @@ impl InvocationBuilder {
     }
 }
 
-/// This node's role, for the `event` hook.
+/// Returns the role of this node that is passed to the `event` hook.
 pub(crate) fn role_of(status: &Status) -> HookRole {
     if status.current_role == CurrentRole::Master {
         HookRole::Master
@@ -140,7 +159,7 @@ pub(crate) fn role_of(status: &Status) -> HookRole {
     }
 }
 
-/// The hook for a state, by name and role.
+/// Returns the hook that runs for `state`, and the role that is passed to it.
 pub(crate) fn hook_of(state: State) -> (HookName, HookRole) {
     let role = match state {
         State::Master(_) => HookRole::Master,

@@ -1,5 +1,9 @@
-//! Hooks: an administrator's programs that run when this node's role changes. Programs that other
-//! users could have written are not started.
+//! Hooks: an administrator's programs that run when this node's role changes. A hook is not started
+//! if another user could have modified its program.
+//!
+//! `role_hooks` runs the hooks for the roles, in the order that `scheduler` decides. `event_hook`
+//! and `fence` run the other two hooks, each on a thread of its own. `start` starts all of these
+//! threads.
 
 pub mod scheduler;
 pub mod context;

@@ -1,4 +1,4 @@
-//! Reports how a hook ended and what it wrote, in the log and as events.
+//! Reports the exit status and the output of hooks, in the log and as events.
 
 use quorate_config::settings::hooks::HookName;
 use quorate_config::wire::codes::Code;
@@ -9,30 +9,32 @@ use crate::core::driver::Driver;
 use crate::core::hook_results::HookFailure;
 use crate::events::DaemonEvent;
 
-/// A completed run.
+/// The result of a completed run of a hook.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HookOutcome {
-    /// How it ended.
+    /// How the hook ended.
     pub end: HookExit,
-    /// The last line of its output.
+    /// The last line of the hook's output.
     pub last: Option<String>,
-    /// How many bytes of its output were not logged.
+    /// The number of bytes of output that were not logged.
     pub dropped: u64,
-    /// Its duration in milliseconds.
+    /// The duration of the run in milliseconds.
     pub took_ms: u64,
 }
 
-/// The result of a run, as in the metrics.
+/// Returns the label under which the metrics count a run that ended with `end`.
 pub fn result(end: HookExit) -> &'static str {
+    let [ok, failed, timed_out, cut_short] = RESULTS;
     match end {
-        HookExit::Code(0) => RESULTS[0],
-        HookExit::Code(_) | HookExit::Signal(_) | HookExit::NotStarted => RESULTS[1],
-        HookExit::TimedOut => RESULTS[2],
-        HookExit::Stopped => RESULTS[3],
+        HookExit::Code(0) => ok,
+        HookExit::Code(_) | HookExit::Signal(_) | HookExit::NotStarted => failed,
+        HookExit::TimedOut => timed_out,
+        HookExit::Stopped => cut_short,
     }
 }
 
-/// All results: success; failure; timeout; mastership ended first.
+/// The result labels for the metrics. `cut-short` means that the hook was killed because mastership
+/// ended.
 pub(crate) const RESULTS: [&str; 4] = ["ok", "failed", "timed-out", "cut-short"];
 
 /// Logs a line of a hook's output.
@@ -40,30 +42,47 @@ pub fn line(hook: HookName, text: &str) {
     log::info!("hook {}: {text}", hook.word());
 }
 
-/// Counts and reports a completed run.
+/// Records a completed run of `hook` in the metrics and the status, and reports it as an event.
 pub fn report(driver: &Driver, hook: HookName, ran: &HookOutcome) {
-    driver.counters().ran(hook, result(ran.end), ran.took_ms);
-    let daemon_event = daemon_event(hook, ran);
-    if let Some(event) = &daemon_event {
-        let failure = (!ran.end.is_success())
-            .then(|| HookFailure { title: title(hook, ran), message: event.message.clone() });
-        driver.hook_results().note(hook, failure);
+    driver.counters().count_hook_run(hook, result(ran.end), ran.took_ms);
+
+    // A run that was killed because mastership ended has no result to report.
+    let Some(event) = daemon_event(hook, ran) else { return };
+
+    let failure = if ran.end.is_success() {
+        None
+    } else {
+        Some(HookFailure { title: title(hook, ran), message: event.message.clone() })
+    };
+    driver.hook_results().record_result(hook, failure);
+
+    if let Some(event) = adjust_for_check(hook, ran.end, event) {
+        driver.report_event(event);
     }
-    let daemon_event = daemon_event.and_then(|one| of_check(hook, ran.end, one));
-    daemon_event.into_iter().for_each(|one| driver.report_event(one));
 }
 
-/// A successful `check`, every few seconds, is not reported. A failed one means that something
-/// removed what `master` had set up.
-fn of_check(hook: HookName, end: HookExit, daemon_event: DaemonEvent) -> Option<DaemonEvent> {
+/// Adjusts the event for a run of the `check` hook. Events of other hooks are returned unchanged.
+///
+/// A successful check is not reported, because the hook runs every few seconds. A failed check
+/// means that a resource that the `master` hook had set up is missing.
+fn adjust_for_check(
+    hook: HookName,
+    end: HookExit,
+    daemon_event: DaemonEvent,
+) -> Option<DaemonEvent> {
     if hook != HookName::Check {
         return Some(daemon_event);
     }
+
+    if end.is_success() {
+        return None;
+    }
+
     let message = format!("{}; hook master runs again", daemon_event.message);
-    (!end.is_success()).then(|| DaemonEvent::new(Code::HookCheckFailed, message))
+    Some(DaemonEvent::new(Code::HookCheckFailed, message))
 }
 
-/// The beginning of each message about the end of a run.
+/// Returns the first part of the message about a completed run, such as `hook master failed`.
 fn title(hook: HookName, ran: &HookOutcome) -> String {
     let word = hook.word();
     match ran.end {
@@ -76,13 +95,15 @@ fn title(hook: HookName, ran: &HookOutcome) -> String {
     }
 }
 
-/// The event for a completed run; none for one that was cut short, whose result means nothing.
+/// Returns the event that reports a completed run. Returns `None` if the hook was killed because
+/// mastership ended, since such a run has no meaningful result.
 pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
     let word = hook.word();
     let took = ran.took_ms;
     if ran.dropped > 0 {
         log::warn!("hook {word}: {} more bytes of its output are not logged", ran.dropped);
     }
+
     let last = ran.last.as_deref().unwrap_or("no output");
     let title = title(hook, ran);
     let (code, message) = match ran.end {
@@ -103,10 +124,11 @@ pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
             return None;
         }
     };
+
     Some(DaemonEvent::new(code, message))
 }
 
-/// Reports a hook that could not be started, and why.
+/// Reports that `hook` could not be started, for the reason `why`.
 pub(crate) fn report_not_started(driver: &Driver, hook: HookName, why: String) {
     let ran = HookOutcome { end: HookExit::NotStarted, last: Some(why), dropped: 0, took_ms: 0 };
     report(driver, hook, &ran);

@@ -1,49 +1,88 @@
-//! Undoes a `master` hook that a reload has replaced. The present `backup` may name another address
-//! or service, so the one that belonged to that `master` runs before it.
+//! Cleans up after a `master` hook that a configuration reload has replaced.
+//!
+//! Suppose that the old `master` hook has added an IP address, and a reload then switches both
+//! hooks to another address. The new `backup` hook would not remove the old address. The cleanup
+//! therefore runs the old `backup` hook first, and then the new one.
 
 use quorate_config::settings::hooks::Hooks;
 
 use crate::runner::each;
 
-/// The most pairs that are kept. Each takes a reload within one mastership.
+/// The maximum number of pairs of `master` and `backup` commands that are remembered. The limit is
+/// rarely reached: reloads would have to change the `master` command this many times within one
+/// term as master.
 const PAIRS_MAX: usize = 16;
 
-/// The `master` and `backup` commands with which `master` has run since it was last undone.
+/// A `master` command that has run, and the `backup` command that was configured at the time.
+#[derive(Debug, PartialEq, Eq)]
+struct HookPair {
+    master: Vec<String>,
+    backup: Vec<String>,
+}
+
+/// The `master` commands that have run since the last cleanup, each with its `backup` command.
 #[derive(Debug, Default)]
-pub(super) struct AppliedHooks(Vec<(Vec<String>, Vec<String>)>);
+pub(super) struct AppliedHooks {
+    /// The pairs of commands, oldest first.
+    pairs: Vec<HookPair>,
+}
 
 impl AppliedHooks {
-    /// Notes a run of `master`. Returns whether it follows one with other commands.
+    /// Records that the `master` command in `hooks` is about to run, and which `backup` command
+    /// cleans up after it.
+    ///
+    /// Returns true if the caller must rebuild the cleanup command. That is the case if these
+    /// commands are new, and an older `master` command from before a reload has to be cleaned up as
+    /// well.
     pub(super) fn add(&mut self, hooks: &Hooks) -> bool {
-        let pair = hooks.master.clone().zip(hooks.backup.clone());
-        let Some(pair) = pair.filter(|it| !self.0.contains(it)) else { return false };
-        self.0.retain(|(master, _)| *master != pair.0);
-        if self.0.len() == PAIRS_MAX {
-            let (_, oldest) = self.0.remove(0);
+        let Some(master) = hooks.master.clone() else { return false };
+        let Some(backup) = hooks.backup.clone() else { return false };
+        let pair = HookPair { master, backup };
+        if self.pairs.contains(&pair) {
+            return false;
+        }
+
+        // Keep only the newest `backup` command for each `master` command.
+        self.pairs.retain(|earlier| earlier.master != pair.master);
+        if self.pairs.len() == PAIRS_MAX {
+            let oldest = self.pairs.remove(0).backup;
             log::warn!("hook master was replaced too often: {} will not run", oldest.join(" "));
         }
-        self.0.push(pair);
-        self.0.len() > 1
+
+        self.pairs.push(pair);
+        self.pairs.len() > 1
     }
 
     pub(super) fn clear(&mut self) {
-        self.0.clear();
+        self.pairs.clear();
     }
 
-    /// `cmd`, the present `backup` with its arguments, after the replaced ones, newest first. A
-    /// reload that changes only `backup` is a correction, and the old one does not run.
+    /// Prepends to `cmd` any old `backup` hooks that still have to run, newest first. `cmd` is the
+    /// current `backup` hook with its arguments.
+    ///
+    /// If a reload has replaced both `master` and `backup`, the old `backup` must still clean up
+    /// after the old `master`. If a reload has replaced only `backup`, the new command counts as a
+    /// correction, and the old one does not run.
     pub(super) fn before(&self, cmd: Vec<String>, hooks: &Hooks) -> Vec<String> {
-        let Some(present) = &hooks.backup else { return cmd };
-        let is_replaced = |(master, backup): &&(Vec<String>, Vec<String>)| {
-            Some(master) != hooks.master.as_ref() && backup != present
-        };
-        let appended = &cmd[present.len()..];
-        let replaced = self.0.iter().rev().filter(is_replaced);
-        let mut all: Vec<_> = replaced.map(|(_, backup)| [backup, appended].concat()).collect();
-        if all.is_empty() {
+        let Some(current_backup) = &hooks.backup else { return cmd };
+
+        // `cmd` is the configured `backup` command, followed by arguments that quorate appends.
+        // Pass those same arguments to the old `backup` commands.
+        let appended = &cmd[current_backup.len()..];
+
+        let mut commands = Vec::new();
+        for pair in self.pairs.iter().rev() {
+            let has_master_changed = hooks.master.as_ref() != Some(&pair.master);
+            let has_backup_changed = pair.backup != *current_backup;
+            if has_master_changed && has_backup_changed {
+                commands.push([pair.backup.as_slice(), appended].concat());
+            }
+        }
+        if commands.is_empty() {
             return cmd;
         }
-        all.push(cmd);
-        each::argv(all)
+
+        commands.push(cmd);
+        each::argv(commands)
     }
 }

@@ -1,47 +1,108 @@
-//! Decides which hook runs when, whether mastership may go on, and when it is really over. It runs
-//! nothing and reads no clock: it takes events, and returns one action at a time until there is
-//! none.
+//! The state machine that schedules the role hooks `master`, `backup`, `no_quorum` and `check`. It
+//! also decides when the hooks' failures end a mastership, and when a mastership has fully stopped.
+//!
+//! The scheduler runs nothing and reads no clock. Its caller passes events to `on_input`, and then
+//! performs the actions from `next_action` until that returns `Idle`. The hooks themselves run in a
+//! separate process, the *supervisor*.
+//!
+//! This file defines the state. `inputs` has the events and their handlers, and `actions` chooses
+//! the next action.
+//!
+//! # Wanted and applied state
+//!
+//! The *wanted* state is `Master` while this node is master. Otherwise it is `Backup`, or
+//! `NoQuorum` if no majority is reachable. The *applied* state is the one that the last successful
+//! hook has set up. Whenever the two differ, the hook for the wanted state runs.
+//!
+//! Hooks run one at a time, and a state that was wanted only during another hook's run is skipped.
+//! If the applied state is unknown, as it is at startup, `backup` runs first to remove leftovers.
+//! While `Master` is applied, `check` runs periodically; see `CheckResults`.
+//!
+//! # A mastership
+//!
+//! Before `master` runs, the supervisor is *armed*: it gets the lease's deadlines and the `backup`
+//! command. It can then stop the hooks and run `backup` on its own, even if the daemon hangs. That
+//! run of `backup` is called the *cleanup*, or `undo`.
 //!
 //! ```text
-//! wanted:   granted ──► master(term)      else a majority is heard ──► backup, or no_quorum
-//! applied:  the state set up by the last hook that succeeded; none if unknown
+//! inputs:   Granted         Ended            Stop or Drain    Ended, Gone
+//!              │              │                    │               │
+//!              ▼              ▼                    ▼               ▼
+//! actions:  Arm, Run        Record, Check, …     Stop            Record, Confirm
+//! hooks:    `master`        `check`              cleanup
 //! ```
 //!
-//! Hooks run one at a time, and each brings `applied` closer to what is wanted at that moment.
-//! States that were wanted only in the meantime are skipped. If `applied` is unknown, `backup` runs
-//! first. While `master` is applied, `check` monitors it. When that first fails, `master` runs
-//! again. If it still fails then, what `master` set up is lost.
+//! # Legal combinations of state
+//!
+//! `HookScheduler` keeps the current mastership in `grant`, the progress of its cleanup in `armed`,
+//! and the running hook in `run`. These are their legal combinations:
+//!
+//! | `grant` | `armed` | `run` | meaning |
+//! |---|---|---|---|
+//! | none | none | none, `backup`, `no_quorum` | this node is not master |
+//! | `Active` | none | none, `backup`, `no_quorum` | elected, but not armed yet (1) |
+//! | `Active` | live | none, `master`, `check` | acting as master |
+//! | stopping | live | none, `master`, `check` | the supervisor kills the run and cleans up |
+//! | stopping | lapsed | none | the cleanup waits for a retry or a new supervisor |
+//! | stopping | none | none, `backup`, `no_quorum` | `Confirm` follows once the stop is ordered |
+//!
+//! "Stopping" is any `GrantPhase` but `Active`. "Live" means that the current supervisor is armed.
+//! "Lapsed" means that it has to be armed again before it can clean up; see `Armed::has_lapsed`.
+//!
+//! (1) A node that has neither a `master` nor a `backup` hook is never armed.
+//!
+//! In addition:
+//!
+//! - Unless `supervisor` is `Ready`, `run` is `None`, and `armed` is `None` or lapsed.
+//! - While `armed` is set, `cleanup` is `Due`. The cleanup itself never appears in `run`.
+//! - A grant never returns to `Active` in the same term (R32). The caller grants the next term only
+//!   after `Confirm`.
+//!
+//! # The two ways in which `backup` is retried
+//!
+//! 1. **Before `Confirm`, as the cleanup.** In a planned stop the lease is still renewed, so there
+//!    is time for up to `HookPolicy::retries` retries before another node takes over (R83). A
+//!    supervisor cleans up only once for each `Arm`, so each retry is a new `Arm` followed by
+//!    `Stop`. `Armed::undo_failures` and `Armed::retry_at` track these retries.
+//! 2. **Outside of a mastership, as an ordinary `Run`.** This applies at startup, after a failed
+//!    cleanup in an unplanned stop, and after the retries of the first kind have run out. The node
+//!    is unfit to be master meanwhile. `Attempts` tracks these retries. They go on until `backup`
+//!    succeeds, an operator confirms the cleanup (R167), or this node is master again (R85, R221).
+//!    With `on_fail: ignore`, they end after `HookPolicy::retries`.
+
+mod inputs;
+mod actions;
+mod check_results;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_config::settings::hooks::{HookName, OnFail};
-use quorate_protocol::backoff::Backoff;
 use quorate_protocol::takeover::HOOK_RETRIES;
 use quorate_protocol::types::{Moment, Term};
 use quorate_protocol::undo::UndoState;
-use quorate_supervisor::hooks::messages::HookExit;
 
-/// The interval between runs of `check`.
+use self::check_results::CheckResults;
+
+pub(crate) use actions::SchedulerAction;
+pub(crate) use inputs::SchedulerInput;
+
+/// The interval between runs of the `check` hook.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(3);
-/// The pauses before `master` runs again while `check` goes on failing.
-const REPAIRS: Backoff = Backoff { first: CHECK_EVERY, ..HOOK_RETRIES };
-/// How many pauses in a row are skipped for links that came up during a run. The hook itself may
-/// bring them up.
-const SKIPPED_PAUSES_MAX: u32 = 3;
 
 /// A state that a hook sets up on this machine.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum State {
+    /// This node is master in the given term.
     Master(Term),
     /// Another node is master, or may be.
     Backup,
-    /// No majority is heard.
+    /// This node cannot reach a majority of the voters.
     NoQuorum,
 }
 
 impl State {
-    /// The hook that sets it up.
+    /// Returns the hook that sets up this state.
     pub fn hook(self) -> HookName {
         match self {
             Self::Master(_) => HookName::Master,
@@ -51,744 +112,367 @@ impl State {
     }
 }
 
-/// The settings of node.yaml that affect scheduling.
+/// The settings that affect the scheduling of hooks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HookPolicy {
-    /// Whether there is a `master` hook.
+    /// Whether a `master` hook is configured.
     pub has_master: bool,
-    /// Whether there is a `check` hook beside it.
+    /// Whether a `check` hook is configured in addition to `master`.
     pub has_check: bool,
-    /// Whether there is a `backup` hook.
+    /// Whether a `backup` hook is configured.
     pub has_backup: bool,
-    /// Whether there is a `no_quorum` hook.
+    /// Whether a `no_quorum` hook is configured.
     pub has_no_quorum: bool,
-    /// How often a failed hook is retried before it counts as failed permanently.
+    /// How many times a failed hook is retried before `on_fail` applies.
     pub retries: u32,
-    /// What happens then.
+    /// What happens when a hook has failed and has no retries left.
     pub on_fail: OnFail,
-    /// How long killing may take.
+    /// How long it may take to kill the hooks' processes.
     pub kill_time: Duration,
 }
 
 impl HookPolicy {
-    /// Whether a mastership counts as undone only once `backup` has succeeded.
+    /// Returns whether a mastership counts as cleaned up only after `backup` has succeeded.
     pub(crate) fn requires_backup_success(&self) -> bool {
         self.has_backup && self.on_fail != OnFail::Ignore
     }
 
-    /// How long `backup` may take with all its retries and the pauses between them, if one run
-    /// takes `timeout` at most.
+    /// Returns how long `backup` may take with all its retries and the pauses between them, if one
+    /// run takes at most `timeout`.
     pub(crate) fn undo_time(&self, timeout: Duration) -> Duration {
-        // Each run also has to be started, and what it leaves behind to be killed.
+        // Each run gets an extra second for starting the hook and killing its leftover processes.
         let runs = (timeout + Duration::from_secs(1)) * (self.retries + 1);
-        runs + (1..=self.retries).map(pause).sum::<Duration>()
+        let pauses: Duration = (1..=self.retries).map(retry_pause).sum();
+        runs + pauses
     }
 }
 
-/// An event for the scheduler.
+/// The state of the supervisor process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum SchedulerInput {
-    /// A supervisor is ready; nothing else of hooks is alive.
-    Ready,
-    /// The supervisor is dead, silent or useless. What it ran may be alive.
-    Broken,
-    /// Nothing that the broken supervisor ran is alive.
-    Swept,
-    /// This node acts in `term`.
-    Granted {
-        /// The fencing token.
-        term: Term,
-    },
-    /// This node has to stop acting in `term`.
-    Stop {
-        term: Term,
-        /// When all living processes are killed.
-        kill: Moment,
-    },
-    /// The same in a planned end: `kill` moves while the lease is renewed, and a `backup` that
-    /// fails is retried before the end is confirmed (R83).
-    Drain {
-        term: Term,
-        /// When all living processes are killed.
-        kill: Moment,
-    },
-    /// A run ended.
-    Ended {
-        id: u64,
-        /// How it ended.
-        end: HookExit,
-    },
-    /// The supervisor reports that nothing is alive of what it was armed for.
-    Gone,
-    /// Whether a majority is heard.
-    Quorum(bool),
-    /// An operator has confirmed that this machine holds nothing (R167).
-    Confirmed,
-    /// An interface has a carrier, which a failed `master` or `check` may have lacked. It ends the
-    /// pause only a few times in a row, because a hook may bring the link up itself.
-    LinkUp,
-}
-
-/// An action for the thread of the role hooks.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum SchedulerAction {
-    /// Do nothing until there is an event, or until `wake`.
-    Idle {
-        /// When to call `next_action` again.
-        wake: Option<Moment>,
-    },
-    /// Tell the supervisor until when it may act in `term`, and how to undo that.
-    Arm {
-        term: Term,
-        /// The run that undoes it, if there is a hook for that.
-        undo: Option<u64>,
-    },
-    /// Run the hook for `state`.
-    Run {
-        /// Identifies the run.
-        id: u64,
-        /// The state to set up.
-        state: State,
-        /// Counts all states that were ever wanted: a larger number is later.
-        seq: u64,
-    },
-    /// Run the hook that checks whether what `master` set up is still there.
-    Check {
-        /// Identifies the run.
-        id: u64,
-        /// The state for which `master` ran.
-        state: State,
-        /// As in `Run`.
-        seq: u64,
-    },
-    /// Report whether what `master` set up is lost and running it again does not help.
-    Lost { is_lost: bool },
-    /// Tell the supervisor to end and undo everything by `kill`.
-    Stop {
-        /// When all living processes are killed.
-        kill: Moment,
-    },
-    /// Tell the supervisor, after `Stop`, that it has until `kill`.
-    Postpone {
-        /// When all living processes are killed.
-        kill: Moment,
-    },
-    /// Kill the supervisor: it did not end in time what acts.
-    Abandon,
-    /// Confirm that nothing acts in `term` any more.
-    Confirm { term: Term },
-    /// End mastership of `term` at once.
-    End { term: Term },
-    /// Hand mastership over, if another node is ready.
-    StepDown,
-    /// Report whether this node may be elected, as far as hooks are concerned.
-    Condition {
-        /// Whether it may.
-        is_ready: bool,
-    },
-    /// Record the current state of this machine; none if it is unknown.
-    Record {
-        /// The state that the last hook set up.
-        state: Option<State>,
-        /// As in `Run`.
-        seq: u64,
-    },
-    /// Report that the hook for `state` has failed too often.
-    GiveUp { state: State },
-    /// Report that what was done as master was not undone before mastership had to be over.
-    UndoneLate,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Guard {
+enum Supervisor {
+    /// No supervisor is ready yet. If this daemon had an earlier supervisor, all its processes are
+    /// dead.
     Absent,
+    /// The supervisor accepts commands.
     Ready,
+    /// The supervisor has failed, and its hooks may still be running.
     Broken,
 }
 
+/// One period in which this node is master. It lasts until the scheduler confirms that the hooks
+/// have stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Grant {
     term: Term,
-    /// Set once acting has to end: when living processes are killed.
-    stop: Option<Moment>,
-    /// Whether nothing more is started in this mastership.
-    is_over: bool,
-    /// Whether it ends by `Drain`.
-    is_planned: bool,
+    phase: GrantPhase,
 }
 
-/// A supervisor that acts for mastership, or did when it was lost.
+/// How far a mastership has progressed. New hooks are started only while it is `Active`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum GrantPhase {
+    /// This node acts as master.
+    Active,
+    /// The scheduler has asked the daemon to give up mastership (`SchedulerAction::End`). It does
+    /// not stop the hooks until the daemon responds with an order to stop.
+    AwaitingStop,
+    /// An unplanned stop. All remaining hook processes are killed at `kill`.
+    Stopping { kill: Moment },
+    /// A planned stop. Remaining hook processes are killed at the time `kill`, which moves later
+    /// whenever the lease is renewed.
+    Draining { kill: Moment },
+}
+
+impl Grant {
+    /// Returns when the hook processes are killed, or `None` if no stop has been ordered.
+    fn kill_deadline(self) -> Option<Moment> {
+        match self.phase {
+            GrantPhase::Active | GrantPhase::AwaitingStop => None,
+            GrantPhase::Stopping { kill } | GrantPhase::Draining { kill } => Some(kill),
+        }
+    }
+}
+
+/// The progress of the *cleanup*, the run of `backup` that ends a term as master.
+///
+/// This value is created when the supervisor is first told how to clean up after the term (`Arm`).
+/// It is dropped when the cleanup has succeeded or is given up.
+///
+/// Each attempt at the cleanup passes through these steps:
+///
+/// | step | `has_lapsed` | `sent_kill` | entered by |
+/// |---|---|---|---|
+/// | the supervisor has the cleanup command | false | `None` | `arm`, `arm_again` |
+/// | the supervisor was ordered to stop | false | set | `order_stop` |
+/// | another attempt needs a new `Arm` | true | `None` | `on_gone`, `on_supervisor_broken` |
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 struct Armed {
-    undo: Option<u64>,
-    is_undone: bool,
-    /// The last kill deadline that it was given since it was told to stop.
-    told_kill: Option<Moment>,
-    /// Whether the supervisor that was armed is gone, or has to be armed again for a retry.
-    is_lost: bool,
-    /// How often `undo` has failed in a planned end, and when it may run again.
-    failed: u32,
+    /// The id for the run of `backup` that cleans up after this term, or `None` if there is no
+    /// `backup` hook.
+    undo_id: Option<u64>,
+    /// Whether the cleanup has succeeded. `on_run_ended` stores the result, and `on_gone` acts on
+    /// it. If the supervisor breaks in between, the result is discarded.
+    has_undo_succeeded: bool,
+    /// The deadline for killing the hooks that was last sent to the supervisor, in a `Stop` or
+    /// `Postpone` command. `None` if no `Stop` has been sent since the last `Arm` command.
+    sent_kill: Option<Moment>,
+    /// Whether the supervisor must be sent the cleanup instructions (`Arm`) again before it can
+    /// clean up. That is necessary after a failed cleanup, and when a failed supervisor is
+    /// replaced.
+    has_lapsed: bool,
+    /// How many times `backup` has failed to clean up during the current planned stop.
+    undo_failures: u32,
+    /// The earliest time at which the failed cleanup is retried.
     retry_at: Option<Moment>,
 }
 
+/// A hook run that was started with `SchedulerAction::Run` or `SchedulerAction::Check`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Run {
     id: u64,
     state: State,
+    /// Whether the hook checks `state` instead of setting it up.
     is_check: bool,
 }
 
-/// What is left of the last mastership of this node.
+/// Whether the last mastership of this node has been cleaned up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum PendingUndo {
-    Nothing,
-    /// Possibly everything: `backup` has not ended yet.
+enum Cleanup {
+    /// Nothing is left to clean up.
+    Done,
+    /// `backup` still has to run, or is running.
     Due,
-    /// `backup` failed, or was cut short. If this node leads again, `master` runs over what is left
-    /// (R85, R221).
+    /// `backup` has failed or was killed. If this node becomes master again, the `master` hook runs
+    /// even though the cleanup never finished (R85, R221).
     Failed,
 }
 
-/// Attempts to reach the latest wanted state.
+/// The attempts to bring the machine into `state` by running its hook.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Tries {
+struct Attempts {
     state: State,
-    failed: u32,
-    next: Option<Moment>,
+    /// How many times in a row the hook for `state` has failed.
+    failures: u32,
+    /// The earliest time for the next attempt, or `None` if no pause is needed.
+    retry_at: Option<Moment>,
 }
 
-/// The scheduler's knowledge of hooks and of this machine.
+/// Schedules the role hooks. The module documentation lists the legal combinations of its fields.
+///
+/// These fields are written by several functions, most of which are in `inputs` and `actions`:
+///
+/// | field | set by | cleared by |
+/// |---|---|---|
+/// | `grant` | `on_granted`, `begin_stop`; `end_grant` changes the phase | `next_stop_action`, with `Confirm` |
+/// | `armed` | `arm`; see `Armed` for its updates | `on_gone`, unless it plans a retry; `give_up_cleanup` |
+/// | `run` | `next_hook_action`, `next_check_action` | `on_run_ended`, `on_gone`, `on_supervisor_broken` |
+/// | `attempts` | `next_hook_action`; after a failure, `on_hook_failed`, `on_check_ended`, `on_gone` | `mark_applied`, `on_gone`, `on_supervisor_broken` |
+/// | `applied` | `mark_applied` | `mark_unknown` |
+/// | `cleanup` | `Due`: `new`, `arm`; `Failed`: `on_hook_failed`, `on_gone`, `give_up_cleanup` | `Done`: `mark_applied` for `Backup` |
 #[derive(Debug)]
 pub(crate) struct HookScheduler {
     policy: HookPolicy,
-    supervisor: Guard,
+    supervisor: Supervisor,
+    /// The current mastership, if this node has one.
     grant: Option<Grant>,
+    /// The progress of the cleanup after the current term as master. It is `None` until the
+    /// supervisor has first been sent that term's deadlines and cleanup command (`Arm`).
     armed: Option<Armed>,
+    /// The hook run that is in progress, other than the cleanup.
     run: Option<Run>,
-    tries: Option<Tries>,
+    /// Tracks the attempts to run the hook for this node's current role, such as `master` after an
+    /// election. It is reset once a hook has succeeded in setting up its state.
+    attempts: Option<Attempts>,
+    /// The state that the last successful hook has set up, or `None` if the state is unknown.
     applied: Option<State>,
-    /// The last term in which hooks acted on this machine, or zero.
+    /// The last term in which this node became master and its hooks may have set up resources, or
+    /// zero if there is none.
     last_term: Term,
-    pending_undo: PendingUndo,
-    /// Whether an operator has confirmed that nothing is left, and `master` has not run since.
-    is_confirmed: bool,
+    /// Whether the `backup` hook has cleaned up after `last_term`, this node's last term as master.
+    cleanup: Cleanup,
+    /// Whether an operator has confirmed that this machine holds no resources from its last term as
+    /// master. The flag is reset when the hooks begin a new term as master.
+    is_cleanup_confirmed: bool,
     check_results: CheckResults,
-    /// The last run during which a link came up.
-    overtaken_run: Option<u64>,
-    skipped_pauses: u32,
+    /// The id of the last run during which a network link came up.
+    run_with_link_up: Option<u64>,
+    /// How many times in a row a hook has failed in a run during which a network link came up. The
+    /// hook may have failed only because the link was still down, so it is retried without the
+    /// usual pause, at most `SKIPPED_PAUSES_MAX` times in a row.
+    link_ups_in_a_row: u32,
+    /// Whether this node can reach a majority of the voters.
     has_quorum: bool,
-    ids: u64,
+    /// The last run id that was assigned.
+    last_id: u64,
+    /// The sequence number of the latest change of state. Hooks receive it as `QUORATE_SEQ`.
     seq: u64,
-    told_ready: Option<bool>,
-    due: VecDeque<SchedulerAction>,
+    /// The value that was last reported with `SchedulerAction::Condition`: whether the hooks allow
+    /// this node to be elected. `None` before the first report.
+    reported_ready: Option<bool>,
+    /// The actions that `next_action` returns before it decides anything new.
+    queued: VecDeque<SchedulerAction>,
 }
 
 impl HookScheduler {
-    /// Starts with an unknown state of this machine; `seq` and `last_term` are the last recorded
-    /// ones.
+    /// Creates a scheduler for a machine whose state is unknown. `seq` and `last_term` are the
+    /// values that the previous daemon process has recorded.
     pub(crate) fn new(policy: HookPolicy, seq: u64, last_term: Term) -> Self {
         Self {
             policy,
-            supervisor: Guard::Absent,
+            supervisor: Supervisor::Absent,
             grant: None,
             armed: None,
             run: None,
-            tries: None,
+            attempts: None,
             applied: None,
             last_term,
-            pending_undo: PendingUndo::Due,
-            is_confirmed: false,
+            cleanup: Cleanup::Due,
+            is_cleanup_confirmed: false,
             check_results: CheckResults::default(),
-            overtaken_run: None,
-            skipped_pauses: 0,
+            run_with_link_up: None,
+            link_ups_in_a_row: 0,
             has_quorum: true,
-            ids: 0,
+            last_id: 0,
             seq,
-            told_ready: None,
-            due: VecDeque::new(),
+            reported_ready: None,
+            queued: VecDeque::new(),
         }
     }
 
-    /// Changes the settings, from the next run on.
+    /// Replaces the settings. A hook that is already running is not interrupted.
     pub(crate) fn set_policy(&mut self, policy: HookPolicy) {
         self.policy = policy;
     }
 
-    /// The state that the last successful hook set up, if it is known.
+    /// Returns the state that the last successful hook has set up, if it is known.
     pub(crate) fn applied(&self) -> Option<State> {
         self.applied
     }
 
-    /// The term that `backup` undoes: the last one in which hooks acted here, or zero.
+    /// Returns the last term in which hooks ran as master on this machine, or zero if there is
+    /// none. The `backup` hook cleans up after that term.
     pub(crate) fn last_term(&self) -> Term {
         self.last_term
     }
 
-    /// Whether that term is undone (R84).
+    /// Returns whether this node's last term as master has been cleaned up (R84).
     pub(crate) fn undo_state(&self) -> UndoState {
-        match self.pending_undo {
-            _ if !self.policy.requires_backup_success() => UndoState::Done,
-            PendingUndo::Nothing => UndoState::Done,
-            PendingUndo::Due => UndoState::Pending(self.last_term),
-            PendingUndo::Failed => UndoState::Failed(self.last_term),
+        if !self.policy.requires_backup_success() {
+            return UndoState::Done;
+        }
+
+        match self.cleanup {
+            Cleanup::Done => UndoState::Done,
+            Cleanup::Due => UndoState::Pending(self.last_term),
+            Cleanup::Failed => UndoState::Failed(self.last_term),
         }
     }
 
-    /// Whether `master` may run, so that `LinkUp` matters.
+    /// Returns whether the caller has to watch the network links, and report with `LinkUp` when one
+    /// comes up. That is the case while this node is master and has a `master` hook.
     pub(crate) fn needs_links(&self) -> bool {
-        self.policy.has_master && self.grant.is_some_and(|grant| !grant.is_over)
+        self.policy.has_master && self.has_active_grant()
     }
 
-    /// Whether `master` waits for its next attempt.
+    /// Returns whether the `master` hook has failed, and its retry is delayed by a pause.
     pub(crate) fn pauses_master(&self) -> bool {
-        self.tries.is_some_and(|it| it.next.is_some() && matches!(it.state, State::Master(_)))
+        matches!(self.attempts, Some(Attempts { state: State::Master(_), retry_at: Some(_), .. }))
     }
 
-    /// Whether `backup` is running outside of a mastership.
+    /// Returns whether the `backup` hook is running because of a `SchedulerAction::Run`. This
+    /// excludes the cleanup at the end of a term as master, for which the supervisor starts
+    /// `backup` itself.
     pub(crate) fn runs_backup(&self) -> bool {
         self.run.is_some_and(|run| run.state == State::Backup)
     }
 
-    /// Whether the supervisor has anything to do; its silence is then a fault.
+    /// Returns whether the supervisor is running a hook, or is responsible for cleaning up after
+    /// the current term. An unresponsive supervisor counts as broken only while it is busy in this
+    /// sense.
     pub(crate) fn is_busy(&self) -> bool {
         self.run.is_some() || self.is_armed()
     }
 
-    /// Whether the supervisor acts for mastership.
+    /// Returns whether the current supervisor has been sent the lease deadlines and the cleanup
+    /// command. If so, it will clean up when the mastership ends.
     pub(crate) fn is_armed(&self) -> bool {
-        self.armed.is_some_and(|armed| !armed.is_lost)
+        self.armed.is_some_and(|armed| !armed.has_lapsed)
     }
 
-    /// The hook of the run `id`.
+    /// Returns which hook is running under the run id `id`, or `None` if that run is not current.
     pub(crate) fn hook_of(&self, id: u64) -> Option<HookName> {
-        let is_undo = self.armed.is_some_and(|armed| armed.undo == Some(id));
-        let run = self.run.filter(|run| run.id == id);
-        let run = run.map(|run| if run.is_check { HookName::Check } else { run.state.hook() });
-        run.or(is_undo.then_some(HookName::Backup))
+        if let Some(run) = self.run.filter(|run| run.id == id) {
+            return Some(if run.is_check { HookName::Check } else { run.state.hook() });
+        }
+
+        let is_cleanup = self.armed.is_some_and(|armed| armed.undo_id == Some(id));
+        is_cleanup.then_some(HookName::Backup)
     }
 
-    /// The run that undoes what was done as master, and its sequence number.
+    /// Returns the run id and the sequence number for the *cleanup*, the run of `backup` that ends
+    /// the current term as master. Returns `None` if no cleanup is planned.
+    ///
+    /// `seq` numbers the changes of state, and the cleanup is the next change. `seq` itself is
+    /// incremented only once the cleanup is over, by `on_gone`.
+    ///
+    /// Do not cache the result, because starting the `master` hook increments `seq` too.
     pub(crate) fn undo(&self) -> Option<(u64, u64)> {
-        self.armed.and_then(|armed| armed.undo).map(|id| (id, self.seq + 1))
+        let id = self.armed?.undo_id?;
+        Some((id, self.seq + 1))
     }
 
-    /// Processes an event.
-    pub(crate) fn on_input(&mut self, now: Moment, heard: SchedulerInput) {
-        let known = self.grant.map(|grant| grant.term);
-        match heard {
-            SchedulerInput::Ready => self.supervisor = Guard::Ready,
-            SchedulerInput::Broken => self.lose_guard(),
-            SchedulerInput::Swept => self.supervisor = Guard::Absent,
-            SchedulerInput::Granted { term } if known.is_none_or(|known| known < term) => {
-                self.grant = Some(Grant { term, stop: None, is_over: false, is_planned: false });
-            }
-            // A stop is confirmed even if its grant was never seen here.
-            SchedulerInput::Stop { term, kill } if known.is_none_or(|known| known <= term) => {
-                let known = self.grant.filter(|grant| grant.term == term);
-                let old = known.and_then(|grant| grant.stop);
-                let kill = old.map_or(kill, |old| old.earliest(kill));
-                self.grant =
-                    Some(Grant { term, stop: Some(kill), is_over: true, is_planned: false });
-            }
-            SchedulerInput::Drain { term, kill } if known.is_none_or(|known| known <= term) => {
-                self.grant =
-                    Some(Grant { term, stop: Some(kill), is_over: true, is_planned: true });
-            }
-            SchedulerInput::Granted { .. }
-            | SchedulerInput::Stop { .. }
-            | SchedulerInput::Drain { .. } => {}
-            SchedulerInput::Ended { id, end } => self.ended(now, id, end),
-            SchedulerInput::Gone => self.gone(now),
-            SchedulerInput::Quorum(has_quorum) => self.has_quorum = has_quorum,
-            SchedulerInput::LinkUp if self.run.is_some() => {
-                self.overtaken_run = self.run.map(|run| run.id);
-            }
-            SchedulerInput::LinkUp => self.end_pause(),
-            SchedulerInput::Confirmed => self.confirm(),
-        }
+    /// Returns whether this node is master, and has not begun to stop.
+    fn has_active_grant(&self) -> bool {
+        self.grant.is_some_and(|grant| grant.phase == GrantPhase::Active)
     }
 
-    /// Gives up a `backup` that fails. A confirmation says nothing about a running mastership.
-    fn confirm(&mut self) {
-        if self.armed.is_some() {
-            return;
-        }
-        self.is_confirmed = true;
-        if self.pending_undo == PendingUndo::Failed {
-            self.mark_applied(State::Backup);
-        }
+    /// Returns whether a planned stop is in progress.
+    fn is_draining(&self) -> bool {
+        self.grant.is_some_and(|grant| matches!(grant.phase, GrantPhase::Draining { .. }))
     }
 
-    /// The next action, which then counts as done.
-    pub(crate) fn next_action(&mut self, now: Moment) -> SchedulerAction {
-        if let Some(due) = self.due.pop_front() {
-            return due;
-        }
-        let is_ready =
-            self.supervisor == Guard::Ready && (self.applied.is_some() || self.resumes());
-        if self.told_ready != Some(is_ready) {
-            self.told_ready = Some(is_ready);
-            return SchedulerAction::Condition { is_ready };
-        }
-        match self.grant {
-            Some(Grant { term, stop: Some(kill), .. }) => self.stop(now, term, kill),
-            Some(Grant { stop: None, .. }) | None => self.proceed(now),
-        }
+    /// Returns whether the cleanup that `armed` describes has to succeed. It does if there is a
+    /// `backup` hook, and `on_fail` is not `ignore`.
+    ///
+    /// Unlike `HookPolicy::requires_backup_success`, this tests whether the hook existed when the
+    /// supervisor was first armed for this term. A reload may have added or removed the hook since.
+    fn must_cleanup_succeed(&self, armed: Armed) -> bool {
+        armed.undo_id.is_some() && self.policy.on_fail != OnFail::Ignore
     }
 
-    /// The next action until nothing of `term` is alive.
-    fn stop(&mut self, now: Moment, term: Term, kill: Moment) -> SchedulerAction {
-        let is_planned = self.is_planned();
-        let Some(armed) = &mut self.armed else {
-            self.grant = None;
-            return SchedulerAction::Confirm { term };
-        };
-        // If a supervisor was lost, its processes are dead; the next one may still undo their work
-        // in time.
-        let is_hopeless = armed.undo.is_none() || now.may_have_reached(kill);
-        // Half of the time that killing may take belongs to the supervisor, the other half to this
-        // process.
-        let end = kill.after(self.policy.kill_time / 2);
-        match self.supervisor {
-            Guard::Broken => SchedulerAction::Idle { wake: None },
-            Guard::Absent if !is_hopeless => SchedulerAction::Idle { wake: Some(kill) },
-            Guard::Ready if armed.is_lost && !is_hopeless => {
-                if let Some(at) = armed.retry_at.filter(|at| !now.has_surely_reached(*at)) {
-                    return SchedulerAction::Idle { wake: Some(at.earliest(kill)) };
-                }
-                armed.is_lost = false;
-                SchedulerAction::Arm { term, undo: armed.undo }
-            }
-            Guard::Absent => self.give_up_undo(now),
-            Guard::Ready if armed.is_lost => self.give_up_undo(now),
-            Guard::Ready if armed.told_kill.is_none() => {
-                armed.told_kill = Some(kill);
-                if is_planned {
-                    // `Stop` alone never extends the deadline that the supervisor knows.
-                    self.due.push_back(SchedulerAction::Postpone { kill });
-                }
-                SchedulerAction::Stop { kill }
-            }
-            Guard::Ready if is_planned && armed.told_kill != Some(kill) => {
-                armed.told_kill = Some(kill);
-                SchedulerAction::Postpone { kill }
-            }
-            Guard::Ready if now.may_have_reached(end) => SchedulerAction::Abandon,
-            Guard::Ready => SchedulerAction::Idle { wake: Some(end) },
-        }
-    }
-
-    /// Lets mastership end: nothing of it is alive, although nothing was undone.
-    fn give_up_undo(&mut self, now: Moment) -> SchedulerAction {
-        let is_late = self.armed.take().is_some_and(|armed| self.needs_undo(armed));
-        if !is_late {
-            return self.next_action(now);
-        }
-        self.pending_undo = PendingUndo::Failed;
-        SchedulerAction::UndoneLate
-    }
-
-    fn is_planned(&self) -> bool {
-        self.grant.is_some_and(|grant| grant.is_planned)
-    }
-
-    /// Whether this node leads again after a mastership that `backup` could not undo.
-    fn resumes(&self) -> bool {
-        let is_granted = self.grant.is_some_and(|grant| !grant.is_over);
-        let has_failed = self.pending_undo == PendingUndo::Failed && self.last_term != Term(0);
-        is_granted && (has_failed || self.is_armed())
-    }
-
-    fn needs_undo(&self, armed: Armed) -> bool {
-        armed.undo.is_some() && self.policy.on_fail != OnFail::Ignore
-    }
-
-    /// The next action towards the wanted state.
-    fn proceed(&mut self, now: Moment) -> SchedulerAction {
-        let is_over = self.grant.is_some_and(|grant| grant.is_over);
-        if self.supervisor != Guard::Ready || self.run.is_some() || is_over {
-            return SchedulerAction::Idle { wake: None };
-        }
-        let wanted = self.wanted();
-        if self.applied == Some(wanted) && !self.check_results.is_broken() {
-            return self.schedule_check(now, wanted);
-        }
-        if let (State::Master(term), None) = (wanted, self.armed)
-            && (self.policy.has_master || self.policy.has_backup)
-        {
-            let undo = self.policy.has_backup.then(|| self.next_id());
-            self.armed = Some(Armed { undo, ..Armed::default() });
-            (self.last_term, self.pending_undo) = (term, PendingUndo::Due);
-            self.is_confirmed = false;
-            return SchedulerAction::Arm { term, undo };
-        }
-        if self.tries.is_none_or(|tries| tries.state != wanted) {
-            self.tries = Some(Tries { state: wanted, failed: 0, next: None });
-            self.seq += 1;
-        }
-        if !self.has_hook(wanted) {
-            self.mark_applied(wanted);
-            return self.next_action(now);
-        }
-        let next = self.tries.and_then(|tries| tries.next);
-        if let Some(next) = next.filter(|next| !now.has_surely_reached(*next)) {
-            return SchedulerAction::Idle { wake: Some(next) };
-        }
-        let id = self.next_id();
-        self.run = Some(Run { id, state: wanted, is_check: false });
-        SchedulerAction::Run { id, state: wanted, seq: self.seq }
-    }
-
-    fn wanted(&self) -> State {
-        match (self.applied, self.grant) {
-            // Leftovers are removed first, whatever else is wanted.
-            (None, _) if self.armed.is_none() && !self.resumes() => State::Backup,
-            (_, Some(grant)) => State::Master(grant.term),
-            (_, None) if !self.has_quorum && self.policy.has_no_quorum => State::NoQuorum,
-            (_, None) => State::Backup,
-        }
-    }
-
-    fn has_hook(&self, state: State) -> bool {
-        match state {
-            State::Master(_) => self.policy.has_master,
-            State::Backup => self.policy.has_backup,
-            State::NoQuorum => self.policy.has_no_quorum,
-        }
-    }
-
+    /// Records that `state` is set up on this machine.
+    ///
+    /// This normally follows a successful hook. It is also called if `state` has no hook, if the
+    /// hook's failure is ignored, or if an operator has confirmed the cleanup.
     fn mark_applied(&mut self, state: State) {
-        self.check_results.restored();
+        self.check_results.needs_repair = false;
         if state == State::Backup {
-            self.skipped_pauses = 0;
-            self.pending_undo = PendingUndo::Nothing;
+            self.link_ups_in_a_row = 0;
+            self.cleanup = Cleanup::Done;
         }
-        (self.applied, self.tries) = (Some(state), None);
-        self.due.push_back(SchedulerAction::Record { state: Some(state), seq: self.seq });
+
+        self.applied = Some(state);
+        self.attempts = None;
+        self.queued.push_back(SchedulerAction::Record { state: Some(state), seq: self.seq });
     }
 
-    /// The state of this machine becomes unknown.
-    fn invalidate(&mut self) {
+    /// Records that the state of this machine is unknown.
+    fn mark_unknown(&mut self) {
         if self.applied.take().is_some() {
-            self.due.push_back(SchedulerAction::Record { state: None, seq: self.seq });
+            self.queued.push_back(SchedulerAction::Record { state: None, seq: self.seq });
         }
     }
 
-    fn ended(&mut self, now: Moment, id: u64, end: HookExit) {
-        if let Some(armed) = self.armed.as_mut().filter(|armed| armed.undo == Some(id)) {
-            armed.is_undone = end.is_success();
-            return;
+    /// Forgets the results of the `check` hook. If failed checks have made the master's resources
+    /// count as lost, queues an action that withdraws that verdict.
+    fn stop_checking(&mut self) {
+        let results = std::mem::take(&mut self.check_results);
+        if results.is_lost() {
+            self.queued.push_back(SchedulerAction::Lost { is_lost: false });
         }
-        let Some(run) = self.run.take_if(|run| run.id == id) else { return };
-        let is_cut_short = self.armed.is_some() && end == HookExit::Stopped;
-        if run.is_check {
-            self.checked(now, run.state, end);
-        } else if end.is_success() || run.state == State::Backup && self.is_confirmed {
-            self.mark_applied(run.state);
-        } else if !is_cut_short {
-            self.failed(now, run.state);
-        }
-        if self.pauses_master() {
-            let is_overtaken = self.overtaken_run == Some(id);
-            self.skipped_pauses =
-                if is_overtaken { self.skipped_pauses.saturating_add(1) } else { 0 };
-            if is_overtaken && self.skipped_pauses <= SKIPPED_PAUSES_MAX {
-                self.end_pause();
-            }
-        }
-    }
-
-    fn end_pause(&mut self) {
-        if self.pauses_master() {
-            self.tries.iter_mut().for_each(|tries| tries.next = None);
-        }
-    }
-
-    fn failed(&mut self, now: Moment, state: State) {
-        if state == State::Backup {
-            self.invalidate();
-            self.pending_undo = PendingUndo::Failed;
-        }
-        let before = self.tries.filter(|tries| tries.state == state).map_or(0, |one| one.failed);
-        let failed = before.saturating_add(1);
-        self.tries = Some(Tries { state, failed, next: Some(now.after(pause(failed))) });
-        if failed <= self.policy.retries {
-            return;
-        }
-        if failed == self.policy.retries + 1 {
-            self.due.push_back(SchedulerAction::GiveUp { state });
-        }
-        match (state, self.policy.on_fail) {
-            // Nothing depends on `no_quorum`.
-            (State::NoQuorum, _) | (_, OnFail::Ignore) => self.mark_applied(state),
-            (_, OnFail::StepDown) if self.grant.is_some() => {
-                self.due.push_back(SchedulerAction::StepDown);
-            }
-            (_, OnFail::StepDown | OnFail::Retry) => {}
-        }
-    }
-
-    /// The supervisor ended what it was armed for, when told to or by its clocks.
-    fn gone(&mut self, now: Moment) {
-        let Some(armed) = self.armed.take_if(|armed| !armed.is_lost) else { return };
-        (self.run, self.tries) = (None, None);
-        self.end_checks();
-        let failed = armed.failed.saturating_add(1);
-        let retry_at = Some(now.after(pause(failed)));
-        let has_failed = armed.undo.is_some() && !armed.is_undone;
-        if has_failed && self.is_planned() && failed <= self.policy.retries {
-            self.armed = Some(Armed { told_kill: None, is_lost: true, failed, retry_at, ..armed });
-            return self.invalidate();
-        }
-        self.seq += 1;
-        if armed.is_undone || !self.needs_undo(armed) {
-            self.mark_applied(State::Backup);
-        } else {
-            self.invalidate();
-            self.pending_undo = PendingUndo::Failed;
-            if self.is_planned() {
-                self.tries = Some(Tries { state: State::Backup, failed, next: retry_at });
-                self.due.push_back(SchedulerAction::GiveUp { state: State::Backup });
-            }
-            self.due.push_back(SchedulerAction::UndoneLate);
-        }
-        self.end_grant();
-    }
-
-    fn lose_guard(&mut self) {
-        if self.supervisor == Guard::Broken {
-            return;
-        }
-        self.supervisor = Guard::Broken;
-        self.end_checks();
-        if self.run.take().is_some() || self.armed.is_some() {
-            self.tries = None;
-            self.invalidate();
-        }
-        if let Some(armed) = &mut self.armed {
-            (armed.is_lost, armed.told_kill, armed.is_undone) = (true, None, false);
-            self.end_grant();
-        }
-    }
-
-    /// What has begun to end is not started again in the same term (R32).
-    fn end_grant(&mut self) {
-        if let Some(grant) = self.grant.as_mut().filter(|grant| !grant.is_over) {
-            grant.is_over = true;
-            self.due.push_back(SchedulerAction::End { term: grant.term });
-        }
-    }
-
-    /// Schedules the checks of what `master` set up, which others may remove.
-    fn schedule_check(&mut self, now: Moment, state: State) -> SchedulerAction {
-        let is_kept = matches!(state, State::Master(_)) && self.policy.has_check && self.is_armed();
-        if !is_kept {
-            self.end_checks();
-            return self.due.pop_front().unwrap_or(SchedulerAction::Idle { wake: None });
-        }
-        let next = self.check_results.next(now);
-        if !now.has_surely_reached(next) {
-            return SchedulerAction::Idle { wake: Some(next) };
-        }
-        let id = self.next_id();
-        self.run = Some(Run { id, state, is_check: true });
-        SchedulerAction::Check { id, state, seq: self.seq }
-    }
-
-    /// A check ended. The result of one that was cut short means nothing.
-    fn checked(&mut self, now: Moment, state: State, end: HookExit) {
-        if end == HookExit::Stopped {
-            return;
-        }
-        let was_lost = self.check_results.is_lost();
-        if let CheckOutcome::RunAgain { at } =
-            self.check_results.record_check(now, end.is_success())
-        {
-            self.tries = Some(Tries { state, failed: 0, next: at });
-        }
-        let is_lost = self.check_results.is_lost();
-        if self.policy.on_fail != OnFail::StepDown {
-            return;
-        }
-        if is_lost != was_lost {
-            self.due.push_back(SchedulerAction::Lost { is_lost });
-        }
-        if is_lost && self.grant.is_some() {
-            self.due.push_back(SchedulerAction::StepDown);
-        }
-    }
-
-    /// Ends the checks.
-    fn end_checks(&mut self) {
-        if std::mem::take(&mut self.check_results).is_lost() {
-            self.due.push_back(SchedulerAction::Lost { is_lost: false });
-        }
-    }
-
-    fn next_id(&mut self) -> u64 {
-        self.ids += 1;
-        self.ids
     }
 }
 
-/// What follows from a check.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum CheckOutcome {
-    /// The check passed.
-    Passed,
-    /// `master` runs again.
-    RunAgain {
-        /// The earliest time for that.
-        at: Option<Moment>,
-    },
-}
-
-/// The results of all checks in one mastership.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-struct CheckResults {
-    next: Option<Moment>,
-    /// How many checks in a row failed.
-    failed: u32,
-    is_broken: bool,
-}
-
-impl CheckResults {
-    /// When the next check is due.
-    fn next(&mut self, now: Moment) -> Moment {
-        // After `master` ran again, its work is checked at once.
-        let pause = if self.failed == 0 { CHECK_EVERY } else { Duration::ZERO };
-        *self.next.get_or_insert(now.after(pause))
-    }
-
-    /// Processes the result of a check.
-    fn record_check(&mut self, now: Moment, is_well: bool) -> CheckOutcome {
-        self.next = None;
-        self.is_broken = !is_well;
-        if is_well {
-            self.failed = 0;
-            return CheckOutcome::Passed;
-        }
-        self.failed = self.failed.saturating_add(1);
-        let pause = REPAIRS.pause(self.failed.saturating_sub(2));
-        CheckOutcome::RunAgain { at: self.is_lost().then(|| now.after(pause)) }
-    }
-
-    /// `master` ran again.
-    fn restored(&mut self) {
-        self.is_broken = false;
-    }
-
-    /// Whether `master` has to run again.
-    fn is_broken(&self) -> bool {
-        self.is_broken
-    }
-
-    /// Whether the check still failed after `master` had run again.
-    fn is_lost(&self) -> bool {
-        self.failed > 1
-    }
-}
-
-fn pause(failed: u32) -> Duration {
-    HOOK_RETRIES.pause(failed.saturating_sub(1))
+/// Returns the pause before the next attempt of a hook that has failed `failures` times in a row.
+fn retry_pause(failures: u32) -> Duration {
+    HOOK_RETRIES.pause(failures.saturating_sub(1))
 }

@@ -1,10 +1,13 @@
-//! Starts everything that runs hooks, if node.yaml has any: the supervisor before any thread of the
-//! daemon, and the threads last; or both when a reload adds the first hooks.
+//! Starts the supervisor process and the threads for the hooks, if node.yaml configures any.
+//!
+//! When the daemon starts, the supervisor is started before any thread exists, and the hook threads
+//! are started last. When a reload adds the first hooks, both are started together.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quorate_config::settings::hooks::Hooks;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_supervisor::child_limits::ChildLimits;
@@ -21,52 +24,55 @@ use crate::hooks::fence::Fence;
 use crate::hooks::role_hooks::{RoleHookContext, RoleHooks};
 use crate::workload::survivors::Survivors;
 
-/// Hooks that wait for the rest of the daemon to start.
+/// A running hook supervisor and the hook settings. The hook threads have not been started yet.
 #[derive(Debug)]
 pub(crate) struct PreparedHooks {
     supervisor: HookSupervisorHandle,
     hook_config: Arc<HookConfig>,
     state_dir: PathBuf,
     socket: PathBuf,
-    /// Whether this daemon took part in elections without hooks before.
+    /// Whether the hooks were added by a configuration reload, rather than configured when the
+    /// daemon started.
     is_late: bool,
 }
 
 impl PreparedHooks {
-    /// Starts the supervisor, if `settings` name hooks; their programs have `limits`. When the
-    /// daemon starts, this is called before any thread exists, since the supervisor must be able to
-    /// start programs whatever becomes of the daemon.
-    pub(crate) fn gather(
+    /// Starts the hook supervisor, or returns `None` if `settings` has no hooks. The hooks will run
+    /// with the resource limits `limits`.
+    ///
+    /// The supervisor is a separate process, so that it can run hooks even if the daemon later
+    /// hangs or fails. At startup, this is called before the daemon has any threads.
+    pub(crate) fn prepare(
         settings: &NodeSettings,
         paths: &Paths,
         limits: ChildLimits,
     ) -> Result<Option<Self>, Failure> {
         let Some(hooks) = &settings.hooks else { return Ok(None) };
-        let gathered = || -> io::Result<Self> {
-            let state_dir = paths.state_dir.path.clone();
-            Ok(Self {
-                supervisor: HookSupervisorHandle::start(
-                    Some(&lock_file(&state_dir)),
-                    limits,
-                    None,
-                )?,
-                hook_config: Arc::new(HookConfig::new(
-                    hooks.clone(),
-                    Arc::new(Mailbox::new()?),
-                    limits,
-                )),
-                state_dir,
-                socket: paths.socket.path.clone(),
-                is_late: false,
-            })
-        };
-        let failed = "cannot start the hook supervisor";
-        gathered().map(Some).map_err(|error| Failure::of_system(Exit::InputOutput, failed, &error))
+
+        Self::start_supervisor(hooks, paths, limits).map(Some).map_err(|error| {
+            Failure::of_system(Exit::InputOutput, "cannot start the hook supervisor", &error)
+        })
     }
 
-    /// Starts everything in a running daemon, after a reload added the first hooks. Without them
-    /// the daemon continues as before. A `fence` hook could not hold back what acts already: it
-    /// applies from the next start on.
+    fn start_supervisor(hooks: &Hooks, paths: &Paths, limits: ChildLimits) -> io::Result<Self> {
+        let state_dir = paths.state_dir.path.clone();
+        let supervisor = HookSupervisorHandle::start(Some(&lock_file(&state_dir)), limits, None)?;
+        let mailbox = Arc::new(Mailbox::new()?);
+
+        Ok(Self {
+            supervisor,
+            hook_config: Arc::new(HookConfig::new(hooks.clone(), mailbox, limits)),
+            state_dir,
+            socket: paths.socket.path.clone(),
+            is_late: false,
+        })
+    }
+
+    /// Starts the supervisor and the hook threads in a running daemon, after a reload has added the
+    /// first hooks. If that fails, the daemon logs the error and continues without hooks.
+    ///
+    /// A `fence` hook takes effect only after a restart of the daemon. Fencing has to happen before
+    /// the node acts as master, and at a reload it may be too late for that.
     pub(crate) fn start_late(
         settings: &NodeSettings,
         paths: &Paths,
@@ -74,36 +80,59 @@ impl PreparedHooks {
         driver: &Arc<Driver>,
         survivors: &Arc<Survivors>,
     ) -> Option<Arc<HookConfig>> {
-        let hooks = Self::gather(settings, paths, limits).and_then(|prepared| {
-            let late = prepared.map(|prepared| Self { is_late: true, ..prepared });
-            late.map(|late| late.perform(driver, Arc::clone(survivors))).transpose()
-        });
-        let failed = "the hooks in node.yaml will not run until the daemon is restarted";
-        hooks.unwrap_or_else(|failure| {
-            log::error!("{failed}: {failure}");
-            None
-        })
+        let started = match Self::prepare(settings, paths, limits) {
+            Ok(None) => return None,
+            Ok(Some(prepared)) => {
+                let prepared = Self { is_late: true, ..prepared };
+                prepared.start(driver, Arc::clone(survivors))
+            }
+            Err(failure) => Err(failure),
+        };
+
+        match started {
+            Ok(hook_config) => Some(hook_config),
+            Err(failure) => {
+                let consequence =
+                    "the hooks in node.yaml will not run until the daemon is restarted";
+                log::error!("{consequence}: {failure}");
+                None
+            }
+        }
     }
 
-    /// Starts the threads that run the hooks, before the first tick. `survivors` receives their
-    /// processes and objections. Returns where a reload sets new hooks.
-    pub(crate) fn perform(
+    /// Starts the threads that run the hooks. At startup this must happen before the election loop
+    /// begins.
+    ///
+    /// `survivors` records the processes of the hooks. Returns the shared settings, which a reload
+    /// updates.
+    pub(crate) fn start(
         self,
         driver: &Arc<Driver>,
         survivors: Arc<Survivors>,
     ) -> Result<Arc<HookConfig>, Failure> {
         let failed = "cannot start the hooks";
-        self.begin(driver, survivors)
+        self.spawn_threads(driver, survivors)
             .map_err(|error| Failure::of_system(Exit::InputOutput, failed, &error))
     }
 
-    fn begin(self, driver: &Arc<Driver>, survivors: Arc<Survivors>) -> io::Result<Arc<HookConfig>> {
+    fn spawn_threads(
+        self,
+        driver: &Arc<Driver>,
+        survivors: Arc<Survivors>,
+    ) -> io::Result<Arc<HookConfig>> {
         let Self { supervisor, hook_config, state_dir, socket, is_late } = self;
+
         let event_hook = EventHook::new(Arc::clone(driver), Arc::clone(&hook_config), &socket);
-        let fence = hook_config.read().fence.is_some() && !is_late;
-        let fence =
-            fence.then(|| Fence::new(driver, &hook_config, &state_dir, &socket)).transpose()?;
-        let around = RoleHookContext {
+
+        // A `fence` hook that a reload has added takes effect only when the daemon restarts.
+        let has_fence = hook_config.read().fence.is_some() && !is_late;
+        let fence = if has_fence {
+            Some(Fence::new(driver, &hook_config, &state_dir, &socket)?)
+        } else {
+            None
+        };
+
+        let context = RoleHookContext {
             driver: Arc::clone(driver),
             hook_config: Arc::clone(&hook_config),
             state_dir,
@@ -111,8 +140,11 @@ impl PreparedHooks {
             survivors,
             is_late,
         };
-        let role_hooks = RoleHooks::open(around, supervisor)?
+        let role_hooks = RoleHooks::open(context, supervisor)?
             .ok_or_else(|| io::Error::other("too many programs hold mastership"))?;
+
+        // `RoleHooks::open` has made this process a subreaper, so start a thread that reaps the
+        // orphaned processes it inherits. A daemon that runs as process 1 already reaps them.
         if !zombies::is_init_process() {
             spawn("orphans", zombies::collect)?;
         }
@@ -121,6 +153,7 @@ impl PreparedHooks {
         if let Some(fence) = fence {
             spawn("fence-hook", move || fence.run())?;
         }
+
         Ok(hook_config)
     }
 }

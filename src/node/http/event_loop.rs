@@ -1,9 +1,11 @@
-//! The event loop of one service, at all its addresses: reads the requests of all clients on one
-//! thread, and answers there whatever needs no waiting. All other requests get a thread.
+//! The event loop of an HTTP service, which serves all of the service's listening addresses.
 //!
-//! A load balancer's probe is answered however many others are connected. A client costs one
-//! descriptor and no thread until its request is complete. When there are too many, the oldest
-//! connection of the address with the most connections is closed (H48, H56).
+//! One thread reads the requests of all clients, and answers those that need no waiting. Every
+//! other request is passed to a worker thread of its own.
+//!
+//! Slow clients must never keep a load balancer's probe from being answered (H48, H56). A client
+//! therefore gets no thread until its request is complete. If there are too many connections, the
+//! loop finds the source address that has the most, and closes its oldest connection.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -28,91 +30,106 @@ use crate::network::listen_sockets::ListenSockets;
 use crate::network::socket::canonical;
 use crate::rate_limit::LogThrottle;
 
-/// The longest time for one connection: request, answer and close.
-const CALL_LIMIT: Duration = Duration::from_secs(5);
-/// The most clients that are connected and have no thread; never more than a quarter of the files
-/// that this process may open.
-const CALLERS_MAX: u64 = 512;
-/// The most threads for one address: half of all, so that one program cannot keep others out.
-const SOURCE_MAX: usize = 32;
-/// How many connections are accepted before the existing ones are served again.
+/// The time limit for one connection, including the request, the response and the close.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of connections in the event loop, not counting those on worker threads. The
+/// effective limit is at most a quarter of the process's file descriptor limit.
+const CLIENTS_MAX: u64 = 512;
+/// The maximum number of worker threads for one source address. It is half of the total, so that
+/// one client cannot lock the others out.
+const WORKERS_PER_SOURCE_MAX: usize = 32;
+/// The maximum number of connections that are accepted from one socket before the existing clients
+/// are served again.
 const ACCEPTED_AT_ONCE: usize = 32;
 /// The pause after a failed accept.
 const BACKOFF: Duration = Duration::from_millis(100);
-/// The number of all listening sockets; clients have the numbers after it.
+/// The epoll token of all listening sockets. Clients get the tokens that follow it.
 const LISTENER: u64 = 0;
-/// The number of the waker.
+/// The epoll token of the waker.
 const WAKER: u64 = u64::MAX;
 
-/// Answers requests.
+/// Produces the responses to HTTP requests.
 pub trait Handler: Send + Sync + 'static {
-    /// The answer, if it is available without waiting.
+    /// Returns the response if it can be produced without blocking. This runs on the event loop's
+    /// thread.
     fn answer_at_once(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse>;
 
-    /// The answer to a client at `source`, however long it takes. Of a beat, `body` is the end.
+    /// Returns the response for the client at `source`. This runs on a worker thread, and may
+    /// block.
+    ///
+    /// For a job's report (a *beat*), `body` may be only an excerpt of a long body.
     fn answer(&self, request: &HttpRequest<'_>, source: IpAddr, body: &[u8]) -> HttpResponse;
 }
 
-/// What the socket serves.
+/// The kind of service that the listening sockets provide.
 pub enum Service {
-    /// Answers to requests.
+    /// Answers HTTP requests.
     Answer(Arc<dyn Handler>),
-    /// One line for every client, whatever it sends.
+    /// Sends one line to every client that connects, regardless of what the client sends.
     Announce(Box<dyn Fn() -> String + Send>),
 }
 
-/// The listening sockets and their clients.
+/// The listening sockets of one service, and their connected clients.
 pub struct EventLoop {
     sockets: ListenSockets,
+    /// The name of the worker threads.
     name: &'static str,
-    /// The service, for the log.
+    /// A description of the service for the log.
     what: &'static str,
     service: Service,
     tls: Option<Arc<ServerConfig>>,
     epoll: Epoll,
-    callers_max: usize,
-    callers: BTreeMap<u64, Caller>,
-    /// The last number that was assigned.
-    newest: u64,
+    /// The maximum number of entries in `clients`.
+    clients_max: usize,
+    /// The connected clients, by epoll token. A lower token means an older connection.
+    clients: BTreeMap<u64, Client>,
+    /// The epoll token of the most recent client.
+    last_token: u64,
+    /// Limits the number of worker threads.
     slots: Arc<HandshakeSlots>,
-    lines: LogThrottle<IpAddr>,
+    log_throttle: LogThrottle<IpAddr>,
 }
 
-struct Caller {
+/// A connection that the event loop serves.
+struct Client {
     stream: ClientStream,
     source: IpAddr,
+    /// The time at which the connection times out. `add_client` sets it for the stages `Reading`
+    /// and `Writing` together, and `send_response` sets it anew for `Closing`.
     until: Deadline,
     stage: Stage,
 }
 
-/// The state of a connection.
+/// The state of a connection. A connection passes through these stages in order.
 enum Stage {
-    /// This part of the request has been read.
-    Asking(Vec<u8>),
-    /// The socket has not yet taken all of the answer.
-    Answering(Outgoing),
-    /// The answer is sent; this many more bytes are read and discarded until the client closes.
-    Leaving(usize),
+    /// The request is being read. Holds the bytes that have arrived so far.
+    Reading(Vec<u8>),
+    /// The response is being sent.
+    Writing(Outgoing),
+    /// The response has been sent, and further input is discarded until the client closes the
+    /// connection. The value is how many more bytes may be discarded.
+    Closing(usize),
 }
 
-/// The result of reading.
+/// The result of reading from a client.
 enum ReadOutcome {
-    /// No more data yet.
-    Nothing,
-    /// The client closed the connection, or sent enough after its answer.
-    End,
-    /// A complete request head of this length.
+    /// The client has to send more data.
+    Pending,
+    /// The connection is to be closed. Either the client has closed its side, or it has kept
+    /// sending after the response, beyond the limit on discarded input.
+    Close,
+    /// The request head is complete, and has this length in bytes.
     Request(usize),
     /// An invalid request.
     Invalid(HttpError),
 }
 
 impl EventLoop {
-    /// Serves all clients of `sockets`; `name` is the name of the threads, and `what` describes the
-    /// service in the log.
+    /// Creates an event loop for `sockets`. `name` is the name of the worker threads, and `what`
+    /// describes the service in the log.
     ///
     /// # Errors
-    /// The system has no file descriptor left.
+    /// Fails if the system has no file descriptor left.
     pub fn new(
         sockets: ListenSockets,
         name: &'static str,
@@ -121,50 +138,53 @@ impl EventLoop {
     ) -> io::Result<Self> {
         let epoll = Epoll::new()?;
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        let callers_max = usize::try_from(CALLERS_MAX.min(files / 4)).unwrap_or(usize::MAX);
-        let callers = Self {
+        let clients_max = usize::try_from(CLIENTS_MAX.min(files / 4)).unwrap_or(usize::MAX);
+
+        let event_loop = Self {
             sockets,
             name,
             what,
             service,
             tls: None,
             epoll,
-            callers_max,
-            callers: BTreeMap::default(),
-            newest: LISTENER,
-            slots: Arc::new(HandshakeSlots::of(SOURCE_MAX)),
-            lines: LogThrottle::about_strangers(),
+            clients_max,
+            clients: BTreeMap::default(),
+            last_token: LISTENER,
+            slots: Arc::new(HandshakeSlots::of(WORKERS_PER_SOURCE_MAX)),
+            log_throttle: LogThrottle::about_strangers(),
         };
-        callers.listen()?;
-        Ok(callers)
+        event_loop.listen()?;
+        Ok(event_loop)
     }
 
-    /// The same for clients that speak TLS, if there is a configuration.
+    /// Makes the loop serve clients over TLS, if `tls` is set.
     pub fn with_tls(self, tls: Option<Arc<ServerConfig>>) -> Self {
         Self { tls, ..self }
     }
 
-    /// Waits for clients at all open sockets.
+    /// Registers all open listening sockets with epoll.
     fn listen(&self) -> io::Result<()> {
         for listener in self.sockets.listeners() {
+            // Remove any earlier registration first, because a socket cannot be added twice.
             self.epoll.forget(listener);
             self.epoll.add(listener, LISTENER, Wants::READING)?;
         }
+
         if self.sockets.is_open() {
             log::info!("{} at {}", self.what, self.sockets);
         }
         Ok(())
     }
 
-    /// Runs the loop; never returns.
+    /// Runs the loop. Never returns.
     pub(super) fn run(mut self) {
         loop {
             self.step();
         }
     }
 
-    /// Runs the loop while it `is_wanted`. That is asked at the start, when `waker` was set, and
-    /// when the listening sockets have changed.
+    /// Runs the loop until `is_wanted` returns false. That function is called at the start,
+    /// whenever `waker` is woken, and whenever the listening sockets change.
     pub fn run_while(
         mut self,
         waker: &Waker,
@@ -172,30 +192,46 @@ impl EventLoop {
     ) -> io::Result<()> {
         self.epoll.add(waker, WAKER, Wants::READING)?;
         while is_wanted(&self.sockets) {
-            while !self.step() {}
+            let mut should_ask_again = false;
+            while !should_ask_again {
+                should_ask_again = self.step();
+            }
             waker.clear_wakeups();
         }
         Ok(())
     }
 
-    /// Waits once, and serves what is ready. Returns whether the waker is set or the listening
-    /// sockets have changed.
+    /// Waits for socket events once, and handles them. Returns whether the waker was woken or the
+    /// listening sockets have changed.
     fn step(&mut self) -> bool {
-        let next = self.callers.values().map(|caller| caller.until);
-        let ready = self.epoll.wait(next.chain(self.sockets.next_check()).min());
-        let ready = ready.inspect_err(|error| self.back_off(error)).unwrap_or_default();
-        for number in &ready {
-            if *number == LISTENER { self.accept() } else { self.on_ready(*number) }
+        // Wait for events, but only until the next client timeout or check of the sockets.
+        let deadlines = self.clients.values().map(|client| client.until);
+        let deadline = deadlines.chain(self.sockets.next_check()).min();
+        let ready_tokens = match self.epoll.wait(deadline) {
+            Ok(tokens) => tokens,
+            Err(error) => {
+                self.back_off(&error);
+                Vec::new()
+            }
+        };
+
+        // A ready token stands for the listening sockets, for a client, or for the waker. The
+        // waker's token matches no client, so `on_ready` ignores it.
+        for token in &ready_tokens {
+            if *token == LISTENER { self.accept() } else { self.on_ready(*token) }
         }
         self.close_overdue();
-        let has_changed = self.sockets.check();
-        if has_changed && let Err(error) = self.listen() {
+
+        // Listen on any configured address that has become available.
+        let have_sockets_changed = self.sockets.check();
+        if have_sockets_changed && let Err(error) = self.listen() {
             self.back_off(&error);
         }
-        has_changed || ready.contains(&WAKER)
+
+        have_sockets_changed || ready_tokens.contains(&WAKER)
     }
 
-    /// Accepts those who wait at any address.
+    /// Accepts the pending connections on all listening sockets.
     fn accept(&mut self) {
         let mut accepted = Vec::new();
         let mut failure = None;
@@ -211,138 +247,145 @@ impl EventLoop {
                 }
             }
         }
+
         for (socket, address) in accepted {
-            if let Err(error) = self.take_in(socket, address.ip()) {
+            if let Err(error) = self.add_client(socket, address.ip()) {
                 log::debug!("{}: dropped {address}: {error}", self.name);
             }
         }
+
         if let Some(error) = failure {
             self.back_off(&error);
         }
     }
 
-    fn take_in(&mut self, socket: TcpStream, source: IpAddr) -> io::Result<()> {
-        if self.callers.len() >= self.callers_max {
+    /// Adds a new connection to the loop. If the loop is full, closes another connection first.
+    fn add_client(&mut self, socket: TcpStream, source: IpAddr) -> io::Result<()> {
+        if self.clients.len() >= self.clients_max {
             self.evict();
         }
+
         socket.set_nonblocking(true)?;
-        self.newest += 1;
-        self.epoll.add(&socket, self.newest, Wants::READING)?;
-        let until = Deadline::after(CALL_LIMIT - GOODBYE_LIMIT);
-        let stage = Stage::Asking(Vec::new());
-        let tls =
-            self.tls.clone().map(ServerConnection::new).transpose().map_err(io::Error::other)?;
+        self.last_token += 1;
+        self.epoll.add(&socket, self.last_token, Wants::READING)?;
+
+        // Reserve part of the time limit for closing the connection gracefully.
+        let until = Deadline::after(CONNECTION_TIMEOUT - GOODBYE_LIMIT);
+        let stage = Stage::Reading(Vec::new());
+        let tls = match &self.tls {
+            Some(config) => {
+                Some(ServerConnection::new(Arc::clone(config)).map_err(io::Error::other)?)
+            }
+            None => None,
+        };
         let stream = ClientStream::new(socket, tls);
-        self.callers.insert(self.newest, Caller { stream, source, until, stage });
+        self.clients.insert(self.last_token, Client { stream, source, until, stage });
+
+        // A `Service::Announce`, such as the HAProxy agent, sends one line at once, without waiting
+        // for a request. The line is not HTTP, but `Outgoing` expects a head and a body, so pass
+        // the line as the head.
         if let Service::Announce(line) = &self.service {
             let line = line();
-            self.respond(self.newest, Outgoing::new((line, "".into())));
+            self.respond(self.last_token, Outgoing::new((line, "".into())));
         }
         Ok(())
     }
 
-    /// Closes the oldest connection of the address that has the most.
+    /// Closes the oldest connection of the source address that has the most connections.
     fn evict(&mut self) {
-        let mut crowds: BTreeMap<IpAddr, usize> = BTreeMap::default();
-        for caller in self.callers.values() {
-            *crowds.entry(caller.source).or_default() += 1;
+        let mut counts: BTreeMap<IpAddr, usize> = BTreeMap::default();
+        for client in self.clients.values() {
+            *counts.entry(client.source).or_default() += 1;
         }
-        let largest = crowds.iter().max_by_key(|(_, count)| **count).map(|(source, _)| *source);
-        let oldest = self.callers.iter().find(|(_, caller)| Some(caller.source) == largest);
-        if let Some(number) = oldest.map(|(number, _)| *number) {
-            self.callers.remove(&number);
+
+        let busiest_source =
+            counts.iter().max_by_key(|(_, count)| **count).map(|(source, _)| *source);
+        let oldest = self.clients.iter().find(|(_, client)| Some(client.source) == busiest_source);
+        if let Some(token) = oldest.map(|(token, _)| *token) {
+            self.clients.remove(&token);
         }
     }
 
-    fn on_ready(&mut self, number: u64) {
-        // It may have been closed since it became ready.
-        let Some(caller) = self.callers.get_mut(&number) else { return };
-        if matches!(caller.stage, Stage::Answering(_)) {
-            return self.send(number);
+    /// Handles an epoll event for the client `token`.
+    fn on_ready(&mut self, token: u64) {
+        // The connection may have been closed since epoll reported it.
+        let Some(client) = self.clients.get_mut(&token) else { return };
+        if matches!(client.stage, Stage::Writing(_)) {
+            return self.send(token);
         }
-        let was_blocked = caller.stream.has_unsent();
-        let outcome = caller.read().and_then(|outcome| {
-            // A handshake goes on when its records are sent.
-            let wants = Wants { reading: true, writing: caller.stream.has_unsent() };
-            if wants.writing != was_blocked {
-                self.epoll.change(&*caller.stream.socket, number, wants)?;
-            }
-            Ok(outcome)
-        });
-        match outcome {
-            Ok(ReadOutcome::Nothing) => {}
-            Ok(ReadOutcome::End) | Err(_) => drop(self.callers.remove(&number)),
+
+        match client.read_and_update_epoll(&self.epoll, token) {
+            Ok(ReadOutcome::Pending) => {}
+            Ok(ReadOutcome::Close) | Err(_) => drop(self.clients.remove(&token)),
             Ok(ReadOutcome::Invalid(refusal)) => {
-                self.respond(number, encoded(&refusal.answer(), None))
+                self.respond(token, encoded(&refusal.answer(), None))
             }
-            Ok(ReadOutcome::Request(end)) => self.serve(number, end),
+            Ok(ReadOutcome::Request(head_len)) => self.serve(token, head_len),
         }
     }
 
-    /// Answers the complete request, or passes it to a thread.
-    fn serve(&mut self, number: u64, end: usize) {
-        let Some(caller) = self.callers.get(&number) else { return };
+    /// Answers a client whose request head is complete, or passes the client to a worker thread.
+    /// `head_len` is the length of the head in bytes.
+    fn serve(&mut self, token: u64, head_len: usize) {
+        let Some(client) = self.clients.get(&token) else { return };
         let Service::Answer(handler) = &self.service else { return };
-        let Stage::Asking(bytes) = &caller.stage else { return };
-        let answer = match http::request(&bytes[..end]) {
+        let Stage::Reading(bytes) = &client.stage else { return };
+
+        // The answer is `None` if producing it may block.
+        let answer = match http::request(&bytes[..head_len]) {
             Ok(request) => {
-                let answer = handler.answer_at_once(&request, caller.source);
+                let answer = handler.answer_at_once(&request, client.source);
                 answer.map(|answer| encoded(&answer, Some(request.method)))
             }
             Err(refusal) => Some(encoded(&refusal.answer(), None)),
         };
+
         match answer {
-            Some(answer) => self.respond(number, answer),
-            None => self.hand_over(number, end),
+            Some(answer) => self.respond(token, answer),
+            None => self.pass_to_worker(token, head_len),
         }
     }
 
-    /// Starts to send the last data to a client.
-    fn respond(&mut self, number: u64, answer: Outgoing) {
-        let Some(caller) = self.callers.get_mut(&number) else { return };
-        caller.stage = Stage::Answering(answer);
-        self.send(number);
+    /// Starts sending `answer` to a client. The connection is closed afterwards.
+    fn respond(&mut self, token: u64, answer: Outgoing) {
+        let Some(client) = self.clients.get_mut(&token) else { return };
+        client.stage = Stage::Writing(answer);
+        self.send(token);
     }
 
-    /// Sends as much of its answer as the socket of a client takes.
-    fn send(&mut self, number: u64) {
-        let Some(Caller { stream, stage, until, .. }) = self.callers.get_mut(&number) else {
-            return;
-        };
-        let Stage::Answering(answer) = stage else { return };
-        let sent = answer.send(stream).and_then(|is_complete| {
-            let socket = &*stream.socket;
-            if !is_complete {
-                return self.epoll.change(socket, number, Wants::WRITING);
-            }
-            (*stage, *until) = (Stage::Leaving(GOODBYE_BYTES_MAX), Deadline::after(GOODBYE_LIMIT));
-            socket.shutdown(Shutdown::Write)?;
-            self.epoll.change(socket, number, Wants::READING)
-        });
-        if sent.is_err() {
-            self.callers.remove(&number);
+    /// Sends as much of a client's response as its socket accepts. Once all is sent, starts closing
+    /// the connection.
+    fn send(&mut self, token: u64) {
+        let Some(client) = self.clients.get_mut(&token) else { return };
+        if client.send_response(&self.epoll, token).is_err() {
+            self.clients.remove(&token);
         }
     }
 
-    /// Passes a client to a thread, if one is available.
-    fn hand_over(&mut self, number: u64, end: usize) {
-        let Some(Caller { mut stream, source, stage: Stage::Asking(bytes), .. }) =
-            self.callers.remove(&number)
+    /// Passes a client to a new worker thread, or responds with 503 if the limit on threads is
+    /// reached.
+    fn pass_to_worker(&mut self, token: u64, head_len: usize) {
+        // Take the connection out of the event loop.
+        let Some(Client { mut stream, source, stage: Stage::Reading(bytes), .. }) =
+            self.clients.remove(&token)
         else {
             return;
         };
         let Service::Answer(handler) = &self.service else { return };
         self.epoll.forget(&*stream.socket);
+
         let handler = Arc::clone(handler);
         let name = self.name;
         let Some(slot) = self.slots.admit(source, &stream.socket) else {
             return refuse_client(&mut stream);
         };
+
         let spawned = spawn(name, move || {
-            let (head, rest) = bytes.split_at(end);
+            let (head, rest) = bytes.split_at(head_len);
             if let Err(error) = serve_request(&mut stream, source, head, rest, &*handler) {
                 log::debug!("{name}: dropped {source}: {error}");
             }
+            // Release the worker's slot only after the request is done.
             drop(slot);
         });
         if let Err(error) = spawned {
@@ -350,31 +393,38 @@ impl EventLoop {
         }
     }
 
+    /// Closes the connections that have timed out. A client that has sent part of a request gets an
+    /// error response first.
     fn close_overdue(&mut self) {
         let now = Deadline::now();
-        let late = self.callers.iter().filter(|(_, caller)| caller.until <= now);
-        for number in late.map(|(number, _)| *number).collect::<Vec<_>>() {
-            match self.callers.get(&number).map(|caller| &caller.stage) {
-                Some(Stage::Asking(bytes)) if !bytes.is_empty() => {
-                    self.respond(number, encoded(&HttpError::TooSlow.answer(), None));
+        let overdue = self.clients.iter().filter(|(_, client)| client.until <= now);
+        let overdue_tokens: Vec<u64> = overdue.map(|(token, _)| *token).collect();
+
+        for token in overdue_tokens {
+            match self.clients.get(&token).map(|client| &client.stage) {
+                Some(Stage::Reading(bytes)) if !bytes.is_empty() => {
+                    self.respond(token, encoded(&HttpError::TooSlow.answer(), None));
                 }
-                Some(Stage::Asking(_) | Stage::Answering(_) | Stage::Leaving(_)) | None => {
-                    self.callers.remove(&number);
+                Some(Stage::Reading(_) | Stage::Writing(_) | Stage::Closing(_)) | None => {
+                    self.clients.remove(&token);
                 }
             }
         }
     }
 
-    /// Pauses after a failure, mostly for lack of file descriptors: a client that leaves frees one.
+    /// Logs `error`, closes one connection and sleeps briefly. The usual cause is a lack of file
+    /// descriptors, and closing a connection frees one.
     fn back_off(&mut self, error: &io::Error) {
         self.log_failure(error);
         self.evict();
         pause(BACKOFF);
     }
 
-    /// Logs one line for many failures.
+    /// Logs a failure to accept a connection. The message is rate-limited.
     fn log_failure(&self, error: &io::Error) {
-        if let Some(suppressed) = self.lines.admit(IpAddr::from([0; 4])) {
+        // The log throttle is keyed by client address. A failed accept has no client address, so
+        // use 0.0.0.0 as the key.
+        if let Some(suppressed) = self.log_throttle.admit(IpAddr::from([0; 4])) {
             let name = self.name;
             log::warn!(
                 "{name} cannot accept a connection: {error}; {suppressed} similar failures suppressed"
@@ -383,80 +433,126 @@ impl EventLoop {
     }
 }
 
-impl Caller {
-    /// Reads the available data.
+impl Client {
+    /// Reads what the client has sent, and updates the events that epoll reports for `token`.
+    fn read_and_update_epoll(&mut self, epoll: &Epoll, token: u64) -> io::Result<ReadOutcome> {
+        let had_unsent = self.stream.has_unsent();
+        let outcome = self.read()?;
+
+        // A TLS handshake continues only after its pending records are sent. While there are any,
+        // also wait for the socket to become writable.
+        let wants = Wants { reading: true, writing: self.stream.has_unsent() };
+        if wants.writing != had_unsent {
+            epoll.change(&*self.stream.socket, token, wants)?;
+        }
+        Ok(outcome)
+    }
+
+    /// Sends as much of the response as the socket accepts. Once all is sent, moves on to
+    /// `Stage::Closing`.
+    fn send_response(&mut self, epoll: &Epoll, token: u64) -> io::Result<()> {
+        let Stage::Writing(answer) = &mut self.stage else { return Ok(()) };
+        let is_complete = answer.send(&mut self.stream)?;
+
+        let socket = &*self.stream.socket;
+        if !is_complete {
+            return epoll.change(socket, token, Wants::WRITING);
+        }
+
+        self.stage = Stage::Closing(GOODBYE_BYTES_MAX);
+        self.until = Deadline::after(GOODBYE_LIMIT);
+        socket.shutdown(Shutdown::Write)?;
+        epoll.change(socket, token, Wants::READING)
+    }
+
+    /// Reads the data that the client has sent, without blocking.
     fn read(&mut self) -> io::Result<ReadOutcome> {
         if self.stream.lacks_tls() {
             return Ok(ReadOutcome::Invalid(HttpError::NoTls));
         }
+
         let mut buffer = [0; 1024];
         loop {
+            // Limit the size of the read. A request head may total `HEAD_BYTES_MAX`, and a closing
+            // connection may send `bytes_left` more bytes. If no room is left, the read returns
+            // zero bytes, which is treated as if the client had closed the connection.
             let room = match &self.stage {
-                Stage::Asking(bytes) => (http::HEAD_BYTES_MAX - bytes.len()).min(buffer.len()),
-                Stage::Answering(_) => return Ok(ReadOutcome::Nothing),
-                Stage::Leaving(rest) => buffer.len().min(*rest),
+                Stage::Reading(bytes) => (http::HEAD_BYTES_MAX - bytes.len()).min(buffer.len()),
+                Stage::Writing(_) => return Ok(ReadOutcome::Pending),
+                Stage::Closing(bytes_left) => buffer.len().min(*bytes_left),
             };
+
+            // Input after the response is only discarded, so it bypasses TLS.
             let read = match &self.stage {
-                Stage::Asking(_) | Stage::Answering(_) => self.stream.read(&mut buffer[..room]),
-                Stage::Leaving(_) => (&*self.stream.socket).read(&mut buffer[..room]),
+                Stage::Reading(_) | Stage::Writing(_) => self.stream.read(&mut buffer[..room]),
+                Stage::Closing(_) => (&*self.stream.socket).read(&mut buffer[..room]),
             };
+
             let count = match read {
-                Ok(0) => return Ok(ReadOutcome::End),
+                Ok(0) => return Ok(ReadOutcome::Close),
                 Ok(count) => count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    return Ok(ReadOutcome::Nothing);
+                    return Ok(ReadOutcome::Pending);
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => return Err(error),
             };
+
             match &mut self.stage {
-                Stage::Asking(bytes) => {
-                    let known = bytes.len();
+                Stage::Reading(bytes) => {
+                    let previous_len = bytes.len();
                     bytes.extend_from_slice(&buffer[..count]);
-                    match http::head_end(bytes, known) {
+                    match http::head_end(bytes, previous_len) {
                         Ok(None) => {}
                         Ok(Some(end)) => return Ok(ReadOutcome::Request(end)),
                         Err(refusal) => return Ok(ReadOutcome::Invalid(refusal)),
                     }
                 }
-                Stage::Answering(_) => {}
-                Stage::Leaving(rest) => *rest -= count,
+                Stage::Writing(_) => {}
+                Stage::Closing(bytes_left) => *bytes_left -= count,
             }
         }
     }
 }
 
-/// The answer to a request with that method, as of now.
+/// Encodes `answer` for sending, with the current date. `method` is the request's method, if the
+/// request could be parsed.
 fn encoded(answer: &HttpResponse, method: Option<Method>) -> Outgoing {
     Outgoing::new(answer.parts(method, &clock::http_date()))
 }
 
-/// Answers the request in `head`, however long that takes, and closes the connection. `rest` has
-/// been read after the head.
+/// Answers one request on a worker thread, and closes the connection. `head` is the request head,
+/// and `body_start` is the part of the body that has already been read.
 fn serve_request(
     stream: &mut ClientStream,
     source: IpAddr,
     head: &[u8],
-    rest: &[u8],
+    body_start: &[u8],
     handler: &dyn Handler,
 ) -> io::Result<()> {
     let answer = match http::request(head) {
         Ok(request) => {
-            let body = read_body(stream, Deadline::after(CALL_LIMIT), &request, rest)?;
+            let body =
+                read_body(stream, Deadline::after(CONNECTION_TIMEOUT), &request, body_start)?;
             encoded(&handler.answer(&request, source, &body), Some(request.method))
         }
         Err(refusal) => encoded(&refusal.answer(), None),
     };
-    let deadline = Deadline::after(CALL_LIMIT);
+
+    let deadline = Deadline::after(CONNECTION_TIMEOUT);
     write_all(stream, deadline, answer)?;
     close_gracefully(&stream.socket, deadline)
 }
 
-/// Sends a refusal, if the socket accepts it at once: a refused client is not waited for.
+/// Sends a 503 response to a client for which no worker thread is available. This does not wait for
+/// the socket to become writable.
 fn refuse_client(stream: &mut ClientStream) {
-    let lines = "Retry-After: 1\r\n".to_owned();
-    let answer =
-        HttpResponse { status: 503, lines, ..HttpResponse::text("too many connections\n") };
-    // A client that cannot accept one line is gone.
+    let headers = "Retry-After: 1\r\n".to_owned();
+    let answer = HttpResponse {
+        status: 503,
+        lines: headers,
+        ..HttpResponse::text("too many connections\n")
+    };
+    // Ignore errors: if the socket cannot take such a short response, the client is gone.
     encoded(&answer, None).send(stream).ok();
 }

@@ -1,37 +1,42 @@
-//! Host names by which HTTP clients may address this node (H54). With DNS rebinding, a page of
-//! another site reaches this address under that site's name, and is refused. IP addresses are
-//! always accepted, since no page can be bound to one.
+//! The host names that HTTP clients may use to address this node (H54).
+//!
+//! Checking the `Host` header defends against DNS rebinding, in which a web page reaches this node
+//! under the name of the attacker's site. IP addresses are always accepted, because they cannot be
+//! rebound.
 
 use std::net::IpAddr;
 
 use quorate_config::settings::address::Address;
 use quorate_config::settings::node::NodeSettings;
 
-/// Names that every machine has for itself.
+/// The names that every machine uses for itself.
 const LOOPBACK: [&str; 3] = ["localhost", "ip6-localhost", "ip6-loopback"];
 
-/// The accepted names.
+/// The host names that this node accepts in the `Host` header.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HostAllowlist(Vec<String>);
 
 impl HostAllowlist {
-    /// The names in node.yaml, the node's own, and `machine`, the machine's host name.
+    /// Collects the accepted names: the hosts in node.yaml, the node's name, the loopback names,
+    /// and `machine`, which is the machine's host name.
     pub fn of(settings: &NodeSettings, machine: &str) -> Self {
-        let http = settings.http.address();
-        let addresses = [Some(&settings.listen), settings.advertise.as_ref(), http];
-        let found = addresses.into_iter().flatten().filter_map(|text| Address::parse(text).ok());
-        let names = [settings.id.as_str(), machine].into_iter().chain(LOOPBACK);
-        let names = names.chain(settings.http.hosts.iter().map(String::as_str));
-        Self(names.chain(found.map(|address| address.host)).map(plain).collect())
+        let addresses =
+            [Some(&settings.listen), settings.advertise.as_ref(), settings.http.address()];
+        let parsed = addresses.into_iter().flatten().filter_map(|text| Address::parse(text).ok());
+        let address_hosts = parsed.map(|address| address.host);
+
+        let own_names = [settings.id.as_str(), machine].into_iter().chain(LOOPBACK);
+        let configured_names = settings.http.hosts.iter().map(String::as_str);
+        Self(own_names.chain(configured_names).chain(address_hosts).map(normalize).collect())
     }
 
-    /// Whether `name` is accepted.
+    /// Returns whether a request may use the host `name`.
     pub fn admit(&self, name: &str) -> bool {
-        name.parse::<IpAddr>().is_ok() || self.0.contains(&plain(name))
+        name.parse::<IpAddr>().is_ok() || self.0.contains(&normalize(name))
     }
 }
 
-/// The normalized form of a name.
-fn plain(name: &str) -> String {
+/// Converts a host name to lower case, and removes a trailing dot.
+fn normalize(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }

@@ -1,5 +1,7 @@
-//! JSON pages: this node, the cluster, its history, the settings of the document. They omit what
-//! only members need: keys, storage ids, invitations, and comments in the document (H55).
+//! Builds the JSON pages of the HTTP interface: `/status`, `/cluster`, `/history` and `/config`.
+//!
+//! The pages omit data that only cluster members need: keys, storage ids, invitations, and the
+//! comments in cluster.yaml (H55).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,25 +19,31 @@ use quorate_protocol::membership::{Failback, Member};
 
 use crate::events::Stamp;
 
-/// The most events on the history page: the latest.
+/// The maximum number of events on the history page. The most recent ones are shown.
 pub(crate) const EVENTS_MAX: usize = 256;
 
-/// Events about peers. The history on disk omits them, since a bad link could fill it.
+/// The codes of events about the reachability of peers. The history on disk omits these events,
+/// because an unstable link could fill it.
 const LINK_CODES: [Code; 4] =
     [Code::PeerSilent, Code::PeerHeard, Code::PeerOneWay, Code::PeerBothWays];
 
-/// Replaces values that are not shown.
+/// The placeholder for a confidential value.
 const HIDDEN: &str = "hidden";
 
-/// `/status`: the output of `quorate status --json`, without what only members need.
+/// Builds `/status`: the output of `quorate status --json`, with confidential values hidden.
 pub(super) fn status(mut report: StatusReport) -> String {
     report.storage = HIDDEN.to_owned();
-    report.newcomers.iter_mut().for_each(|newcomer| newcomer.key = HIDDEN.to_owned());
-    report.health.iter_mut().for_each(|health| health.command = HIDDEN.to_owned());
+    for newcomer in &mut report.newcomers {
+        newcomer.key = HIDDEN.to_owned();
+    }
+    if let Some(health) = &mut report.health {
+        health.command = HIDDEN.to_owned();
+    }
+
     json::line(&report)
 }
 
-/// `/cluster`: all members, as this node sees them.
+/// Builds `/cluster`, which lists all members as this node sees them.
 pub(super) fn cluster(report: &StatusReport, document: &Document) -> String {
     json::line(&ClusterReport {
         schema: SCHEMA,
@@ -49,31 +57,42 @@ pub(super) fn cluster(report: &StatusReport, document: &Document) -> String {
         revision: report.revision,
         position: report.committed.clone(),
         overrides: report.overrides.clone(),
-        members: document.config.members.all().map(|it| member(it, report)).collect(),
+        members: document
+            .config
+            .members
+            .all()
+            .map(|member| member_report(member, report))
+            .collect(),
     })
 }
 
-fn member(member: &Member, report: &StatusReport) -> MemberReport {
+/// Builds the entry for `member` in `/cluster`. In the fields with a nested `Option`, `None` omits
+/// the field from the JSON, and `Some(None)` shows it as null.
+fn member_report(member: &Member, report: &StatusReport) -> MemberReport {
     let id = member.id.as_str();
     let master = report.master.as_ref().map(|master| master.id.clone());
     let is_master = master.as_deref() == Some(id);
-    let listed = MemberReport {
+    let basic_entry = MemberReport {
         id: id.to_owned(),
         address: member.address.to_string(),
         role: names::of_role(member.role).to_owned(),
         is_master,
         ..MemberReport::default()
     };
+
+    // The status has no peer entry for this node itself.
     if report.node == id {
         return MemberReport {
             heard: Some(true),
             healthy: Some(Some(report.objections.is_empty())),
             position: Some(Some(report.committed.clone())),
             follows: Some(if is_master { None } else { master }),
-            ..listed
+            ..basic_entry
         };
     }
-    let Some(peer) = report.peers.iter().find(|peer| peer.id == id) else { return listed };
+
+    // If the member is not one of this node's peers, only its data from cluster.yaml is known.
+    let Some(peer) = report.peers.iter().find(|peer| peer.id == id) else { return basic_entry };
     MemberReport {
         heard: Some(peer.heard),
         hears_us: Some(peer.hears_us),
@@ -83,27 +102,36 @@ fn member(member: &Member, report: &StatusReport) -> MemberReport {
         position: Some(peer.position.clone()),
         follows: Some(peer.follows.clone()),
         link: Some(peer.link.clone()),
-        ..listed
+        ..basic_entry
     }
 }
 
-/// `/history`: the output of `quorate history --all --json`, the latest event last. `recent` are the
-/// events in memory.
+/// Builds `/history`: the output of `quorate history --all --json`, oldest event first.
+///
+/// The history on disk omits events about the reachability of peers. Those are taken from `recent`,
+/// the events that are still in memory.
 pub(super) fn history(
     state_dir: &Path,
     node: &str,
     now: &Stamp,
     recent: &[Arc<EventReport>],
 ) -> String {
+    // If the history cannot be read, the page shows the error instead of events.
     let (EventLog { mut events, unreadable }, error) = match EventLog::read(state_dir) {
         Ok(event_log) => (event_log, None),
         Err(error) => (EventLog::default(), Some(error.to_string())),
     };
+
+    // Keep only the most recent events.
     events.drain(..events.len().saturating_sub(EVENTS_MAX));
+
     let Stamp { time, uptime_ms } = now.clone();
     let node = node.to_owned();
-    let of_links = recent.iter().filter(|it| LINK_CODES.iter().any(|code| code.name() == it.code));
-    let link_events = of_links.map(|event| EventReport::clone(event)).collect();
+    let is_about_link =
+        |event: &EventReport| LINK_CODES.iter().any(|code| code.name() == event.code);
+    let about_links = recent.iter().filter(|event| is_about_link(event));
+    let link_events = about_links.map(|event| EventReport::clone(event)).collect();
+
     json::line(&PastReport {
         schema: SCHEMA,
         node,
@@ -116,11 +144,11 @@ pub(super) fn history(
     })
 }
 
-/// `/config`: the committed document, without confidential parts.
+/// Builds `/config`: the settings of the committed cluster.yaml, without its confidential parts.
 pub(super) fn config(report: &StatusReport, document: &Document) -> String {
     let config = &document.config;
     let timing = &config.timing;
-    let node = |member: &Member| ConfigNode {
+    let config_node = |member: &Member| ConfigNode {
         id: member.id.to_string(),
         address: member.address.to_string(),
         role: names::of_role(member.role).to_owned(),
@@ -128,6 +156,7 @@ pub(super) fn config(report: &StatusReport, document: &Document) -> String {
         in_sync: member.is_in_sync,
         standby: member.standby.is_some(),
     };
+
     json::line(&ConfigReport {
         schema: SCHEMA,
         cluster: config.name.to_string(),
@@ -154,6 +183,6 @@ pub(super) fn config(report: &StatusReport, document: &Document) -> String {
             },
             auto_failover: config.election.is_automatic,
         },
-        nodes: config.members.all().map(node).collect(),
+        nodes: config.members.all().map(config_node).collect(),
     })
 }

@@ -1,4 +1,5 @@
-//! Resource usage of this process, from /proc. Values that cannot be read are omitted.
+//! Reads the resource usage of this process from /proc, for the metrics. If /proc cannot be read,
+//! these metrics are omitted.
 
 use std::fs;
 use std::time::Duration;
@@ -22,44 +23,52 @@ pub(super) struct ProcessStats {
     pub(super) files: u64,
 }
 
-/// The usage of this process.
+/// Returns the current resource usage of this process, or `None` if /proc cannot be read.
 pub(super) fn read() -> Option<ProcessStats> {
-    // The kernel cuts a long name within a character.
+    // Decode lossily, because the kernel may truncate the process name in the middle of a UTF-8
+    // character.
     let stat = String::from_utf8_lossy(&fs::read("/proc/self/stat").ok()?).into_owned();
-    // Reading the directory opens a file, which is not counted.
+    // Subtract the file descriptor that is opened to read the directory itself.
     let files = fs::read_dir("/proc/self/fd").ok()?.count().saturating_sub(1);
-    let mut found = of(&stat, rustix::param::clock_ticks_per_second())?;
-    found.memory *= u64::try_from(rustix::param::page_size()).ok()?;
-    found.files = u64::try_from(files).ok()?;
-    Some(found)
+
+    let mut stats = parse_stat(&stat, rustix::param::clock_ticks_per_second())?;
+    // `parse_stat` returns the resident memory in pages.
+    stats.memory *= u64::try_from(rustix::param::page_size()).ok()?;
+    stats.files = u64::try_from(files).ok()?;
+    Some(stats)
 }
 
-/// When this process started, since 1970, by the current clocks. They drift apart, so a later call
-/// returns another time.
+/// Returns when this process started, as the time since 1970.
+///
+/// The result is derived from the current readings of the boot-time clock and the wall clock. These
+/// clocks drift apart, so a later call returns a slightly different value.
 pub(super) fn started_at() -> Duration {
     let reading = clock::read();
     let boot = Duration::from_nanos(reading.moment.boot_ns);
-    let age = read().map_or(Duration::ZERO, |found| boot.saturating_sub(found.started));
+    let age = read().map_or(Duration::ZERO, |stats| boot.saturating_sub(stats.started));
     Duration::from_nanos(reading.wall_ns).saturating_sub(age)
 }
 
-/// Parses a line of proc_pid_stat(5), with memory in pages. The name before the fields may contain
-/// anything.
-fn of(stat: &str, ticks_per_second: u64) -> Option<ProcessStats> {
+/// Parses a line in the format of `proc_pid_stat(5)`. In the result, `memory` is in pages, not
+/// bytes.
+fn parse_stat(stat: &str, ticks_per_second: u64) -> Option<ProcessStats> {
+    // The process name in parentheses may contain any character, so search for the last `)`.
     let (_, rest) = stat.rsplit_once(')')?;
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
-    // The first of these is the third field of the line.
+
+    // Use the field numbers of the manual page. The first field after the name is number 3.
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-    let time = |ticks: u64| {
+    let ticks_to_duration = |ticks: u64| {
         let ns = ticks.saturating_mul(1_000_000_000 / ticks_per_second.max(1));
         Duration::from_nanos(ns)
     };
+
     Some(ProcessStats {
-        cpu: time(field(14)? + field(15)?),
-        threads: field(20)?,
-        started: time(field(22)?),
-        address_space: field(23)?,
-        memory: field(24)?,
+        cpu: ticks_to_duration(field(14)? + field(15)?), // utime + stime
+        threads: field(20)?,                             // num_threads
+        started: ticks_to_duration(field(22)?),          // starttime
+        address_space: field(23)?,                       // vsize
+        memory: field(24)?,                              // rss
         files: 0,
     })
 }

@@ -1,6 +1,7 @@
-//! Answers to the probes of load balancers and service managers: yes or no, and why. They need no
-//! lock. In doubt the answer is no, and whether this node is master follows from the lease at this
-//! moment.
+//! Answers the probes of load balancers and service managers with yes or no, and a reason.
+//!
+//! No answer needs the driver's lock. If the state is uncertain, the answer is no. Whether this
+//! node is master is decided from its lease at the time of the request.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -15,89 +16,100 @@ use quorate_system::clock;
 use crate::core::driver::Driver;
 use crate::core::snapshot::Snapshot;
 
-/// If the core is late by more than this many heartbeats, it counts as stalled (H57).
+/// The election loop counts as stalled if it is late by more than this many heartbeat intervals
+/// (H57).
 const LATE_HEARTBEATS: u32 = 2;
 
+/// The question that a probe asks about this node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ProbeQuestion {
     /// Whether this node acts as master.
     Master,
-    /// Whether it follows a master and can serve readers.
+    /// Whether this node follows a master and can serve read requests.
     Backup,
-    /// Either of them.
+    /// Whether this node can serve read requests, as either master or backup.
     ReadOnly,
-    /// Whether a majority is reachable, and its disk works.
+    /// Whether a majority of the voters is reachable, and this node's storage works.
     Health,
-    /// Whether its loops are running.
+    /// Whether the election loop is running.
     Liveness,
-    /// Whether it knows its role.
+    /// Whether this node is a member and knows which node is master.
     Readiness,
 }
 
-/// Everything on which an answer depends, at one moment.
+/// The state of this node at one moment, from which all probes can be answered.
 #[derive(Clone, Debug)]
 pub(crate) struct ProbeSnapshot {
-    /// The node after its last step.
+    /// The node's state after the last step of the election loop.
     pub snapshot: Arc<Snapshot>,
-    /// The term in which it acts at this moment, and for how much longer it may.
+    /// The term in which this node acts as master, and the remaining time of its lease. `None` if
+    /// it is not acting.
     pub acting: Option<(Term, Duration)>,
-    /// The time since the last step of its core.
+    /// The time since the last step of the election loop.
     pub core_age: Duration,
-    /// By how much its core is late.
+    /// How far the election loop is behind its deadline.
     pub core_late: Duration,
 }
 
+/// The answer to a probe, with a reason that a person can read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ProbeAnswer {
-    /// Yes or no.
     pub is_yes: bool,
     pub reason: Cow<'static, str>,
 }
 
 impl ProbeSnapshot {
-    /// The current state of `driver`'s node. Takes no lock.
+    /// Captures the current state of the node, without taking the driver's lock.
     pub(crate) fn of(driver: &Driver) -> Self {
         let snapshot = driver.snapshot();
         let now = clock::now();
         let marks = driver.loop_progress().marks();
         let late_ns = match marks.due_boot_ns {
+            // Zero means that the election loop has no deadline, so it is not late.
             0 => 0,
             due => now.boot_ns.saturating_sub(due),
         };
+
         Self {
             snapshot,
             core_age: driver.loop_progress().age(now.boot_ns),
             core_late: Duration::from_nanos(late_ns),
-            // This comes last, and reads the clock last, so that earlier delays do no harm.
+            // Check the lease last, against a fresh reading of the clock. This thread may have been
+            // delayed since it read `now`, and the lease may have expired in the meantime.
             acting: driver.serving(clock::now()),
         }
     }
 
-    /// Whether the core is stalled: then nothing that it published counts.
+    /// Returns whether the election loop is stalled. If so, the snapshot is outdated and must not
+    /// be trusted.
     pub(crate) fn is_stalled(&self) -> bool {
         self.core_late > self.snapshot.place.heartbeat * LATE_HEARTBEATS
     }
 
-    /// What the node is doing, as in `quorate status`.
+    /// Returns the name of the node's current role, as `quorate status` shows it.
     pub(crate) fn role(&self) -> &'static str {
         let role = match (self.acting, self.snapshot.summary.current_role) {
             (Some(_), _) => CurrentRole::Master,
+            // The snapshot is outdated: the lease has ended since it was taken.
             (None, CurrentRole::Master) => CurrentRole::Stopping,
             (None, role) => role,
         };
         role.word()
     }
 
-    /// The current term; while the node acts, the one in which it acts.
+    /// Returns the term in which this node acts as master, or otherwise the latest term that it
+    /// knows.
     pub(crate) fn term(&self) -> Term {
         self.acting.map_or(self.snapshot.summary.term, |(term, _)| term)
     }
 
+    /// Answers `question`. While the election loop is stalled, every answer is no.
     pub(crate) fn answer(&self, question: ProbeQuestion) -> ProbeAnswer {
         if self.is_stalled() {
             let late = self.core_late.as_millis();
             return no(format!("the election loop is stalled, {late} ms late"));
         }
+
         match question {
             ProbeQuestion::Master => self.master_answer(),
             ProbeQuestion::Backup => self.backup_answer(),
@@ -119,6 +131,7 @@ impl ProbeSnapshot {
             let left = left.as_millis();
             return yes(format!("master in term {}; the lease lasts another {left} ms", term.0));
         }
+
         match (summary.current_role, &summary.master) {
             (CurrentRole::Master | CurrentRole::Stopping, _) => {
                 no("mastership has ended; stopping")
@@ -135,21 +148,25 @@ impl ProbeSnapshot {
 
     fn backup_answer(&self) -> ProbeAnswer {
         let Snapshot { summary, place, .. } = &*self.snapshot;
-        match (self.acting, summary.current_role, &summary.master) {
-            (Some(_), _, _) => return no("it is the master"),
-            (None, CurrentRole::Follower, Some(_)) => {}
-            (None, CurrentRole::Follower | CurrentRole::Candidate, _) => {
-                return no("no master is known");
-            }
-            (None, CurrentRole::Master | CurrentRole::Winner | CurrentRole::Stopping, _) => {
+
+        if self.acting.is_some() {
+            return no("it is the master");
+        }
+
+        let master = match (summary.current_role, &summary.master) {
+            (CurrentRole::Follower, Some(master)) => master,
+            (CurrentRole::Follower | CurrentRole::Candidate, _) => return no("no master is known"),
+            (CurrentRole::Master | CurrentRole::Winner | CurrentRole::Stopping, _) => {
                 return no("taking over or giving up mastership");
             }
-        }
+        };
+
         match place.role {
             Some(MemberRole::Voter | MemberRole::Observer) => {}
             Some(MemberRole::Witness) => return no("it is a witness, and has no data"),
             None => return no("not listed in cluster.yaml"),
         }
+
         if summary.is_storage_failed {
             return storage_failed();
         }
@@ -159,18 +176,23 @@ impl ProbeSnapshot {
         if !summary.is_healthy {
             return no("unhealthy: see `quorate status`");
         }
-        match &summary.master {
-            Some(master) => yes(format!("it follows {master}")),
-            None => no("no master is known"),
-        }
+
+        yes(format!("it follows {master}"))
     }
 
     fn readiness_answer(&self) -> ProbeAnswer {
         let Snapshot { summary, place, .. } = &*self.snapshot;
+        if summary.is_storage_failed {
+            return storage_failed();
+        }
+        if place.role.is_none() {
+            return no("not listed in cluster.yaml");
+        }
+        if self.acting.is_some() {
+            return yes("it is the master");
+        }
+
         match &summary.master {
-            _ if summary.is_storage_failed => storage_failed(),
-            _ if place.role.is_none() => no("not listed in cluster.yaml"),
-            _ if self.acting.is_some() => yes("it is the master"),
             Some(master) => yes(format!("{master} is master")),
             None => no("no master is known"),
         }

@@ -1,4 +1,4 @@
-//! Reads from and writes to clients within a deadline (H48, H53).
+//! Helpers that read from and write to HTTP clients, with deadlines (H48, H53).
 
 use std::io::{self, BufReader, IoSlice, Read};
 use std::net::{Shutdown, TcpStream};
@@ -11,16 +11,18 @@ use quorate_system::poll::{Deadline, Interest, wait};
 use crate::http::body_excerpt;
 use crate::http::stream::ClientStream;
 
-/// How much further input of a client is read and discarded, so that the answer is not lost in a
-/// connection reset.
+/// The maximum number of bytes that are read from a client and discarded after the response.
+/// Closing a socket with unread input would reset the connection, and the client could lose the
+/// response.
 pub(super) const GOODBYE_BYTES_MAX: usize = 64 << 10;
-/// How long that may take.
+/// How long to keep discarding a client's input after the response.
 pub(super) const GOODBYE_LIMIT: Duration = Duration::from_millis(500);
 
-/// An answer on its way. Clients that get the same body share it.
+/// A response that is being sent. The body is shared between clients that get the same text.
 pub(super) struct Outgoing {
     head: String,
     body: Arc<str>,
+    /// The number of bytes that have been sent so far, counting both head and body.
     sent: usize,
 }
 
@@ -29,19 +31,25 @@ impl Outgoing {
         Self { head, body, sent: 0 }
     }
 
-    /// Writes what the socket takes without waiting. Returns whether that was all.
+    /// Writes as much as the socket accepts without blocking. Returns whether the whole response
+    /// has been sent.
     pub(super) fn send(&mut self, stream: &mut ClientStream) -> io::Result<bool> {
         loop {
+            // Take the parts of the head and the body that have not been sent yet.
             let head = self.head.as_bytes().get(self.sent..).unwrap_or_default();
             let body = &self.body.as_bytes()[self.sent.saturating_sub(self.head.len())..];
-            let written = if head.is_empty() && body.is_empty() {
-                stream.end().map(|()| None)
+
+            // After the last byte, only the TLS session remains to be closed.
+            let is_all_written = head.is_empty() && body.is_empty();
+            let written = if is_all_written {
+                stream.end().map(|()| 0)
             } else {
-                stream.write(&[IoSlice::new(head), IoSlice::new(body)]).map(Some)
+                stream.write(&[IoSlice::new(head), IoSlice::new(body)])
             };
+
             match written {
-                Ok(None) => return Ok(true),
-                Ok(Some(count)) => self.sent += count,
+                Ok(_) if is_all_written => return Ok(true),
+                Ok(count) => self.sent += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
@@ -50,7 +58,7 @@ impl Outgoing {
     }
 }
 
-/// Writes all of `answer` before the deadline.
+/// Writes all of `answer`, and waits for the socket as needed. Fails if `deadline` passes first.
 pub(super) fn write_all(
     stream: &mut ClientStream,
     deadline: Deadline,
@@ -64,28 +72,32 @@ pub(super) fn write_all(
     Ok(())
 }
 
-/// Reads the body of `request`, of which `start` came with the head. Of a beat it returns only both
-/// ends.
+/// Reads the body of `request`. `start` is the part of the body that arrived with the head.
+///
+/// For a job's report (a *beat*), only the start and the end of a long body are returned.
 pub(super) fn read_body(
     stream: &mut ClientStream,
     deadline: Deadline,
     request: &HttpRequest<'_>,
     start: &[u8],
 ) -> io::Result<Vec<u8>> {
-    // The client waits for this before it sends the body (RFC 9110, 10.1.1).
-    let is_awaited = request.is_chunked || request.body_bytes > start.len();
-    if is_awaited && request.header("expect").is_some() {
+    // A client that has sent `Expect` waits for `100 Continue` before it sends the body (RFC 9110,
+    // 10.1.1).
+    let is_body_incomplete = request.is_chunked || request.body_bytes > start.len();
+    if is_body_incomplete && request.header("expect").is_some() {
         stream.write(&[IoSlice::new(b"HTTP/1.1 100 Continue\r\n\r\n")])?;
     }
+
     let mut source = start.chain(TimedReader { stream, deadline });
     if request.path.starts_with(BEAT_PREFIX) {
         return body_excerpt::read(&mut BufReader::new(source), request);
     }
+
     let mut body = vec![0; request.body_bytes];
     source.read_exact(&mut body).map(|()| body)
 }
 
-/// Waits for input until the deadline.
+/// A reader that waits for input, and fails when the deadline has passed.
 struct TimedReader<'a> {
     stream: &'a mut ClientStream,
     deadline: Deadline,
@@ -105,17 +117,20 @@ impl Read for TimedReader<'_> {
     }
 }
 
-/// Closes our side, and waits briefly for the other. If a socket is closed with unread data, the
-/// connection is reset, and an answer that is still in transit is lost.
+/// Shuts down the sending side of `socket`, and briefly discards input until the client closes too.
+///
+/// Closing a socket with unread data would reset the connection, and a response that is still in
+/// transit would be lost.
 pub(super) fn close_gracefully(socket: &TcpStream, deadline: Deadline) -> io::Result<()> {
     socket.shutdown(Shutdown::Write)?;
+
     let deadline = deadline.min(Deadline::after(GOODBYE_LIMIT));
     let mut buffer = [0; 1024];
-    let mut rest = GOODBYE_BYTES_MAX;
-    while rest > 0 {
+    let mut bytes_left = GOODBYE_BYTES_MAX;
+    while bytes_left > 0 {
         match (&mut &*socket).read(&mut buffer) {
             Ok(0) => return Ok(()),
-            Ok(count) => rest = rest.saturating_sub(count),
+            Ok(count) => bytes_left = bytes_left.saturating_sub(count),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 if !wait(socket, Interest::Reading, deadline)? {
                     return Ok(());

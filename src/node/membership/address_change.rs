@@ -1,8 +1,11 @@
-//! Updates the addresses of members in the document, once they announced them and were reached
-//! there. The acting master proposes all changes in one edit, since one member may have taken the
-//! address of another.
+//! Updates a member's address in cluster.yaml after the member has moved.
 //!
-//! An address that was only announced is not trusted, and one that changes often is not followed.
+//! A new address is written only if the member or an operator has announced it, and the member was
+//! also reached there; an announcement alone is not trusted. The updates for one member are
+//! rate-limited, in case its address changes often.
+//!
+//! The master proposes all changes in a single edit, because one member may have taken over the
+//! address of another.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +13,7 @@ use std::time::Duration;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::wire::codes::{Code, Severity};
 use quorate_protocol::durable::Document;
-use quorate_protocol::membership::{Member, Membership};
+use quorate_protocol::membership::Membership;
 use quorate_protocol::types::{Hash, NodeId};
 use quorate_system::poll::Deadline;
 
@@ -19,115 +22,159 @@ use crate::events::DaemonEvent;
 use crate::membership::propose::{self, EditFailure};
 use crate::network::ConnectionStatus;
 
-/// The interval between checks. A member that is reached at another address in two successive
-/// checks has moved.
+/// The interval between checks. A member counts as moved if two checks in a row reach it at the
+/// same new address.
 const POLL_EVERY: Duration = Duration::from_secs(2);
-/// The time until the next call on a node that is not master, and while no address is announced.
-/// Winning an election and an announcement both wake the thread.
+/// The polling interval while this node is not master, or no new address is announced. It can be
+/// long, because both an election and an announcement wake the thread.
 const IDLE: Duration = Duration::from_secs(60);
-/// How long after a change the address of a member is not changed again.
-const AGAIN_AFTER: Duration = Duration::from_secs(300);
+/// The minimum time between two changes of the same member's address.
+const CHANGE_INTERVAL_MIN: Duration = Duration::from_secs(300);
 
-/// The result of the last check, and what was done about it.
+/// The state of the periodic check for members that have moved.
 #[derive(Debug, Default)]
 pub(crate) struct AddressChanges {
-    /// The next check.
+    /// When the next check is due, or `None` if no check is scheduled.
     next: Option<Deadline>,
-    elsewhere: BTreeMap<NodeId, String>,
-    written: BTreeMap<NodeId, Deadline>,
-    /// A document in which these changes are impossible.
-    hopeless: Option<(Hash, Moves)>,
+    /// The members that the last check reached at a new address.
+    previous_moves: Moves,
+    /// The members whose address was changed recently, each with the earliest time for another
+    /// change.
+    blocked_until: BTreeMap<NodeId, Deadline>,
+    /// The last attempt to update addresses that has failed permanently: the hash of cluster.yaml
+    /// at that time, and the new addresses. The attempt is not repeated until one of the two
+    /// changes.
+    failed_edit: Option<(Hash, Moves)>,
 }
 
 type Connections = BTreeMap<NodeId, ConnectionStatus>;
 
-/// Members with their new addresses.
+/// The new address of each member that has moved.
 pub type Moves = BTreeMap<NodeId, String>;
 
-/// The changes in `due` that the document can contain together. An address that another member
-/// keeps, or to which two members moved, is left out.
+/// Returns the changes in `due` that can be applied together without giving two members the same
+/// address.
+///
+/// A change is dropped if another member keeps that address, or moves to it too.
 pub(crate) fn writable(members: &Membership, mut due: Moves) -> Moves {
+    // Drop each change whose new address belongs to another member. A member whose change is
+    // dropped keeps its old address, which may in turn block another change. So repeat until no
+    // conflict remains.
     loop {
-        let is_taken = |id: &NodeId, address: &str| {
-            let mut others = members.all().filter(|member| member.id != *id);
-            let place = |member: &Member| match due.get(&member.id) {
-                Some(moved) => moved.eq_ignore_ascii_case(address),
-                None => member.address.eq_ignore_ascii_case(address),
-            };
-            others.any(place)
-        };
-        let (taken, free): (Moves, Moves) =
-            due.clone().into_iter().partition(|(id, address)| is_taken(id, address));
-        if taken.is_empty() {
+        let (conflicting, free): (Moves, Moves) = due
+            .clone()
+            .into_iter()
+            .partition(|(id, address)| is_taken_by_other(members, &due, id, address));
+        if conflicting.is_empty() {
             return free;
         }
         due = free;
     }
 }
 
-/// The address at which a member is reached, if the member or an operator announced it, and the
-/// document has another one.
-pub fn elsewhere(connection: &ConnectionStatus) -> Option<&str> {
-    let places = [&connection.told, &connection.says].into_iter().filter_map(Option::as_deref);
-    places.into_iter().find(|place| connection.reached.as_deref() == Some(*place))
+/// Returns whether a member other than `id` has `address` after all `moves` are applied.
+fn is_taken_by_other(members: &Membership, moves: &Moves, id: &NodeId, address: &str) -> bool {
+    let mut others = members.all().filter(|member| member.id != *id);
+    others.any(|member| match moves.get(&member.id) {
+        Some(new_address) => new_address.eq_ignore_ascii_case(address),
+        None => member.address.eq_ignore_ascii_case(address),
+    })
 }
 
-/// The address at which others reach this node, if it announces that itself, and the document has
-/// another one: the master may have moved, too.
-fn moved_here(
+/// Returns the member's new address, if it has moved. The new address must differ from the one in
+/// cluster.yaml, and must have been announced by the member or by an operator. The member must also
+/// have been reached there.
+pub fn elsewhere(connection: &ConnectionStatus) -> Option<&str> {
+    // Return the announced address at which the member is actually reached. `told` is the address
+    // that an operator has given, and `says` is the one that the member advertises.
+    let mut announced =
+        [&connection.told, &connection.says].into_iter().filter_map(Option::as_deref);
+    announced.find(|address| connection.reached.as_deref() == Some(*address))
+}
+
+/// Returns this node's name and new address, if this node has moved. It has moved if a peer reaches
+/// it at its advertised address, and that address differs from the one in cluster.yaml.
+fn own_move(
     driver: &Driver,
     document: &Document,
     connections: &Connections,
 ) -> Option<(NodeId, String)> {
     let own = document.config.members.find(driver.name())?;
-    let mut places = connections.values().filter_map(|seen| seen.peer_info.reaches_us.as_ref());
-    let place = places.find(|place| ***place != *own.address)?;
-    Some((own.id.clone(), place.clone()))
+    let mut addresses =
+        connections.values().filter_map(|connection| connection.peer_info.reaches_us.as_ref());
+    let address = addresses.find(|address| ***address != *own.address)?;
+    Some((own.id.clone(), address.clone()))
 }
 
 impl AddressChanges {
-    /// Checks the connections of the acting master, if that is due. Returns the time until the next
-    /// check: no notice says where a member is reached, so that is polled while an address is
-    /// announced.
-    pub(crate) fn poll(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
-        if !acts {
-            self.elsewhere.clear();
+    /// Looks for members that have moved, if a check is due and this node acts as master. Returns
+    /// the time until the next check.
+    ///
+    /// Once a new address has been announced for a member, this method has to poll, because nothing
+    /// notifies it when the member is first reached there.
+    pub(crate) fn poll(
+        &mut self,
+        driver: &Driver,
+        document: &Document,
+        is_acting: bool,
+    ) -> Duration {
+        if !is_acting {
+            self.previous_moves.clear();
             self.next = None;
             return IDLE;
         }
+
         let due = *self.next.get_or_insert_with(|| Deadline::after(POLL_EVERY));
         if due.has_passed() {
             let connections = driver.connections();
             self.check(driver, document, &connections);
-            let is_announced = !self.elsewhere.is_empty()
-                || connections.values().any(|seen| seen.told.is_some() || seen.says.is_some());
+
+            // Keep polling only while a member may be moving to a new address. That is the case if
+            // the last check reached a member at a new address, or if a new address was announced
+            // by an operator (`told`) or by the member itself (`says`).
+            let is_announced = !self.previous_moves.is_empty()
+                || connections
+                    .values()
+                    .any(|connection| connection.told.is_some() || connection.says.is_some());
             self.next = is_announced.then(|| Deadline::after(POLL_EVERY));
         }
+
         self.next.map_or(IDLE, Deadline::left)
     }
 
+    /// Writes the new addresses of members that have moved to cluster.yaml. A member counts as
+    /// moved once two checks in a row have reached it at the same new address.
     fn check(&mut self, driver: &Driver, document: &Document, connections: &Connections) {
-        let now: BTreeMap<NodeId, String> = connections
+        let current_moves: Moves = connections
             .iter()
-            .filter_map(|(id, seen)| Some((id.clone(), elsewhere(seen)?.to_owned())))
-            .chain(moved_here(driver, document, connections))
+            .filter_map(|(id, connection)| Some((id.clone(), elsewhere(connection)?.to_owned())))
+            .chain(own_move(driver, document, connections))
             .collect();
-        self.written.retain(|_, until| !until.has_passed());
-        let is_due = |(id, address): &(&NodeId, &String)| {
-            self.elsewhere.get(*id) == Some(*address) && !self.written.contains_key(*id)
-        };
-        let due = now.iter().filter(is_due).map(|(id, address)| (id.clone(), address.clone()));
-        let due = writable(&document.config.members, due.collect());
-        self.elsewhere = now;
-        let is_hopeless = self
-            .hopeless
+
+        // Apply a member's new address only if the previous check saw the same address, and the
+        // member's address was not changed too recently.
+        self.blocked_until.retain(|_, until| !until.has_passed());
+        let mut due = Moves::new();
+        for (id, address) in &current_moves {
+            let is_confirmed = self.previous_moves.get(id) == Some(address);
+            if is_confirmed && !self.blocked_until.contains_key(id) {
+                due.insert(id.clone(), address.clone());
+            }
+        }
+
+        let due = writable(&document.config.members, due);
+        self.previous_moves = current_moves;
+
+        let has_failed_before = self
+            .failed_edit
             .as_ref()
-            .is_some_and(|(hash, moves)| (*hash, moves) == (document.body_hash(), &due));
-        if !due.is_empty() && !is_hopeless {
+            .is_some_and(|(hash, moves)| *hash == document.body_hash() && *moves == due);
+        if !due.is_empty() && !has_failed_before {
             self.write(driver, document, due);
         }
     }
 
+    /// Proposes the edit for `moves`, and reports the outcome.
     fn write(&mut self, driver: &Driver, document: &Document, moves: Moves) {
         let yaml_edit = |(id, address): (&NodeId, &String)| {
             YamlEdit::of_node(id, "address", Some(YamlValue::Text(address.clone())))
@@ -135,24 +182,25 @@ impl AddressChanges {
         let yaml_edits: Vec<YamlEdit> = moves.iter().map(yaml_edit).collect();
         let names: Vec<&str> = moves.keys().map(NodeId::as_str).collect();
         let action = format!("moved {}", names.join(", "));
+
         match propose::propose(driver, document, &yaml_edits, &action) {
             Ok(revision) => {
                 for (id, address) in moves {
-                    let words =
+                    let message =
                         format!("{id} is reached at {address}: written as revision {revision}");
-                    report(driver, Severity::Info, words);
-                    self.written.insert(id, Deadline::after(AGAIN_AFTER));
+                    report(driver, Severity::Info, message);
+                    self.blocked_until.insert(id, Deadline::after(CHANGE_INTERVAL_MIN));
                 }
             }
             Err(EditFailure::Permanent(why)) => {
                 for (id, address) in &moves {
-                    let words =
+                    let message =
                         format!("{id} is reached at {address}, which cannot be written: {why}");
-                    report(driver, Severity::Warning, words);
+                    report(driver, Severity::Warning, message);
                 }
-                self.hopeless = Some((document.body_hash(), moves));
+                self.failed_edit = Some((document.body_hash(), moves));
             }
-            // The next check sees the current state.
+            // The next check retries the edit if it is still needed.
             Err(EditFailure::Rejected(_) | EditFailure::Unknown) => {}
         }
     }

@@ -1,70 +1,109 @@
-//! The byline of a document: the user who asked this node for the edit, this node and the time; or
-//! what the daemon did by itself. Also the same facts in a standby or a maintenance.
+//! Records who made an edit of cluster.yaml, and when.
+//!
+//! Each revision has a *byline*. It names the user or operator and the node that they used, or
+//! describes what the daemon did on its own. This module also writes the author and the time into
+//! standby and maintenance entries.
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::users::{self, name_of};
 use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 use quorate_protocol::durable::Byline;
-use quorate_protocol::membership::ClusterConfig;
+use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock;
 
-/// The byline of an edit that `user` requests from `node` now.
+/// Returns the byline for an edit that the local user with the id `user` is requesting on `node`.
 pub fn of(user: u32, node: &NodeId) -> Option<Byline> {
     let at_ms = clock::read().wall_ns / 1_000_000;
     let users = users::read("/etc/passwd");
     let named =
         name_of(&users, user).and_then(|name| Byline::new(&format!("{name}@{node}"), at_ms));
-    // If the user has no name, its id is used.
+    // Fall back to the numeric id if the user has no usable name.
     named.or_else(|| Byline::new(&format!("{user}@{node}"), at_ms))
 }
 
-/// The byline of an edit that `node` makes by itself now: `quorate: alpha promoted pi`.
+/// Returns the byline for an edit that the daemon on `node` makes on its own, such as `quorate:
+/// alpha promoted pi`.
 pub(crate) fn of_daemon(node: &NodeId, action: &str) -> Option<Byline> {
     let at_ms = clock::read().wall_ns / 1_000_000;
-    let whole = Byline::new(&format!("quorate: {node} {action}"), at_ms);
-    // Two long names may not fit; the node alone does.
-    whole.or_else(|| Byline::new(&format!("quorate: {node}"), at_ms))
+    let full = Byline::new(&format!("quorate: {node} {action}"), at_ms);
+    // With long names, the full text may exceed the length limit. The node's name alone always
+    // fits.
+    full.or_else(|| Byline::new(&format!("quorate: {node}"), at_ms))
 }
 
-/// The byline of an edit that a remote operator requests from `node` now: `operator:anna@alpha`. No
-/// user's name contains a colon.
+/// Returns the byline for an edit that a remote operator is requesting on `node`, such as
+/// `operator:anna@alpha`. This cannot be confused with a local user, because user names contain no
+/// colon.
 pub(crate) fn of_operator(name: &NodeId, node: &NodeId) -> Option<Byline> {
     let at_ms = clock::read().wall_ns / 1_000_000;
-    let whole = Byline::new(&format!("operator:{name}@{node}"), at_ms);
-    whole.or_else(|| Byline::new(&format!("operator:{name}"), at_ms))
+    let full = Byline::new(&format!("operator:{name}@{node}"), at_ms);
+    // With long names, the full text may exceed the length limit of a byline. Omit the node's name
+    // then.
+    full.or_else(|| Byline::new(&format!("operator:{name}"), at_ms))
 }
 
-/// `body` with the true `by` and `since` in each standby and maintenance that it sets anew, whatever
-/// the client has written there. An override of which only `until` changes keeps its author.
+/// Returns `body` with the real author and time in the `by` and `since` fields of each new standby
+/// or maintenance entry. Any values that the client has written there are replaced.
+///
+/// `current` is the configuration before the edit. An entry in which only `until` changes keeps its
+/// author.
 pub(crate) fn stamp_overrides(
     body: &str,
-    present: &ClusterConfig,
+    current: &ClusterConfig,
     author: &str,
 ) -> Result<String, YamlEditError> {
-    // The caller refuses an invalid text, with the location of the error.
+    // Leave an invalid text unchanged. The caller rejects it, and reports the location of the
+    // error.
     let Ok(wanted) = cluster::parse(body, "cluster.yaml") else { return Ok(body.to_owned()) };
-    let standbys = wanted.members.all().map(|member| {
-        let old = present.members.find(&member.id).and_then(|it| it.standby.as_ref());
-        (vec!["nodes", member.id.as_str(), "standby"], old, &member.standby)
-    });
-    let maintenance = (vec!["maintenance"], present.maintenance.as_ref(), &wanted.maintenance);
+
     let mut text = body.to_owned();
-    for (path, old, new) in standbys.chain([maintenance]) {
-        // A plain `true` makes no claim.
-        let Some(new) = new.as_ref().filter(|it| !it.by.is_empty() || it.since.is_some()) else {
-            continue;
-        };
-        let old = old.filter(|old| old.stops == new.stops);
-        if old.is_some_and(|old| old.by == new.by && old.since == new.since) {
-            continue;
-        }
-        let since = old.filter(|old| *old.by == *author).and_then(|old| old.since);
-        let since = clock::wall_text_of_seconds(since.unwrap_or_else(clock::wall_ms));
-        for (key, value) in [("by", author.to_owned()), ("since", since)] {
-            let edit = YamlEdit::at(&[&path[..], &[key]].concat(), Some(YamlValue::Text(value)));
-            text = yaml_edit::apply_edit(&text, &edit)?;
-        }
+    for member in wanted.members.all() {
+        let Some(new) = &member.standby else { continue };
+        let old = current.members.find(&member.id).and_then(|old| old.standby.as_ref());
+        text = stamp_override(text, &["nodes", member.id.as_str(), "standby"], old, new, author)?;
+    }
+
+    if let Some(new) = &wanted.maintenance {
+        text = stamp_override(text, &["maintenance"], current.maintenance.as_ref(), new, author)?;
+    }
+    Ok(text)
+}
+
+/// Returns `text` with `author` and the time written into the entry `new`, which is at `path`.
+/// `old` is the entry that was at that path before the edit.
+fn stamp_override(
+    mut text: String,
+    path: &[&str],
+    old: Option<&Override>,
+    new: &Override,
+    author: &str,
+) -> Result<String, YamlEditError> {
+    // Leave an entry such as `standby: true` as it is, because it states no author or time that
+    // could be forged.
+    if new.by.is_empty() && new.since.is_none() {
+        return Ok(text);
+    }
+
+    // Leave the entry alone if its author (`by`) and time (`since`) are the same as in the `old`
+    // entry. If the edit changes whether maintenance stops all services (`stops`), the entry counts
+    // as new, so `old` is disregarded.
+    let old = old.filter(|old| old.stops == new.stops);
+    let is_stamp_unchanged = old.is_some_and(|old| old.by == new.by && old.since == new.since);
+    if is_stamp_unchanged {
+        return Ok(text);
+    }
+
+    // Choose the entry's `since` time. If the same author is only changing their own entry, keep
+    // the original time. Otherwise use the current time.
+    let since = old.filter(|old| *old.by == *author).and_then(|old| old.since);
+    let since = clock::wall_text_of_seconds(since.unwrap_or_else(clock::wall_ms));
+
+    for (key, value) in [("by", author.to_owned()), ("since", since)] {
+        let mut field_path = path.to_vec();
+        field_path.push(key);
+        let edit = YamlEdit::at(&field_path, Some(YamlValue::Text(value)));
+        text = yaml_edit::apply_edit(&text, &edit)?;
     }
     Ok(text)
 }

@@ -1,6 +1,8 @@
-//! The edits that the daemon makes without being asked: promotions of new members, addresses of
-//! members that moved, the end of overrides, and the records of revoked keys, usual programs and
-//! jobs. One thread looks after all of them, and dials invited nodes.
+//! The thread that makes the daemon's automatic edits of cluster.yaml and its replicated records.
+//!
+//! The thread promotes new members, updates the addresses of members that have moved, and removes
+//! expired standby and maintenance entries. It maintains the records of revoked keys, of the
+//! programs that usually run on the master, and of jobs. It also dials invited nodes.
 
 use crossbeam_channel::{bounded, select};
 
@@ -13,7 +15,7 @@ use crate::membership::revocations::Revocations;
 use crate::workload::jobs::{JobUpkeep, LocalJobs};
 use crate::workload::usual_programs::{ConnectedPrograms, ProgramWatch};
 
-/// Makes the edits that are due; never returns.
+/// Runs the thread, which makes each edit when it is due. Never returns.
 pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &LocalJobs) {
     let (wake, woken) = bounded(1);
     driver.subscribe(move |notice| {
@@ -21,10 +23,11 @@ pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &L
             notice,
             Notice::Committed(_) | Notice::Events | Notice::GateOpened | Notice::Addresses
         ) {
-            // One slot: the next pass sees all changes so far.
+            // A full channel is fine, because the pending wake-up covers this change too.
             wake.try_send(()).ok();
         }
     });
+
     let mut promotions = Promotions::default();
     let mut invited = InvitedNodes::default();
     let mut addresses = AddressChanges::default();
@@ -32,18 +35,23 @@ pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &L
     let mut revocations = Revocations::default();
     let mut programs = ProgramWatch::default();
     let mut jobs = JobUpkeep::default();
+
     loop {
         let document = driver.committed();
-        let decides = driver.is_in_charge();
-        // Each returns when to look again if nothing wakes this thread before.
+        // Only the master makes edits. While maintenance has stopped all services, the elected node
+        // counts as master for this purpose.
+        let is_in_charge = driver.is_in_charge();
+
+        // Each `poll` returns the longest time that the thread may sleep before calling it again.
         let pause = promotions
-            .poll(driver, &document, decides)
+            .poll(driver, &document, is_in_charge)
             .min(invited.poll(driver, &document))
-            .min(addresses.poll(driver, &document, decides))
-            .min(overrides.poll(driver, &document, decides))
-            .min(revocations.poll(driver, &document, decides))
+            .min(addresses.poll(driver, &document, is_in_charge))
+            .min(overrides.poll(driver, &document, is_in_charge))
+            .min(revocations.poll(driver, &document, is_in_charge))
             .min(programs.poll(driver, &document, connected))
             .min(jobs.poll(driver, local_jobs));
+
         select! {
             recv(woken) -> _ => {}
             recv(connected.changes()) -> _ => {}

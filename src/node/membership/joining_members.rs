@@ -1,4 +1,5 @@
-//! Members that are waiting for their vote, and which connection is missing.
+//! Explains why a new member is still an observer, by finding the missing connection that prevents
+//! its promotion.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,8 @@ use quorate_protocol::types::NodeId;
 
 use crate::network::ConnectionStatus;
 
-/// The members that are waiting for their vote according to `committed`, and what prevents it.
+/// Returns a report for each member that is waiting to be promoted, with the obstacle if one is
+/// known.
 pub(crate) fn reports(
     committed: &Document,
     status: &Status,
@@ -28,54 +30,103 @@ pub(crate) fn reports(
             obstacle: obstacle(member, status, connections),
         })
     };
+
     ClusterDocument::of(committed).pending.newcomers.iter().filter_map(report).collect()
 }
 
-/// Which link keeps `newcomer` from its vote, as far as this node can tell, and what to do. A node
-/// gets its vote only if messages flow both ways with every voter (R46).
+/// Returns a message that names the missing connection which prevents the promotion of `newcomer`,
+/// with advice. Returns `None` if this node knows of no such connection.
+///
+/// A node is promoted only if messages flow in both directions between it and every voter (R46).
 pub(crate) fn obstacle(
     newcomer: &Member,
     status: &Status,
     connections: &BTreeMap<NodeId, ConnectionStatus>,
 ) -> Option<String> {
-    let voters = || status.peers.iter().filter(|peer| peer.role != MemberRole::Observer);
+    if newcomer.id == status.node {
+        return own_obstacle(newcomer, status, connections);
+    }
+
     let Member { id, address, .. } = newcomer;
-    let unlinked = |voter: &PeerStatus| {
-        format!(
-            "{} and {id} cannot connect to each other; open the port of one of them ({} or \
-             {address}), or correct an address: quorate node set NODE address=HOST:PORT",
-            voter.id, voter.address
-        )
-    };
-    if *id == status.node {
-        let is_up = |voter: &&PeerStatus| {
-            voters().any(|other| other.is_heard && other.hears.contains(&voter.id))
-        };
-        return voters().find_map(|voter| {
-            let seen = connections.get(&voter.id)?;
-            match (voter.is_heard, seen.is_connected()) {
-                (true, true) => None,
-                (true, false) => Some(closed(id, &voter.id, &voter.address, &seen.link)),
-                (false, true) => Some(closed(&voter.id, id, address, "no connection arrives")),
-                (false, false) => Some(voter).filter(is_up).map(unlinked),
-            }
-        });
-    }
     let peer = status.peers.iter().find(|peer| peer.id == *id && peer.is_heard)?;
-    // When a connection comes up, every link works in one direction only for a moment.
-    peer.streak.filter(|streak| *streak >= status.timing.dead_after() * 2)?;
-    if let Some(seen) = connections.get(id).filter(|seen| !seen.is_connected()) {
-        return Some(closed(&status.node, id, address, &seen.link));
+
+    // Report nothing until the newcomer has been reachable for twice the failure timeout. It is
+    // normal for a new node to be connected in only one direction at first.
+    let reachable_for = peer.streak?;
+    if reachable_for < status.timing.dead_after() * 2 {
+        return None;
     }
-    let is_unheard =
-        |voter: &&PeerStatus| voter.id != *id && voter.is_heard && !peer.hears.contains(&voter.id);
-    voters().find(is_unheard).map(unlinked)
+
+    // This node receives messages from the newcomer, but cannot connect to it.
+    if let Some(connection) = connections.get(id)
+        && !connection.is_connected()
+    {
+        return Some(one_way_message(&status.node, id, address, &connection.link));
+    }
+
+    // Look for a voter that is up, but whose messages do not reach the newcomer.
+    let unlinked = voters(status)
+        .find(|voter| voter.id != *id && voter.is_heard && !peer.hears.contains(&voter.id))?;
+    Some(no_link_message(unlinked, newcomer))
 }
 
-/// `from` cannot connect to `to`, although the other direction works. With this release on both,
-/// that lasts only for a moment.
-fn closed(from: &NodeId, to: &NodeId, address: &str, why: &str) -> String {
-    // The reason already contains the address.
+/// Like `obstacle`, for the case that this node itself is the new member. Returns a message about a
+/// missing connection between this node and a voter, if there is one.
+fn own_obstacle(
+    newcomer: &Member,
+    status: &Status,
+    connections: &BTreeMap<NodeId, ConnectionStatus>,
+) -> Option<String> {
+    let Member { id, address, .. } = newcomer;
+
+    for voter in voters(status) {
+        let Some(connection) = connections.get(&voter.id) else { continue };
+        let can_receive = voter.is_heard;
+        let can_send = connection.is_connected();
+
+        if can_receive && !can_send {
+            return Some(one_way_message(id, &voter.id, &voter.address, &connection.link));
+        }
+        if can_send && !can_receive {
+            return Some(one_way_message(&voter.id, id, address, "no connection arrives"));
+        }
+
+        // If neither direction works, the voter may simply be down. Report a network problem only
+        // if another voter receives messages from that voter, which proves that it is running.
+        if !can_send && is_reached_by_a_voter(voter, status) {
+            return Some(no_link_message(voter, newcomer));
+        }
+    }
+    None
+}
+
+/// Returns the peers that are voters or witnesses.
+fn voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
+    status.peers.iter().filter(|peer| peer.role != MemberRole::Observer)
+}
+
+/// Returns whether a reachable voter reports that it receives messages from `peer`.
+fn is_reached_by_a_voter(peer: &PeerStatus, status: &Status) -> bool {
+    voters(status).any(|voter| voter.is_heard && voter.hears.contains(&peer.id))
+}
+
+/// Returns the message for a `voter` and a `newcomer` that have no connection in either direction.
+fn no_link_message(voter: &PeerStatus, newcomer: &Member) -> String {
+    let Member { id, address, .. } = newcomer;
+    format!(
+        "{} and {id} cannot connect to each other; open the port of one of them ({} or \
+         {address}), or correct an address: quorate node set NODE address=HOST:PORT",
+        voter.id, voter.address
+    )
+}
+
+/// Returns the message for a link on which `from` cannot connect to `to`, although the other
+/// direction works.
+///
+/// The message suggests an upgrade. With current releases, `to` would open a connection for `from`
+/// to use (a callback), so one of the nodes may run an old release.
+fn one_way_message(from: &NodeId, to: &NodeId, address: &str, why: &str) -> String {
+    // Strip the address from `why`, because the message below already contains it.
     let why = why.split(" (").next().unwrap_or(why);
     format!(
         "{from} cannot connect to {to} at {address}: {why}; upgrade both, open that port on {to}, \
@@ -83,7 +134,7 @@ fn closed(from: &NodeId, to: &NodeId, address: &str, why: &str) -> String {
     )
 }
 
-/// The message on a node that is no longer a member.
+/// Returns the message that a removed node shows, or `None` if `accepted` still lists `node`.
 pub(crate) fn removal(accepted: &Document, node: &NodeId) -> Option<String> {
     let Document { config, revision, .. } = accepted;
     config.members.find(node).is_none().then(|| {

@@ -1,13 +1,16 @@
-//! Rotates this node's key while the cluster runs, and resumes after an interruption at any step.
+//! Rotates this node's key while the cluster is running. A rotation that is interrupted at any step
+//! resumes at the next start.
 //!
-//! A new key is used only once all voters have accepted it, and the old one is removed from the
-//! document only once this node uses the new one. The node therefore always has a key that the
-//! others trust.
+//! The node switches to its new key only after all voters have accepted that key. The old key is
+//! removed from cluster.yaml only after the switch. The node therefore always has a key that the
+//! other nodes trust.
 //!
-//! ```text
-//!  node.key.next ─► document: next_key ─► every other voter accepted a session with it
-//!    ─► it becomes node.key ─► document: key, no next_key ─► node.key.old is removed
-//! ```
+//! 1. The new key is created as node.key.next.
+//! 2. The new key is added to cluster.yaml as `next_key`.
+//! 3. Every other voter accepts a session with the new key.
+//! 4. The new key becomes node.key, and the old key becomes node.key.old.
+//! 5. In cluster.yaml, the new key replaces `key`, and `next_key` is removed.
+//! 6. node.key.old is deleted.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -34,24 +37,31 @@ use crate::network::Network;
 use crate::network::keys::{KeyError, Keys};
 use crate::network::next_key::SpareKeys;
 
-/// The pauses before a step is retried.
+/// The backoff between retries of a rotation step.
 const RETRIES: Backoff = Backoff::from_millis(100, 2_000);
-/// At most this many absent observers are named.
+/// The maximum number of disconnected observers that the final message lists by name.
 const AWAY_NAMED_MAX: usize = 8;
-/// The pauses before reconnecting with the new key to voters that refused it. A voter whose
-/// release does not support next keys must not lose its connection all the time.
+/// The backoff for reconnecting to voters that have not accepted this node's new key yet.
+///
+/// Each attempt interrupts the existing connection, so the delay grows to a minute. The attempts
+/// can go on indefinitely: a voter with an old release never accepts a `next_key`.
 const OFFERS: Backoff = Backoff::from_millis(100, 60_000);
 
-/// The rotation of this node's key.
+/// Manages the rotation of this node's key.
 pub struct KeyRotation {
     driver: Arc<Driver>,
     network: Arc<Network>,
+    /// The files of the next key and the old key.
     spare: SpareKeys,
-    /// Held while a key is created or becomes current, so that two simultaneous requests create
-    /// only one.
-    asking: Mutex<()>,
-    standing: Mutex<RotationProgress>,
-    wake: (Sender<()>, Receiver<()>),
+    /// Held while the next key is created or made current, so that two simultaneous requests create
+    /// only one key. It is never held together with `progress`.
+    key_files_lock: Mutex<()>,
+    /// Why the rotation is delayed, or the default value if it is not. Only the rotation thread
+    /// writes this, after each step.
+    progress: Mutex<RotationProgress>,
+    /// Wakes the rotation thread, which waits on `woken`.
+    wake: Sender<()>,
+    woken: Receiver<()>,
 }
 
 impl std::fmt::Debug for KeyRotation {
@@ -60,16 +70,20 @@ impl std::fmt::Debug for KeyRotation {
     }
 }
 
-/// The progress, for people.
+/// Why a key rotation is currently delayed. This is shown to the operator.
 #[derive(Clone, Debug, Default)]
 struct RotationProgress {
+    /// The voters that have not accepted the new key yet.
     waits_for: Vec<String>,
     why: String,
 }
 
-/// When to reconnect with the next key to voters that know only the old one.
+/// The schedule for reconnecting to the voters that have not accepted this node's new key yet. Each
+/// attempt offers them the new key.
 struct Offers {
+    /// When the next attempt is due.
     due: Deadline,
+    /// The length of the pause that will follow the next attempt. It grows with each attempt.
     pause: Duration,
 }
 
@@ -78,6 +92,7 @@ impl Offers {
         Self { due: Deadline::now(), pause: OFFERS.first }
     }
 
+    /// Returns whether an attempt is due. If so, also schedules the next attempt.
     fn is_due(&mut self) -> bool {
         let is_due = self.due.has_passed();
         if is_due {
@@ -88,191 +103,245 @@ impl Offers {
     }
 }
 
-/// The result of checking the files and the document.
+/// The outcome of one step of the rotation.
 enum RotationStep {
     /// No rotation is in progress.
     Idle,
-    /// A step was completed; the next one is due.
-    On,
+    /// A step was completed, and the next step can follow immediately.
+    Advanced,
     /// The next step has to wait.
     Wait(RotationProgress),
 }
 
 impl KeyRotation {
-    /// The key rotation for the node of `driver`, whose second key is in `spare`.
+    /// Creates the key rotation for the node of `driver`. `spare` manages the files of the next and
+    /// the old key.
     pub fn new(driver: &Arc<Driver>, network: &Arc<Network>, spare: SpareKeys) -> Self {
+        let (wake, woken) = bounded(1);
         Self {
             driver: Arc::clone(driver),
             network: Arc::clone(network),
             spare,
-            asking: Mutex::default(),
-            standing: Mutex::default(),
-            wake: bounded(1),
+            key_files_lock: Mutex::default(),
+            progress: Mutex::default(),
+            wake,
+            woken,
         }
     }
 
-    /// Begins a rotation, unless one is in progress.
+    /// Begins a rotation, unless one is already in progress.
     ///
     /// # Errors
-    /// The new key cannot be written, or that of an interrupted rotation cannot be read.
+    /// Fails if the new key cannot be written, or if the key of an interrupted rotation cannot be
+    /// read.
     pub fn begin(&self) -> Result<KeyReport, KeyError> {
         {
-            let _one = lock(&self.asking);
-            if !self.spare.has_old() || self.spare.next()?.is_some() {
+            let _guard = lock(&self.key_files_lock);
+
+            // Begin a rotation by creating the next key, if it does not exist yet. An old key
+            // without a next key means that the previous rotation is still finishing. In that case,
+            // do not begin another one.
+            let is_finishing = self.spare.has_old() && self.spare.next()?.is_none();
+            if !is_finishing {
                 self.spare.make_next()?;
             }
         }
-        // One slot is enough: the thread checks everything.
-        self.wake.0.try_send(()).ok();
+
+        // A full channel is fine, because the thread re-reads the whole state when it wakes.
+        self.wake.try_send(()).ok();
         self.report()
     }
 
+    /// Returns the current key, and the progress of any rotation.
     pub fn report(&self) -> Result<KeyReport, KeyError> {
         let next = self.spare.next()?.map(|keys| keys.pin());
-        let standing = lock(&self.standing).clone();
+        let progress = lock(&self.progress).clone();
         let state = match (next, self.spare.has_old()) {
             (Some(_), _) => RotationState::MakingKnown,
             (None, true) => RotationState::TakingOutOld,
             (None, false) => RotationState::Settled,
         };
-        let made = self.spare.made_ms().map(|ms| clock::wall_text_of(ms.saturating_mul(1_000_000)));
+        let created_at =
+            self.spare.made_ms().map(|ms| clock::wall_text_of(ms.saturating_mul(1_000_000)));
+
         Ok(KeyReport {
             schema: SCHEMA,
             node: self.driver.name().to_string(),
-            key: spelled(self.network.present_pin()),
-            made,
-            next: next.map(spelled),
+            key: fingerprint(self.network.present_pin()),
+            made: created_at,
+            next: next.map(fingerprint),
             state: state.into(),
-            waits_for: standing.waits_for,
-            why: standing.why,
+            waits_for: progress.waits_for,
+            why: progress.why,
         })
     }
 
-    /// Continues rotations, including one from before this start; never returns.
+    /// Runs the thread that advances rotations, including a rotation that began before the daemon
+    /// started. Never returns.
     pub fn run(&self) {
+        // `pause` is the delay before a step is retried. `offers` is the schedule for reconnecting
+        // to voters with the new key. Both delays grow with each attempt. They are reset after each
+        // completed step, and whenever an operator requests a rotation.
         let mut pause = RETRIES.first;
         let mut offers = Offers::begin();
+
         loop {
-            let turn = self.step(&mut offers).unwrap_or_else(|error| {
-                RotationStep::Wait(RotationProgress {
-                    waits_for: Vec::new(),
-                    why: error.to_string(),
-                })
-            });
-            let waited = match turn {
-                RotationStep::On => {
-                    (pause, offers) = (RETRIES.first, Offers::begin());
+            // An error in the key files only delays the rotation. The step is retried.
+            let step =
+                self.step(&mut offers).unwrap_or_else(|error| wait(&error.to_string(), Vec::new()));
+
+            let waited = match step {
+                RotationStep::Advanced => {
+                    pause = RETRIES.first;
+                    offers = Offers::begin();
                     self.set_progress(RotationProgress::default());
                     continue;
                 }
                 RotationStep::Idle => {
                     self.set_progress(RotationProgress::default());
-                    self.wake.1.recv().map_err(RecvTimeoutError::from)
+                    self.woken.recv().map_err(RecvTimeoutError::from)
                 }
-                RotationStep::Wait(standing) => {
-                    self.set_progress(standing);
-                    let waited = self.wake.1.recv_timeout(pause);
+                RotationStep::Wait(progress) => {
+                    self.set_progress(progress);
+                    let waited = self.woken.recv_timeout(pause);
                     pause = RETRIES.after(pause);
                     waited
                 }
             };
+
             match waited {
-                Ok(()) => (pause, offers) = (RETRIES.first, Offers::begin()),
+                // An operator has requested a rotation.
+                Ok(()) => {
+                    pause = RETRIES.first;
+                    offers = Offers::begin();
+                }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
     }
 
-    fn set_progress(&self, standing: RotationProgress) {
-        if !standing.why.is_empty() {
-            let why = &standing.why;
+    fn set_progress(&self, progress: RotationProgress) {
+        if !progress.why.is_empty() {
+            let why = &progress.why;
             repeated(Level::Info, format!("the rotation of this node's key is delayed: {why}"));
         }
-        *lock(&self.standing) = standing;
+        *lock(&self.progress) = progress;
     }
 
-    /// Checks the state, and performs one step.
+    /// Determines from the key files and cluster.yaml how far the rotation has got, and performs
+    /// the next step.
+    ///
+    /// | node.key.next | node.key.old | this node's entry in cluster.yaml | next step |
+    /// |---|---|---|---|
+    /// | missing | missing | any | none |
+    /// | exists | any | does not list the new key | 2 |
+    /// | exists | any | lists the new key | 3, then 4 |
+    /// | missing | exists | has the old key as `key` | 5 |
+    /// | missing | exists | has the new key as `key` | 6 |
     fn step(&self, offers: &mut Offers) -> Result<RotationStep, KeyError> {
         let next = self.spare.next()?;
         if next.is_none() && !self.spare.has_old() {
             return Ok(RotationStep::Idle);
         }
+
         let document = self.driver.committed();
         let Some(me) = document.config.members.find(self.driver.name()) else {
             return Ok(wait("cluster.yaml does not list this node", Vec::new()));
         };
-        let Some(next) = next else { return self.take_out_old(me, &document) };
-        if me.pins().any(|pin| pin == next.pin()) {
-            self.prove(next, &document, offers)
+
+        // The last part of a rotation: the next key has already become the current key, and only
+        // the old key remains to be removed (steps 5 and 6).
+        let Some(next) = next else { return self.remove_old_key(me, &document) };
+
+        let is_announced = me.pins().any(|pin| pin == next.pin());
+        if is_announced {
+            self.switch_when_accepted(next, &document, offers)
         } else {
-            Ok(self.make_known(next.pin(), &document))
+            Ok(self.announce_next_key(next.pin(), &document))
         }
     }
 
-    fn make_known(&self, next: Pin, document: &Document) -> RotationStep {
+    /// Step 2: adds the new key to this node's entry in cluster.yaml, as `next_key`.
+    fn announce_next_key(&self, next: Pin, document: &Document) -> RotationStep {
         let name = self.driver.name();
-        let ink = YamlValue::Text(spelled(next));
-        let yaml_edits = [YamlEdit::of_node(name, "next_key", Some(ink))];
+        let value = YamlValue::Text(fingerprint(next));
+        let yaml_edits = [YamlEdit::of_node(name, "next_key", Some(value))];
+
         match propose::propose(&self.driver, document, &yaml_edits, "names its next key") {
             Ok(revision) => {
                 log::info!("the next key of this node is SHA256:{next}, since revision {revision}");
-                RotationStep::On
+                RotationStep::Advanced
             }
             Err(why) => wait(&why.to_string(), Vec::new()),
         }
     }
 
-    /// Makes the next key the current one, once every other voter has accepted a session with it.
-    fn prove(
+    /// Steps 3 and 4: switches to the key `next` once every other voter has accepted a session with
+    /// it. Until then, keeps offering the key to the remaining voters.
+    fn switch_when_accepted(
         &self,
         next: Keys,
         document: &Document,
         offers: &mut Offers,
     ) -> Result<RotationStep, KeyError> {
         let pin = next.pin();
+        // Make new outgoing connections try the new key first. Open connections are not affected.
         self.network.offer_key(next);
+
         let others =
             document.config.members.voters().filter(|member| member.id != *self.driver.name());
         let waits_for: Vec<_> =
             others.filter(|member| !self.network.has_taken(&member.id, pin)).collect();
         if waits_for.is_empty() {
             let keys = {
-                let _one = lock(&self.asking);
+                let _guard = lock(&self.key_files_lock);
                 self.spare.advance()?
             };
             self.network.show_key(keys).expect("a key that was loaded can sign");
             log::info!("this node presents its new key SHA256:{pin} from now on");
-            return Ok(RotationStep::On);
+            return Ok(RotationStep::Advanced);
         }
+
+        // Reconnect to the remaining voters, because only a new connection can present the new key.
         if offers.is_due() {
-            waits_for.iter().for_each(|member| self.network.offer_next(&member.id, pin));
+            for member in &waits_for {
+                self.network.offer_next(&member.id, pin);
+            }
         }
         let names = waits_for.iter().map(|member| member.id.to_string()).collect();
         Ok(wait("not every voter knows the new key, as far as this node has seen", names))
     }
 
-    fn take_out_old(&self, me: &Member, document: &Document) -> Result<RotationStep, KeyError> {
+    /// Steps 5 and 6: replaces the old key in cluster.yaml by the current key. Once that is
+    /// committed, deletes the old key's file.
+    fn remove_old_key(&self, me: &Member, document: &Document) -> Result<RotationStep, KeyError> {
         let pin = self.network.present_pin();
         if me.pin == pin {
             self.spare.forget_old()?;
             self.report_rotated(me, pin, document);
-            return Ok(RotationStep::On);
+            return Ok(RotationStep::Advanced);
         }
+
         let name = self.driver.name();
         let yaml_edits = [
-            YamlEdit::of_node(name, "key", Some(YamlValue::Text(spelled(pin)))),
+            YamlEdit::of_node(name, "key", Some(YamlValue::Text(fingerprint(pin)))),
             YamlEdit::of_node(name, "next_key", None),
         ];
         match propose::propose(&self.driver, document, &yaml_edits, "took its old key out") {
-            Ok(_) => Ok(RotationStep::On),
+            Ok(_) => Ok(RotationStep::Advanced),
             Err(why) => Ok(wait(&why.to_string(), Vec::new())),
         }
     }
 
+    /// Reports the completed rotation as an event.
     fn report_rotated(&self, me: &Member, pin: Pin, document: &Document) {
         let name = &me.id;
         let mut message = format!("the key of {name} is SHA256:{pin} now; the old one is refused");
+
+        // If this node is a voter, warn about disconnected observers, which may have missed its new
+        // key. A returning observer learns the new keys from a voter whose key it still knows. That
+        // becomes impossible once every voter has changed its key.
         let away = if me.votes() { self.observers_away(document) } else { Vec::new() };
         if !away.is_empty() {
             let named: Vec<&str> = away.iter().take(AWAY_NAMED_MAX).map(NodeId::as_str).collect();
@@ -283,25 +352,27 @@ impl KeyRotation {
                 named.join(", ")
             ));
         }
+
         self.driver.report_event(DaemonEvent::new(Code::KeyChanged, message));
     }
 
-    /// Observers without a connection. The rotation does not wait for them, and they know only the
-    /// keys of the last document that they received.
+    /// Returns the observers that are not connected. They may not know the new key, because the
+    /// rotation does not wait for them.
     fn observers_away(&self, document: &Document) -> Vec<NodeId> {
         let connections = self.driver.connections();
         let is_away = |member: &&Member| {
-            let seen = connections.get(&member.id);
-            !member.votes() && seen.is_none_or(|seen| !seen.is_connected())
+            let connection = connections.get(&member.id);
+            !member.votes() && connection.is_none_or(|connection| !connection.is_connected())
         };
         document.config.members.all().filter(is_away).map(|member| member.id.clone()).collect()
     }
 }
 
+/// Returns a step that waits for the reason `why`. `waits_for` names the voters that delay it.
 fn wait(why: &str, waits_for: Vec<String>) -> RotationStep {
     RotationStep::Wait(RotationProgress { waits_for, why: why.to_owned() })
 }
 
-fn spelled(pin: Pin) -> String {
+fn fingerprint(pin: Pin) -> String {
     format!("SHA256:{pin}")
 }

@@ -1,5 +1,5 @@
-//! Edits of cluster.yaml that the daemon makes itself: joins, promotions, changed addresses, key
-//! rotation, overrides that expire.
+//! The edits of cluster.yaml that the daemon makes itself: for joins, promotions, changed
+//! addresses, key rotation, and expired standby or maintenance entries.
 
 pub mod address_change;
 pub(crate) mod admission;

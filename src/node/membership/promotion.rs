@@ -1,6 +1,10 @@
-//! Promotes new members to the role for which they were invited. While this node acts as master, it
-//! proposes the edit repeatedly until the protocol accepts it (R46); the protocol decides when a
-//! member is ready. A daemon never removes or demotes a node: silence does not prove that it is gone.
+//! Promotes new members from observer to the role for which they were invited.
+//!
+//! The election protocol refuses a promotion until the member is ready, so the master keeps
+//! proposing it (R46).
+//!
+//! The daemon never removes or demotes a node on its own, because an unreachable node may come
+//! back.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,43 +24,61 @@ use crate::events::DaemonEvent;
 use crate::membership::joining_members::{self, obstacle};
 use crate::membership::propose::{self, EditFailure};
 
-/// The pause between attempts for members that are not ready.
+/// The delay between attempts to promote a member that is not ready yet.
 const TRY_EVERY: Duration = Duration::from_millis(500);
-/// The interval between checks if there is nobody to promote and no event.
+/// The polling interval while no member is waiting for a promotion.
 const POLL_EVERY: Duration = Duration::from_secs(60);
 
+/// The state of the periodic attempts to promote new members.
 #[derive(Default)]
 pub(crate) struct Promotions {
     /// The committed revision at the last attempt.
     revision: Option<u64>,
-    /// What was reported about whom: each reason once, even if two of them alternate.
+    /// The messages that have been logged, each with the node that it is about. Keeping all of them
+    /// prevents two alternating messages from being logged again and again.
     reported: BTreeSet<(NodeId, String)>,
-    /// Since when something has kept this node itself from its vote.
-    shut_out: Option<Deadline>,
+    /// The time since which a missing connection has prevented the promotion of this node itself.
+    blocked_since: Option<Deadline>,
 }
 
 impl Promotions {
-    /// Tries to promote one member. Returns the time until the next attempt.
-    pub(crate) fn poll(&mut self, driver: &Driver, committed: &Document, acts: bool) -> Duration {
-        if self.revision.replace(committed.revision) != Some(committed.revision) {
+    /// Tries to promote one waiting member. Returns the time until the next attempt.
+    pub(crate) fn poll(
+        &mut self,
+        driver: &Driver,
+        committed: &Document,
+        is_acting: bool,
+    ) -> Duration {
+        // After each new revision, forget the messages about nodes that are not waiting any more.
+        if self.revision != Some(committed.revision) {
+            self.revision = Some(committed.revision);
             self.reported.retain(|(id, _)| approved(committed).any(|newcomer| newcomer.id == *id));
         }
-        if self.try_all(driver, committed, acts) { TRY_EVERY } else { POLL_EVERY }
+
+        let should_retry_soon = self.try_all(driver, committed, is_acting);
+        if should_retry_soon { TRY_EVERY } else { POLL_EVERY }
     }
 
-    /// Returns whether any members are left.
-    fn try_all(&mut self, driver: &Driver, committed: &Document, acts: bool) -> bool {
-        let own = driver.name();
-        if let Some(words) = joining_members::removal(&driver.accepted(), own)
-            && self.reported.insert((own.clone(), words.clone()))
+    /// Promotes the first member that is ready, and logs why the others are not. Returns whether to
+    /// try again soon.
+    fn try_all(&mut self, driver: &Driver, committed: &Document, is_acting: bool) -> bool {
+        let own_name = driver.name();
+
+        // If this node has been removed from the cluster, log that once.
+        if let Some(message) = joining_members::removal(&driver.accepted(), own_name)
+            && self.reported.insert((own_name.clone(), message.clone()))
         {
-            log::warn!("{words}");
+            log::warn!("{message}");
         }
-        if !acts {
+
+        if !is_acting {
             return self.log_own_wait(driver, committed);
         }
+
         for newcomer in approved(committed) {
             match promote(driver, committed, newcomer) {
+                // Promote only one member per attempt, because the promotion has made `committed`
+                // outdated.
                 Ok(()) => return true,
                 Err(why) => {
                     let id = &newcomer.id;
@@ -66,54 +88,65 @@ impl Promotions {
                 }
             }
         }
+
+        // Keep trying while any member is waiting.
         approved(committed).next().is_some()
     }
 
-    /// If this node itself is waiting for its vote, its log also says why: the person who set it up
-    /// looks there. Returns whether it is waiting.
+    /// Logs why this node has not been promoted yet, because the person who set it up will look in
+    /// its log. Returns whether this node is waiting for a promotion.
     fn log_own_wait(&mut self, driver: &Driver, committed: &Document) -> bool {
-        let own = driver.name();
-        if !approved(committed).any(|newcomer| newcomer.id == *own) {
+        let own_name = driver.name();
+        if !approved(committed).any(|newcomer| newcomer.id == *own_name) {
             return false;
         }
-        let member = committed.config.members.find(own);
-        let why = member.and_then(|own| obstacle(own, &driver.status(), &driver.connections()));
+
+        let member = committed.config.members.find(own_name);
+        let why =
+            member.and_then(|member| obstacle(member, &driver.status(), &driver.connections()));
         let Some(why) = why else {
-            self.shut_out = None;
+            self.blocked_since = None;
             return true;
         };
-        // The others call back in a moment.
-        let since = *self.shut_out.get_or_insert_with(Deadline::now);
-        let is_old = Deadline::now().since(since) >= committed.config.timing.dead_after() * 2;
-        if is_old && self.reported.insert((own.clone(), why.clone())) {
+
+        // Warn only about a lasting obstacle. The voters usually open the missing connection within
+        // moments.
+        let since = *self.blocked_since.get_or_insert_with(Deadline::now);
+        let is_lasting = Deadline::now().since(since) >= committed.config.timing.dead_after() * 2;
+        if is_lasting && self.reported.insert((own_name.clone(), why.clone())) {
             log::warn!("this node stays an observer: {why}");
         }
         true
     }
 }
 
-/// The members to promote.
+/// Returns the new members whose promotion is approved.
 fn approved(committed: &Document) -> impl Iterator<Item = &PendingMember> {
     ClusterDocument::of(committed).pending.newcomers.iter().filter(|newcomer| newcomer.is_approved)
 }
 
-/// Promotes one observer; the error says why it is not possible yet.
+/// Proposes the promotion of `newcomer`. The error explains why the promotion is not possible yet.
 fn promote(driver: &Driver, committed: &Document, newcomer: &PendingMember) -> Result<(), String> {
     let PendingMember { id, becomes, .. } = newcomer;
     let role = YamlValue::Word(names::of_role(*becomes).to_owned());
     let yaml_edits =
         [YamlEdit::of_node(id, "becomes", None), YamlEdit::of_node(id, "role", Some(role))];
     let action = format!("promoted {id}");
+
     propose::propose(driver, committed, &yaml_edits, &action).map_err(|why| match why {
+        // The election protocol refuses to promote the member yet. If a missing connection is the
+        // cause, name that connection, which is more helpful than the protocol's reason.
         EditFailure::Rejected(Rejection::Members(refusal)) => {
             let member = committed.config.members.find(id);
-            let link = member.and_then(|it| obstacle(it, &driver.status(), &driver.connections()));
-            link.unwrap_or_else(|| refusal.to_string())
+            let missing_link =
+                member.and_then(|member| obstacle(member, &driver.status(), &driver.connections()));
+            missing_link.unwrap_or_else(|| refusal.to_string())
         }
         EditFailure::Permanent(_) | EditFailure::Rejected(_) | EditFailure::Unknown => {
             why.to_string()
         }
     })?;
+
     driver.report_event(DaemonEvent::new(
         Code::NodePromoted,
         format!("{id} is up to date, and a {} now", names::of_role(*becomes)),

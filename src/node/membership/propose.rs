@@ -1,5 +1,5 @@
-//! Proposes an edit of the document in the name of this node, once. Its byline says which node did
-//! what.
+//! Proposes an edit of cluster.yaml on behalf of the daemon itself. In place of an author, the edit
+//! records this node's name and what it did.
 
 use std::fmt;
 
@@ -12,14 +12,15 @@ use quorate_protocol::effects::ClientReply;
 use crate::core::driver::Driver;
 use crate::membership::author;
 
-/// Why an edit was not committed, as far as is known.
+/// The reason why an edit was not committed, or may not have been.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum EditFailure {
-    /// The text cannot be changed in this way; only another text can.
+    /// The edit cannot be applied to this text of cluster.yaml, so a retry is pointless until the
+    /// text changes.
     Permanent(String),
-    /// The master refused it, or there is none.
+    /// The master has rejected the edit, or there is no master.
     Rejected(Rejection),
-    /// It may have been committed nevertheless.
+    /// No decision arrived in time. The edit may have been committed nevertheless.
     Unknown,
 }
 
@@ -33,8 +34,11 @@ impl fmt::Display for EditFailure {
     }
 }
 
-/// Proposes `document` with the changes `yaml_edits`, wherever the master is. `action` says what
-/// this node did, as in `alpha promoted pi`, without the name. Returns the content revision.
+/// Applies `yaml_edits` to `document`, and proposes the result to the master, which may be another
+/// node. Returns the new revision.
+///
+/// `action` describes the edit for the history, without this node's name. An example is `promoted
+/// pi`.
 pub(crate) fn propose(
     driver: &Driver,
     document: &Document,
@@ -46,7 +50,7 @@ pub(crate) fn propose(
     propose_body(driver, document, &body, action).map(|document| document.revision)
 }
 
-/// The same with the complete new text. Returns the committed document.
+/// Like `propose`, but takes the complete new text, and returns the committed document.
 pub(crate) fn propose_body(
     driver: &Driver,
     old: &Document,
@@ -57,6 +61,7 @@ pub(crate) fn propose_body(
     let mut document = cluster::document(body, "cluster.yaml", position, revision)
         .map_err(|problem| EditFailure::Permanent(problem.to_string()))?;
     document.byline = author::of_daemon(driver.name(), action);
+
     match driver.propose(revision, &mut document) {
         Some(ClientReply::Edited(EditOutcome::Committed { position, revision })) => {
             Ok(Document { position, revision, ..document })

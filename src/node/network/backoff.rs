@@ -1,4 +1,4 @@
-//! The pauses between attempts to connect to a peer.
+//! The backoff between attempts to connect to a peer.
 
 use std::time::Duration;
 
@@ -6,17 +6,20 @@ use quorate_protocol::backoff::Backoff;
 use quorate_protocol::types::Rng;
 use quorate_system::poll::Deadline;
 
-/// The first pause after a failure; each further one is twice as long.
+/// The delay after the first failure. It doubles with each further failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// The longest pause (H30).
+/// The maximum delay between two attempts (H30).
 pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// The longest pause for an observer that is away. It connects when it is back, and is called back
-/// at once. There may be thousands.
+/// The maximum delay for an observer that is offline.
+///
+/// It is long because there may be thousands of observers. An observer that comes back connects on
+/// its own, and this node then dials it immediately.
 const AWAY_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
-/// Exponential backoff with a random part, so that a restarted peer is not called by all others at
-/// once.
+/// Exponential backoff with jitter, so that the other nodes do not all dial a restarted peer at the
+/// same moment.
 pub(crate) struct DialBackoff {
+    /// The delay before the next attempt, without jitter.
     pause: Duration,
     rng: Rng,
 }
@@ -30,19 +33,24 @@ impl DialBackoff {
         self.pause = BACKOFF_MIN;
     }
 
-    /// The pause before a voter, or an observer that is there, is called again.
+    /// Returns the time of the next attempt to dial a voter, or an observer that is online.
     pub(crate) fn next(&mut self) -> Deadline {
         self.next_within(BACKOFF_MAX)
     }
 
-    /// The pause before an observer that may be away is called again.
-    pub(crate) fn next_for_observer(&mut self, is_there: bool) -> Deadline {
-        self.next_within(if is_there { BACKOFF_MAX } else { AWAY_BACKOFF_MAX })
+    /// Returns the time of the next attempt to dial an observer. `is_online` tells whether the
+    /// observer is known to be running.
+    pub(crate) fn next_for_observer(&mut self, is_online: bool) -> Deadline {
+        self.next_within(if is_online { BACKOFF_MAX } else { AWAY_BACKOFF_MAX })
     }
 
+    /// Returns the time of the next attempt, and doubles the delay for the one after it, up to
+    /// `longest`.
     fn next_within(&mut self, longest: Duration) -> Deadline {
         let pause = self.pause.min(longest);
         self.pause = Backoff { first: BACKOFF_MIN, max: longest }.after(pause);
+
+        // Add jitter: wait for a random time between half of the delay and all of it.
         Deadline::after(pause / 2 + self.rng.span_below(pause / 2))
     }
 }

@@ -1,8 +1,26 @@
-//! Queries that ask a member which cluster it belongs to and which document it has, and the
-//! answers. They reveal a cluster that was founded twice, or recovered elsewhere, before two
-//! masters act.
+//! Sends and answers *cluster queries*, which ask a member which cluster it belongs to and which
+//! cluster.yaml it has.
 //!
-//! Silence is not a refusal. A stranger learns only that it is one.
+//! The queries detect two kinds of conflict before two masters can act:
+//!
+//! - The cluster was *founded twice*: two nodes were initialized with the same cluster id, but from
+//!   different files.
+//! - After some nodes were lost, `quorate recover` created a new cluster (the *successor*) from the
+//!   *former* one. The lost nodes have since come back. Only one cluster may continue: either the
+//!   former one *yields*, or the successor *ends*.
+//!
+//! A node proves its identity either by its TLS key, or by knowing a storage id, which appears only
+//! in cluster.yaml. An unrelated caller must learn nothing but that this is another cluster. Ids
+//! are therefore sent as hashes that are valid for one TLS session; see `named` and `disk_named`. A
+//! recovered cluster also has a *tag*, a hash of its id that never changes.
+//!
+//! No conclusion is drawn from a member that does not respond.
+//!
+//! This file sends queries; start at `Question::ask`. The child module `server` answers them, and
+//! `after_failure` sends the queries that follow a failed connection.
+
+mod after_failure;
+mod server;
 
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -11,13 +29,13 @@ use std::time::Duration;
 use crossbeam_channel::unbounded;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::wire::cluster_query::{
-    ClusterAnswer, ClusterQuery, SameCluster, Successor, disk_named, named, tag_of,
+    ClusterAnswer, ClusterQuery, Successor, disk_named, named, tag_of,
 };
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_config::wire::proof::SessionNumber;
 use quorate_protocol::durable::{Document, Identity};
 use quorate_protocol::founding::Lineage;
-use quorate_protocol::meeting::{Claim, Completion, Leadership, Tag, Verdict};
+use quorate_protocol::meeting::{Completion, Tag};
 use quorate_protocol::membership::Member;
 use quorate_protocol::recovery::Recovery;
 use quorate_protocol::types::{ClusterId, NodeId, Position, StorageId, Term};
@@ -25,75 +43,104 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::poll::Deadline;
 use quorate_system::thread::spawn;
 use rustls::ClientConfig;
-use rustls::pki_types::CertificateDer;
 
+pub(crate) use self::after_failure::{
+    offer_to_recovery, query_after_refusal, query_after_wrong_key,
+};
+pub(crate) use self::server::receive;
 use crate::input_sink::ClusterState;
 use crate::network::callback;
 use crate::network::connect::{AddressHistory, ConnectError, ConnectOptions, Dialer, Sources};
-use crate::network::identity_checks::recoveries::Proved;
-use crate::network::keys::pin_of;
-use crate::network::recovery_watch::announce_yield;
 use crate::network::session::{Reply, Session, SessionError};
 use crate::network::state::NetworkState;
 use crate::network::tls::{self, Keys, PinnedKeys};
 
-/// How long a member that accepted the connection may take to prove its key and to answer.
+/// How long a member may take to complete the TLS handshake and answer, after it has accepted the
+/// connection.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// What was found at a member's address.
+/// The result of querying a member at its address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Found {
-    /// Nothing answers there, for this reason.
+    /// No node responds at the address. The text gives the reason.
     Silent(String),
-    /// A key other than the member's answers there: a new one of its own, or that of another
-    /// machine.
+    /// The node at the address has an unexpected key. Either the member has a new key, or another
+    /// machine has the address.
     OtherKey,
-    /// Something accepts connections there but has proved nothing, for this reason.
+    /// The connection was accepted, but the handshake or the query failed. The text gives the
+    /// reason.
     Unclear(String),
-    /// It is that member, with a release that cannot tell more.
+    /// The member has proved its key, but runs an old release that does not support cluster
+    /// queries.
     Older {
-        /// Whether it accepts our key.
+        /// Whether the member accepts this node's key.
         takes_our_key: bool,
     },
-    /// It is that member, and it answers.
+    /// The member has proved its key and answered the query.
     Answers(ClusterAnswer),
 }
 
-/// The routes that a query can take.
+/// The ways in which a cluster query may reach a member: by dialing it, and optionally over a
+/// connection that the member opens on request (a callback).
 #[derive(Clone)]
 pub(crate) struct Origin {
     sources: Sources,
-    /// The network of a running daemon, which may have callbacks.
+    /// The network of the running daemon, if the query may use callbacks.
     network: Option<Arc<NetworkState>>,
 }
 
 impl Origin {
+    /// Returns an `Origin` that reaches members only by dialing them, never by a callback.
     pub(crate) fn dialing(sources: Sources) -> Self {
         Self { sources, network: None }
     }
 
+    /// Returns an `Origin` with which a query can reach a member in both ways: by dialing it, or by
+    /// asking it over the daemon's network `shared` to connect to this node.
     pub(crate) fn of(shared: &Arc<NetworkState>) -> Self {
         Self { sources: shared.sources(), network: Some(Arc::clone(shared)) }
     }
 }
 
-/// The node that asks, and the cluster that it asks about.
+/// The question that this node asks a member about its cluster. The ids are in plain form here.
+/// `send_query` replaces the cluster ids by hashes that are specific to the TLS session, but sends
+/// `storage` as it is.
+///
+/// `Question::of` builds a plain request for information. For other purposes, callers set more:
+///
+/// | purpose | fields that are set |
+/// |---|---|
+/// | detect a cluster that was founded twice | `document`, to the real summary |
+/// | ask a voter of a former cluster whether that cluster continues | `successor`, `lineage` |
+/// | announce that our recovered cluster has ended | `ended` |
+/// | announce that our cluster has yielded to a recovered one | `yielded_to` |
 #[derive(Clone, Debug)]
 pub(crate) struct Question {
+    /// The cluster that the query asks about.
     pub(crate) cluster: ClusterId,
+    /// The name of the asking node.
     pub(crate) node: NodeId,
+    /// The storage id of the asking node.
     pub(crate) storage: StorageId,
+    /// A summary of the asking node's cluster.yaml.
     pub(crate) document: Lineage,
-    /// The asking node's own cluster, if that was recovered by force from the one it asks about.
+    /// Describes the asking node's cluster, if a forced recovery has created it from the cluster
+    /// that the query is about. `None` for other queries.
     pub(crate) successor: Option<OwnCluster>,
-    /// All clusters from which that one was recovered.
+    /// All earlier clusters from which the asking node's cluster was recovered. The list is not
+    /// sent. `send_query` uses it to recognize an answer from one of these clusters, which is no
+    /// rival.
     pub(crate) lineage: Vec<ClusterId>,
-    /// As in [`ClusterQuery`].
+    /// Set if the query reports that the asking node's cluster has shut down permanently. Only a
+    /// cluster that was created by a forced recovery does that. The value is a hash that identifies
+    /// the cluster. See [`ClusterQuery`].
     pub(crate) ended: Option<Tag>,
+    /// Set if the query reports that the asking node's cluster has given way to a new cluster,
+    /// which a forced recovery has created. The value is a hash that identifies the new cluster.
     pub(crate) yielded_to: Option<Tag>,
 }
 
-/// A recovered cluster, as its own nodes know it.
+/// Describes this node's own cluster and the forced recovery that created it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OwnCluster {
     pub(crate) cluster: ClusterId,
@@ -103,11 +150,17 @@ pub(crate) struct OwnCluster {
 }
 
 impl OwnCluster {
-    /// By the documents alone, before any peer has sent its hello.
+    /// Describes this node's cluster from cluster.yaml alone, for use before any peer has
+    /// connected.
+    ///
+    /// If a forced recovery has created the cluster, the description says whether that recovery is
+    /// *complete*. A recovery is complete when the new cluster has had a master, and the `forced`
+    /// line has been removed from cluster.yaml.
     pub(crate) fn of(accepted: &Document, committed: &Document) -> Self {
         let recovery = Recovery::of(accepted);
         let is_complete =
             !recovery.awaits_first_master() && ClusterDocument::of(committed).forced.is_none();
+
         Self {
             cluster: accepted.config.cluster,
             generation: accepted.config.generation,
@@ -116,18 +169,27 @@ impl OwnCluster {
         }
     }
 
-    /// Of a running node.
+    /// Like `of`, but for a running daemon, which also knows the voters' releases.
+    ///
+    /// After a forced recovery, the old and the new cluster negotiate which of them continues. If a
+    /// voter's release is too old to take part in that, the result describes the recovery as
+    /// incomplete.
     pub(crate) fn running(shared: &NetworkState, state: &ClusterState) -> Self {
         let own = Self::of(&state.accepted, &state.committed);
-        let is_mixed = has_older_voter(shared, state);
-        Self { completion: if is_mixed { Completion::Incomplete } else { own.completion }, ..own }
+        let has_old_release = has_older_voter(shared, state);
+        Self {
+            completion: if has_old_release { Completion::Incomplete } else { own.completion },
+            ..own
+        }
     }
 
     pub(crate) fn tag(&self) -> Tag {
         tag_of(self.cluster)
     }
 
-    fn told(&self, number: &SessionNumber, has_ended: bool) -> Successor {
+    /// Converts this description of the cluster to its wire format. The cluster id is not sent in
+    /// the clear, but hashed with the TLS session's secret `number`.
+    fn as_successor(&self, number: &SessionNumber, has_ended: bool) -> Successor {
         Successor {
             cluster: named(self.cluster, number),
             generation: self.generation,
@@ -140,16 +202,24 @@ impl OwnCluster {
     }
 }
 
-/// Whether a voter runs a release that knows no verdicts. Voters that have not greeted this process
-/// do not count: the lost ones never will, and if one of them ends a recovery, R103 applies.
+/// Returns whether a voter runs a release that is too old to negotiate which cluster continues
+/// after a forced recovery.
+///
+/// Voters that have not connected to this daemon are ignored, because they may be lost for good.
+/// Should such a voter return with an old release, the new cluster has to shut down. That is
+/// acceptable, because the old cluster is then told to resume its elections (R103).
 fn has_older_voter(shared: &NetworkState, state: &ClusterState) -> bool {
-    let level = |voter: &Member| shared.peer_directory.of(&voter.id).level;
-    state.accepted.config.members.voters().filter_map(level).any(|it| it < FeatureLevel::RECORDS)
+    let voters = state.accepted.config.members.voters();
+    let mut levels = voters.filter_map(|voter| shared.peer_directory.of(&voter.id).level);
+    levels.any(|level| level < FeatureLevel::RECORDS)
 }
 
 impl Question {
-    /// The question of a node that must never prevail over the cluster that it asks: it claims the
-    /// lowest possible position.
+    /// Builds a query that only asks for information, and can never make the queried cluster stop.
+    ///
+    /// If a query reveals that two clusters share an id, the cluster with the older cluster.yaml
+    /// may have to stop. This query claims to have the oldest possible cluster.yaml, so the queried
+    /// cluster is never the older one.
     pub(crate) fn of(identity: &Identity, document: &Document) -> Self {
         let position = Position { term: Term(0), version: 0 };
         Self {
@@ -164,7 +234,9 @@ impl Question {
         }
     }
 
-    /// Asks `member` at `address`; `config` says whose key has to answer.
+    /// Sends the query to `member`. If possible, uses a connection that the member opens to this
+    /// node (a callback), and otherwise dials `address`. The TLS `config` determines which key is
+    /// accepted.
     pub(crate) fn ask(
         &self,
         member: &Member,
@@ -172,34 +244,51 @@ impl Question {
         address: &str,
         origin: &Origin,
     ) -> Found {
-        let network = origin.network.as_deref();
-        if let Some(found) = network.and_then(|it| self.ask_by_callback(member, &config, it)) {
+        if let Some(network) = origin.network.as_deref()
+            && let Some(found) = self.ask_by_callback(member, &config, network)
+        {
             return found;
         }
-        match called(&config, address, &origin.sources) {
+
+        match dial_and_handshake(&config, address, &origin.sources) {
             Ok((session, deadline)) => self.exchange(member, session, deadline),
             Err(found) => *found,
         }
     }
 
-    /// The answer over a connection that `member` has offered, or opens on request.
+    /// Sends the query over a connection that `member` opens to this node, either on its own
+    /// initiative (an offer) or on request (a callback). Returns `None` if that yields no answer.
     fn ask_by_callback(
         &self,
         member: &Member,
         config: &Arc<ClientConfig>,
         network: &NetworkState,
     ) -> Option<Found> {
-        let session = network.callbacks.take_offer(self.cluster, member.pin).or_else(|| {
-            network.link_to(&member.id)?.dial_failure()?;
-            let (socket, _) = callback::request(network, &member.id).ok()?;
-            proved(config, socket, Deadline::after(ANSWER_WITHIN)).ok()
-        })?;
+        // An offered session has already completed its TLS handshake, in `callback::accept`.
+        let session = match network.callbacks.take_offer(self.cluster, member.pin) {
+            Some(offered) => offered,
+            None => {
+                // Ask the member to connect to this node (a callback) only if dialing it is known
+                // to fail.
+                let needs_callback = network.link_to(&member.id)?.dial_failure().is_some();
+                if !needs_callback {
+                    return None;
+                }
+
+                let (socket, _) = callback::request(network, &member.id).ok()?;
+                handshake(config, socket, Deadline::after(ANSWER_WITHIN)).ok()?
+            }
+        };
+
         let found = self.exchange(member, session, Deadline::after(ANSWER_WITHIN));
         matches!(found, Found::Answers(_)).then_some(found)
     }
 
-    /// Asks the node at `address`, whatever its key, whether this node's cluster was recovered by
-    /// force. Returns its answer, if the other side knows this node's disk.
+    /// Asks the node at `address` whether a new cluster was created from ours by a forced recovery.
+    /// Any TLS key is accepted from that node.
+    ///
+    /// Returns the answer only if it reports such a recovery, and contains proof that its sender
+    /// knows our storage id.
     fn ask_any_key(
         &self,
         member: &Member,
@@ -207,50 +296,72 @@ impl Question {
         address: &str,
         sources: &Sources,
     ) -> Option<ClusterAnswer> {
-        let (session, deadline) = called(&config, address, sources).ok()?;
+        let (session, deadline) = dial_and_handshake(&config, address, sources).ok()?;
         let proof = disk_named(self.storage, &session.number().ok()?);
         let found = self.exchange(member, session, deadline);
+
         let Found::Answers(answer) = found else { return None };
-        matches!(answer, ClusterAnswer::Recovered { yours, .. } if yours == Some(proof))
-            .then_some(answer)
+        let is_proved =
+            matches!(answer, ClusterAnswer::Recovered { yours, .. } if yours == Some(proof));
+        is_proved.then_some(answer)
     }
 
+    /// Sends the query over an established session, and interprets the reply.
     fn exchange(&self, member: &Member, mut session: Session, deadline: Deadline) -> Found {
-        let Self { cluster, node, storage, document, successor, lineage, ended, yielded_to } = self;
-        let answered = session.number().and_then(|number| {
-            let query = ClusterQuery {
-                cluster: named(*cluster, &number),
-                yours: disk_named(member.storage, &number),
-                node: node.clone(),
-                storage: *storage,
-                document: *document,
-                successor: successor.map(|own| own.told(&number, false)),
-                ended: *ended,
-                yielded_to: *yielded_to,
-            };
-            let reply = session.ask_for_cluster(&query, deadline)?;
-            // A member of our own cluster also knows the former one, but no longer belongs to it.
-            // The same holds for a member of a cluster between the two, which is no rival (R105).
-            let is_fellow = match &reply {
-                Reply::Answer(ClusterAnswer::Recovered { successor: Some(theirs), .. }) => {
-                    query.successor.is_some_and(|own| own.cluster == theirs.cluster)
-                        || lineage.iter().any(|id| named(*id, &number) == theirs.cluster)
-                }
-                Reply::Answer(_) | Reply::Greeting => false,
-            };
-            Ok(if is_fellow { Reply::Answer(ClusterAnswer::Other) } else { reply })
-        });
+        let answered = self.send_query(member, &mut session, deadline);
         session.send_close_notify();
+
         match answered {
             Ok(Reply::Answer(answer)) => Found::Answers(answer),
-            Ok(Reply::Greeting) => Found::Older { takes_our_key: true },
-            Err(ending) if ending.is_refusal_of_our_key() => Found::Older { takes_our_key: false },
-            // The key is proved: whatever went wrong afterwards, the member is alive.
-            Err(ending) => Found::Unclear(format!("it proved its key, and then: {ending}")),
+            // An old release does not know cluster queries. It either sends its hello instead of an
+            // answer, or rejects our key.
+            Ok(Reply::Hello) => Found::Older { takes_our_key: true },
+            Err(error) if error.is_refusal_of_our_key() => Found::Older { takes_our_key: false },
+            // The member has authenticated with its key, so it is alive. The result is therefore
+            // `Unclear` rather than `Silent`, which would mean that no node responds.
+            Err(error) => Found::Unclear(format!("it proved its key, and then: {error}")),
         }
     }
 
-    /// Asks all of `members` at once, and waits for the answers, at most `timeout`.
+    /// Hashes the query's ids for `session`, sends the query, and waits for the reply.
+    fn send_query(
+        &self,
+        member: &Member,
+        session: &mut Session,
+        deadline: Deadline,
+    ) -> Result<Reply, SessionError> {
+        let Self { cluster, node, storage, document, successor, lineage, ended, yielded_to } = self;
+        let number = session.number()?;
+
+        // In a query, `successor` is never marked as ended. The field `ended` reports a shutdown.
+        let has_ended = false;
+        let successor = successor.map(|own| own.as_successor(&number, has_ended));
+        let query = ClusterQuery {
+            cluster: named(*cluster, &number),
+            yours: disk_named(member.storage, &number),
+            node: node.clone(),
+            storage: *storage,
+            document: *document,
+            successor,
+            ended: *ended,
+            yielded_to: *yielded_to,
+        };
+        let reply = session.ask_for_cluster(&query, deadline)?;
+
+        // The answer `Recovered` means that the answering node's cluster was created by a forced
+        // recovery of the cluster that we asked about. It is no rival if it is our own cluster, or
+        // one from which ours was recovered. In these cases, replace the answer by `Other` (R105).
+        let is_own_lineage = match &reply {
+            Reply::Answer(ClusterAnswer::Recovered { successor: Some(theirs), .. }) => {
+                query.successor.is_some_and(|own| own.cluster == theirs.cluster)
+                    || lineage.iter().any(|id| named(*id, &number) == theirs.cluster)
+            }
+            Reply::Answer(_) | Reply::Hello => false,
+        };
+        Ok(if is_own_lineage { Reply::Answer(ClusterAnswer::Other) } else { reply })
+    }
+
+    /// Sends the query to all `members` in parallel, and waits up to `timeout` for their answers.
     pub(crate) fn ask_all(
         &self,
         keys: &Keys,
@@ -263,7 +374,8 @@ impl Question {
     }
 }
 
-/// Asks each member its own question, all at once, and waits for the answers, at most `timeout`.
+/// Sends each member its own query in parallel, and waits up to `timeout` for the answers. A member
+/// that has not answered by then is reported as `Found::Silent`.
 pub(crate) fn ask_each(
     keys: &Keys,
     asked: Vec<(Question, Member)>,
@@ -273,32 +385,41 @@ pub(crate) fn ask_each(
     let failed = |error| Failure::of_system(Exit::InputOutput, "cannot query the members", &error);
     let trust = Arc::new(PinnedKeys::default());
     trust.set(asked.iter().map(|(_, member)| member));
+
     let (sender, receiver) = unbounded();
+    // Every member counts as silent until its answer arrives.
     let late = Found::Silent("no answer yet".to_owned());
-    let mut found: Vec<_> = asked.iter().map(|(_, one)| (one.clone(), late.clone())).collect();
+    let mut found: Vec<_> =
+        asked.iter().map(|(_, member)| (member.clone(), late.clone())).collect();
+
     for (index, (question, member)) in asked.into_iter().enumerate() {
         let config = tls::dialing(keys, &trust, &member.id)
             .map_err(|error| Failure::new(Exit::BadData, error.to_string()))?;
         let sender = sender.clone();
         let origin = origin.clone();
         let body = move || {
-            // The receiver may have stopped waiting.
             let found = question.ask(&member, config, &member.address, &origin);
+            // Ignore a send error, which means that the caller has stopped waiting.
             sender.send((index, found)).ok();
         };
         spawn("ask", body).map_err(failed)?;
     }
     drop(sender);
+
     let deadline = Deadline::after(timeout);
     while let Ok((index, answer)) = receiver.recv_timeout(deadline.left()) {
-        found[index].1 = answer;
+        let (_, result) = &mut found[index];
+        *result = answer;
     }
     Ok(found)
 }
 
-/// A session with the node at `address`, whose key is proved. A name may also have addresses of
-/// others, which are passed over.
-fn called(
+/// Connects to `address` and completes the TLS handshake. Returns the session and the deadline for
+/// the answer.
+///
+/// A host name may also resolve to other machines. If one address has the wrong key, the next
+/// address is tried.
+fn dial_and_handshake(
     config: &Arc<ClientConfig>,
     address: &str,
     sources: &Sources,
@@ -306,33 +427,39 @@ fn called(
     let options = ConnectOptions { sources, user_timeout: ANSWER_WITHIN, outbox: None };
     let silent = |why: ConnectError| Box::new(Found::Silent(why.to_string()));
     let mut dialer = Dialer::new(address, &AddressHistory::default(), options).map_err(silent)?;
+
+    // If all addresses fail, a wrong key is a more informative result than silence.
     let mut other_key = None;
     loop {
         let (socket, _) = match dialer.connect() {
             Ok(connected) => connected,
             Err(why) => return Err(other_key.unwrap_or_else(|| silent(why))),
         };
+
         let deadline = Deadline::after(ANSWER_WITHIN);
-        match proved(config, Arc::new(socket), deadline) {
+        match handshake(config, Arc::new(socket), deadline) {
             Ok(session) => return Ok((session, deadline)),
-            Err(ending) if ending.is_wrong_key() => other_key = Some(Box::new(unproved(&ending))),
-            Err(ending) => return Err(Box::new(unproved(&ending))),
+            Err(error) if error.is_wrong_key() => {
+                other_key = Some(Box::new(handshake_failure(&error)))
+            }
+            Err(error) => return Err(Box::new(handshake_failure(&error))),
         }
     }
 }
 
-fn proved(
+fn handshake(
     config: &Arc<ClientConfig>,
     socket: Arc<TcpStream>,
     deadline: Deadline,
 ) -> Result<Session, SessionError> {
-    let mut session = Session::calling(socket, tls::for_asking(Arc::clone(config)))?;
+    let mut session = Session::calling(socket, tls::for_cluster_query(Arc::clone(config)))?;
     session.handshake(deadline)?;
     Ok(session)
 }
 
-fn unproved(ending: &SessionError) -> Found {
-    match ending {
+/// Converts the error of a failed handshake to the result of the query.
+fn handshake_failure(error: &SessionError) -> Found {
+    match error {
         SessionError::Tls(rustls::Error::InvalidCertificate(_)) => Found::OtherKey,
         SessionError::Closed | SessionError::Socket(_) => {
             Found::Silent("the connection was accepted and closed immediately".to_owned())
@@ -343,175 +470,7 @@ fn unproved(ending: &SessionError) -> Found {
         | SessionError::Unexpected(_)
         | SessionError::Hello(_)
         | SessionError::Message(_) => {
-            Found::Unclear(format!("something accepts connections there: {ending}"))
+            Found::Unclear(format!("something accepts connections there: {error}"))
         }
     }
-}
-
-/// Answers a caller that only asks about the cluster, and evaluates what it reports about itself.
-pub(crate) fn receive(
-    shared: &Arc<NetworkState>,
-    mut session: Session,
-    certificate: &CertificateDer<'_>,
-    deadline: Deadline,
-) -> Result<(), SessionError> {
-    let pin = pin_of(certificate).map_err(SessionError::Tls)?;
-    let query = session.receive_cluster_query(deadline)?;
-    let number = session.number()?;
-    // The cluster's id is no secret. The storage ids of members are only in its document.
-    let lists_us = query.yours == disk_named(shared.hello.storage, &number);
-    let Some(state) = shared.delivery.cluster_state() else { return Err(SessionError::Closed) };
-    let checks = &shared.identity_checks;
-    let own = OwnCluster::running(shared, &state);
-    let former = checks.former(|id| query.cluster == named(id, &number));
-    let lines = || state.lines_of(pin, query.storage);
-    let lists_you = lines().next().is_some();
-    let had_yielded = checks.yielded_to().is_some();
-    let answer = if query.cluster == named(shared.hello.cluster, &number) {
-        let by_storage = lists_us.then_some(Proved::StorageId);
-        let proved = if state.has_key(pin) { Some(Proved::MemberKey) } else { by_storage };
-        let verdict = proved.and_then(|proved| evaluate(shared, &state, &query, proved));
-        let has_given_way = matches!(verdict, Some(Verdict::Yields | Verdict::NoMaster));
-        ClusterAnswer::Same(SameCluster {
-            storage: if lists_us { shared.hello.storage } else { StorageId([0; 16]) },
-            lists_you,
-            as_observer: lists_you && !lines().any(Member::votes),
-            master: if has_given_way { None } else { state.master.clone() },
-            verdict,
-            formers: if state.has_key(pin) { checks.formers() } else { Vec::new() },
-            document: Lineage::of(&state.accepted),
-        })
-    } else if let Some(former) = &former {
-        ClusterAnswer::Recovered {
-            generation: own.generation,
-            term: own.recovery.newest,
-            successor: Some(own.told(&number, checks.is_silenced())),
-            yours: former.disks.get(&query.node).map(|disk| disk_named(*disk, &number)),
-        }
-    } else {
-        ClusterAnswer::Other
-    };
-    let sent = session.answer_cluster_query(&answer, deadline);
-    session.send_close_notify();
-    if let ClusterAnswer::Same(SameCluster { lists_you: false, document, .. }) = answer
-        && lists_us
-    {
-        checks.on_second_founding(&query, &document);
-    }
-    if let (Some(theirs), Some(former)) = (&query.successor, &former) {
-        let is_theirs = |id| theirs.cluster == named(id, &number);
-        // A cluster from which ours was recovered is no rival: its voters are asked (R105).
-        if !is_theirs(own.cluster) && checks.former(is_theirs).is_none() {
-            checks.meet_other_recovery(&query.node, pin, former, theirs, &own);
-        }
-    }
-    // Voters that missed the notice may have elected a master that the recovery cannot reach.
-    let is_led = query.successor.is_some() && state.standing.leadership == Leadership::Follower;
-    if let Some(tag) = checks.yielded_to()
-        && (!had_yielded || is_led)
-    {
-        announce_yield(shared, &state.accepted, tag);
-    }
-    sent
-}
-
-/// Evaluates what a query about this node's cluster reports. A recovery gets a verdict.
-fn evaluate(
-    shared: &NetworkState,
-    state: &ClusterState,
-    query: &ClusterQuery,
-    proved: Proved,
-) -> Option<Verdict> {
-    let checks = &shared.identity_checks;
-    let peer = &query.node;
-    let has_member_key = proved == Proved::MemberKey;
-    match query.ended {
-        Some(tag) if tag != tag_of(shared.hello.cluster) => {
-            checks.on_ended_recovery(peer, tag, proved);
-        }
-        // Only a recovered cluster can end.
-        Some(_) if has_member_key && shared.hello.generation > 1 => checks.on_own_end(peer),
-        Some(_) | None => {}
-    }
-    if has_member_key && let Some(tag) = query.yielded_to {
-        checks.on_yield(peer, tag);
-    }
-    let theirs = query.successor.as_ref()?;
-    if checks.is_silenced() {
-        return Some(Verdict::NoMaster);
-    }
-    let is_complete = theirs.is_complete && !has_older_voter(shared, state);
-    let claim = Claim { tag: theirs.tag, is_complete, has_member_key };
-    Some(checks.answer_recovery(peer, theirs.generation, state.standing, claim))
-}
-
-/// `peer` proved its key and refused ours. Asks it why, since it may belong to a cluster that was
-/// founded separately under the same id.
-pub(crate) fn refused_by(
-    shared: &Arc<NetworkState>,
-    peer: &NodeId,
-    address: &str,
-    config: Arc<ClientConfig>,
-) {
-    let Some(state) = shared.delivery.cluster_state() else { return };
-    let Some((listed, question)) = question_of_voter(shared, &state, peer) else { return };
-    let found = question.ask(listed, config, address, &Origin::dialing(shared.sources()));
-    shared.identity_checks.on_refusal(listed, &question.document, &found);
-    if let Found::Answers(ClusterAnswer::Recovered { .. }) = found {
-        offer_to_recovery(shared, address);
-    }
-}
-
-/// A key other than that of `peer` answered at its address. It may still be `peer`, having
-/// recovered the cluster by force under a new key, unless `peer` is connected as a member.
-pub(crate) fn other_key_of(shared: &Arc<NetworkState>, peer: &NodeId, address: &str) {
-    let Some(state) = shared.delivery.cluster_state() else { return };
-    if shared.has_session(peer) {
-        return;
-    }
-    let Some((listed, question)) = question_of_voter(shared, &state, peer) else { return };
-    let Ok(config) = tls::calling_any_key(&shared.keyring.present_keys()) else { return };
-    let Some(answer) = question.ask_any_key(listed, config, address, &shared.sources()) else {
-        return;
-    };
-    // A storage id alone stops only a node that could take part in an election.
-    if matches!(state.standing.leadership, Leadership::NeverLed | Leadership::Pending) {
-        shared.identity_checks.on_recovery(peer, &answer, Proved::StorageId);
-    }
-    offer_to_recovery(shared, address);
-}
-
-/// A recovery of this cluster answered at `address`. It has to query this node if that is a voter
-/// (R62), and may be unable to dial it.
-pub(crate) fn offer_to_recovery(shared: &Arc<NetworkState>, address: &str) {
-    let hello = &shared.hello;
-    let state = shared.delivery.cluster_state();
-    if state
-        .is_some_and(|it| it.accepted.config.members.voter(&hello.node, hello.storage).is_some())
-    {
-        callback::offer(shared, address);
-    }
-}
-
-/// The question for the voter `peer` of this node's document, if this node is a voter itself.
-fn question_of_voter<'a>(
-    shared: &NetworkState,
-    state: &'a ClusterState,
-    peer: &NodeId,
-) -> Option<(&'a Member, Question)> {
-    let hello = &shared.hello;
-    let members = &state.accepted.config.members;
-    let listed = members.find(peer).filter(|member| member.votes())?;
-    members.voter(&hello.node, hello.storage)?;
-    let question = Question {
-        cluster: hello.cluster,
-        node: hello.node.clone(),
-        storage: hello.storage,
-        document: Lineage::of(&state.accepted),
-        successor: None,
-        lineage: Vec::new(),
-        ended: None,
-        yielded_to: None,
-    };
-    Some((listed, question))
 }

@@ -1,5 +1,8 @@
-//! Checks whether peers that are connected by callback can be dialed again, and then switches to a
-//! dialed connection. The check is a cluster query, which does not disturb the session.
+//! Checks whether a peer that could not be dialed has become reachable, and if so, switches to a
+//! direct connection. Until then, the peer opens the connection for this node (a *callback*).
+//!
+//! The check uses a separate connection, on which it sends a cluster query, so it does not disturb
+//! the existing one.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,32 +18,40 @@ use crate::network::observers::CALLS_MAX;
 use crate::network::outbound::PeerLink;
 use crate::network::state::NetworkState;
 
-/// The pauses between the checks of one peer.
+/// The backoff between the checks of one peer.
 pub(crate) const PAUSES: Backoff = Backoff::from_secs(1, 60);
-/// Longer than a query can take.
+/// The timeout for one round of checks. It is only a safety limit, because the queries run in
+/// parallel and each takes less time.
 const ROUND_MAX: Duration = Duration::from_secs(10);
 
-/// The thread of the checks, which runs only while some link uses a callback.
+/// The state of the checking thread, which runs only while some peer is connected by callback.
 #[derive(Default)]
 pub(crate) struct DialCheck {
     is_running: Mutex<bool>,
 }
 
-/// A link has begun to use a callback.
+/// Starts the thread that checks whether unreachable peers can be dialed again, unless it is
+/// already running. Call this when a peer has had to open the connection for this node (a
+/// callback).
 pub(crate) fn start(shared: &Arc<NetworkState>) {
     let mut is_running = lock(&shared.dial_check.is_running);
     if !*is_running {
-        let theirs = Arc::clone(shared);
-        match spawn("dial-check", move || run(&theirs)) {
+        let state = Arc::clone(shared);
+        match spawn("dial-check", move || run(&state)) {
             Ok(_) => *is_running = true,
             Err(error) => log::warn!("cannot check whether peers can be dialed again: {error}"),
         }
     }
 }
 
+/// Runs the checking thread, until no peer is connected by callback or the network closes.
 fn run(shared: &NetworkState) {
     loop {
         pause(PAUSES.first);
+
+        // Hold the lock while deciding whether to exit. Otherwise `start` could be called for a new
+        // peer just after the decision, see `is_running` still set, and start no thread. That peer
+        // would never be checked.
         let mut is_running = lock(&shared.dial_check.is_running);
         let mut links = shared.links_by_callback();
         if links.is_empty() || shared.is_closing() {
@@ -48,14 +59,19 @@ fn run(shared: &NetworkState) {
             return;
         }
         drop(is_running);
+
+        // Check voters before observers.
         links.sort_by_key(|link| shared.is_observer(&link.peer));
         check(shared, &links);
     }
 }
 
-/// Checks the first of `links` that are due.
+/// Tries to dial the peers in `links` whose check is due, up to `CALLS_MAX` of them.
 fn check(shared: &NetworkState, links: &[Arc<PeerLink>]) {
     let Some(state) = shared.delivery.cluster_state() else { return };
+
+    // Collect the peers for which an attempt to dial is due. For each, copy its member entry, and
+    // replace the address by the one to try next.
     let due = links.iter().filter_map(|link| {
         let member = state.accepted.config.members.find(&link.peer)?;
         Some(Member { address: link.begin_dial_check()?, ..member.clone() })
@@ -64,6 +80,7 @@ fn check(shared: &NetworkState, links: &[Arc<PeerLink>]) {
     if due.is_empty() {
         return;
     }
+
     let keys = shared.keyring.present_keys();
     let origin = Origin::dialing(shared.sources());
     let question = Question::of(&shared.identity(), &state.accepted);
@@ -71,9 +88,11 @@ fn check(shared: &NetworkState, links: &[Arc<PeerLink>]) {
         log::warn!("cannot check whether peers can be dialed again: {failure}");
         Vec::new()
     });
+
     for (Member { id, address, .. }, found) in found {
         let Some(link) = shared.link_to(&id) else { continue };
         match found {
+            // The peer has answered as a member of this cluster, so dialing works again.
             Found::Answers(ClusterAnswer::Same(_)) => {
                 log::info!("{id} can be dialed at {address} now: reconnecting");
                 link.dial_next(address);

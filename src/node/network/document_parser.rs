@@ -1,5 +1,7 @@
-//! Parses large edited documents on a thread of their own, so that the heartbeats behind them in
-//! the same session do not wait. The protocol accepts messages in any order.
+//! Parses a large cluster.yaml from a peer on a separate thread, so that later heartbeats in the
+//! same session are not delayed.
+//!
+//! This can reorder messages, which the election protocol tolerates.
 
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
@@ -16,46 +18,64 @@ use crate::events::logger::repeated;
 use crate::input_sink::InputSink;
 use crate::network::state::NetworkState;
 
-/// A text of up to this many bytes is parsed where it is received.
+/// The maximum size of a cluster.yaml that is parsed directly on the receiving thread.
 const INLINE_BYTES_MAX: usize = 8 << 10;
-/// Beyond this many documents of one session, its reader waits for the parser.
+/// The maximum number of pending documents per session. Beyond that, the session's reader waits for
+/// the parser.
 const PENDING_MAX: usize = 4;
 
-/// The configuration in the text of a received document, as far as it is known at once.
+/// The configuration of a received cluster.yaml, or a placeholder if parsing it would be slow.
 pub(super) enum QuickConfig {
     Parsed(Result<ClusterConfig, String>),
-    /// The text has to go to the [`DocumentParser`]. This is the configuration of another text.
+    /// The text is too large to parse on this thread, and must be passed to the [`DocumentParser`].
+    /// The rest of the message cannot be decoded without some configuration, so the value is this
+    /// node's own configuration, as a stand-in.
     Placeholder(ClusterConfig),
 }
 
 impl QuickConfig {
-    /// Each election (R18) and each new attachment repeats the text that the node has. That text
-    /// is not parsed again.
+    /// Returns the configuration for the text `body`, or a placeholder if parsing the text would be
+    /// slow.
+    ///
+    /// A text that this node already has is not parsed again. That case is common, because the text
+    /// is resent after every election (R18) and after every change of the records attached to it.
     pub(super) fn of(body: &str, shared: &NetworkState) -> Self {
         match accepted_config(body, shared.delivery.as_ref()) {
-            Some((config, true)) => Self::Parsed(Ok(config)),
-            Some((config, false)) if body.len() > INLINE_BYTES_MAX => Self::Placeholder(config),
+            Some(accepted) if accepted.has_same_text => Self::Parsed(Ok(accepted.config)),
+            Some(accepted) if body.len() > INLINE_BYTES_MAX => Self::Placeholder(accepted.config),
             Some(_) | None => Self::Parsed((shared.parse_config)(body)),
         }
     }
 }
 
-/// The configuration of the node's document, and whether `body` is the text of that.
-fn accepted_config(body: &str, node: &dyn InputSink) -> Option<(ClusterConfig, bool)> {
-    let accepted = node.cluster_state()?.accepted;
-    Some((ClusterConfig::clone(&accepted.config), *accepted.body == *body))
+/// This node's latest cluster.yaml, and whether a peer has sent the same text.
+struct AcceptedConfig {
+    config: ClusterConfig,
+    /// Whether the peer's text equals this node's cluster.yaml. If so, `config` can be used without
+    /// parsing the peer's text.
+    has_same_text: bool,
 }
 
-/// The documents of one session that are being parsed, one after another.
+/// Compares `body` with this node's latest cluster.yaml. Returns `None` if no node is running.
+fn accepted_config(body: &str, node: &dyn InputSink) -> Option<AcceptedConfig> {
+    let accepted = node.cluster_state()?.accepted;
+    let config = ClusterConfig::clone(&accepted.config);
+    Some(AcceptedConfig { config, has_same_text: *accepted.body == *body })
+}
+
+/// Parses the large documents of one session in the background, one after another.
 #[derive(Default)]
 pub(super) struct DocumentParser {
+    /// The most recently started parser thread. Each thread waits for its predecessor.
     last: Option<JoinHandle<()>>,
-    /// Each pending document holds a reference.
+    /// A reference count of the documents that are still being parsed. Each parser thread holds one
+    /// clone of this `Arc`.
     pending: Arc<()>,
 }
 
 impl DocumentParser {
-    /// Decodes and delivers the message in `payload`. An invalid document ends the session.
+    /// Decodes the message in `payload` on a new thread, and delivers it to the node. If its
+    /// document is invalid, the session's `socket` is shut down.
     pub(super) fn submit(
         &mut self,
         payload: Vec<u8>,
@@ -63,21 +83,29 @@ impl DocumentParser {
         socket: Arc<TcpStream>,
         shared: &NetworkState,
     ) {
-        let join = |thread: JoinHandle<()>| thread.join().expect("a panic ends the process");
+        // If too many documents are pending, wait until all are parsed. Joining the last parser
+        // thread is enough, because each thread waits for its predecessor.
+        //
+        // `strong_count` is the number of pending documents, plus one for the reference in `self`.
         if Arc::strong_count(&self.pending) > PENDING_MAX {
-            self.last.take().into_iter().for_each(join);
+            join(self.last.take());
         }
+
         let previous = self.last.take();
         let pending = Arc::clone(&self.pending);
         let node = Arc::clone(&shared.delivery);
         let parse = shared.parse_config;
         let from = peer.clone();
+
         let body = move || {
+            // This document counts as pending until the thread ends.
             let _pending = pending;
-            previous.into_iter().for_each(join);
-            // A master repeats a document that is not acknowledged yet.
+            join(previous);
+
+            // Skip the parse if this node already has the same text. That can happen because the
+            // master resends a document until it is acknowledged.
             let config_of = |body: &str| match accepted_config(body, node.as_ref()) {
-                Some((config, true)) => Ok(config),
+                Some(accepted) if accepted.has_same_text => Ok(accepted.config),
                 Some(_) | None => parse(body),
             };
             match codec::decode(&payload, &config_of) {
@@ -89,11 +117,19 @@ impl DocumentParser {
                 }
             }
         };
+
         match spawn("parse", body) {
             Ok(thread) => self.last = Some(thread),
             Err(error) => {
                 repeated(Level::Warn, format!("dropped a cluster.yaml from {peer}: {error}"))
             }
         }
+    }
+}
+
+/// Waits for a parser thread to end, if there is one.
+fn join(thread: Option<JoinHandle<()>>) {
+    if let Some(thread) = thread {
+        thread.join().expect("a panic ends the process");
     }
 }

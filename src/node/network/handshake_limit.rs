@@ -1,9 +1,11 @@
-//! Limits on sockets that have not yet proved a key (H01, H22). Peers with an open session do not
-//! count.
+//! Limits the number of connections that have not completed their handshake (H01, H22). Established
+//! sessions do not count.
 //!
-//! Slots are reserved for addresses from which a key was proved before, so that strangers elsewhere
-//! cannot keep them out. When all slots are taken, the oldest handshake is dropped if it has had
-//! the time that an honest one needs; otherwise the new connection is refused.
+//! An address from which a peer has authenticated before has its own slots, so that unknown clients
+//! elsewhere cannot lock that peer out.
+//!
+//! When all slots are taken, the oldest handshake is dropped if it has already taken longer than a
+//! legitimate one would. Otherwise the new connection is rejected.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Shutdown, TcpStream};
@@ -14,14 +16,17 @@ use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 
-/// Slots for all strangers together.
+/// The number of slots that all unknown source addresses share.
 const TOTAL_MAX: usize = 64;
-/// Slots for one address. The loopback address is exempt: all nodes of a demonstration share it,
-/// and clients that can connect from there are on this machine already.
+/// The maximum number of concurrent handshakes from one source address.
+///
+/// Loopback addresses are exempt, because all nodes of a demo cluster share one such address, and
+/// because a client that uses it is on this machine anyway.
 const SOURCE_MAX: usize = 8;
-/// The longest that an honest handshake takes, on a slow machine far away.
-const HONEST: Duration = Duration::from_millis(500);
+/// The longest time that a legitimate handshake takes, even with a slow and distant machine.
+const HANDSHAKE_GRACE: Duration = Duration::from_millis(500);
 
+/// The handshakes in progress, each of which occupies one slot.
 #[derive(Debug)]
 pub(crate) struct HandshakeSlots(Mutex<Inner>);
 
@@ -33,24 +38,29 @@ impl Default for HandshakeSlots {
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// Slots for one address.
+    /// The number of slots for one source address.
     source_max: usize,
+    /// The handshakes in progress, by slot number.
     handshakes: BTreeMap<u64, PendingHandshake>,
-    /// The next slot number; the lowest number in use is the oldest handshake.
+    /// The number of the next slot. Numbers increase, so the lowest number in use is the oldest
+    /// handshake.
     next: u64,
-    /// The address from which each peer last proved its key.
+    /// The address from which each peer last authenticated.
     proved: BTreeMap<NodeId, IpAddr>,
 }
 
 #[derive(Debug)]
 struct PendingHandshake {
     source: IpAddr,
-    is_proved: bool,
+    /// Whether a peer has authenticated from `source` before. Such an address has its own allowance
+    /// of handshakes, so this handshake does not count towards `TOTAL_MAX`.
+    has_own_slots: bool,
     socket: Arc<TcpStream>,
-    honest_until: Deadline,
+    /// The time until which this handshake cannot be dropped to make room for another.
+    protected_until: Deadline,
 }
 
-/// A slot; dropping it frees the slot.
+/// The slot of one handshake. Dropping this value frees the slot.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<HandshakeSlots>,
@@ -64,45 +74,55 @@ impl Drop for Slot {
 }
 
 impl HandshakeSlots {
-    /// The usual total, with `source_max` slots for one address.
+    /// Creates an empty set of slots, with `source_max` slots for each source address.
     pub(crate) fn of(source_max: usize) -> Self {
         Self(Mutex::new(Inner { source_max, ..Inner::default() }))
     }
 
-    /// A slot for `socket`, or `None` if it must be refused.
+    /// Returns a slot for a new connection from `source`, or `None` if the connection must be
+    /// rejected.
     pub(crate) fn admit(self: &Arc<Self>, source: IpAddr, socket: &Arc<TcpStream>) -> Option<Slot> {
         let mut inner = self.lock();
-        let is_proved = inner.proved.values().any(|proved| *proved == source);
-        let limited = !source.to_canonical().is_loopback();
-        let of_source = move |handshake: &PendingHandshake| limited && handshake.source == source;
-        let of_strangers = |handshake: &PendingHandshake| !handshake.is_proved;
+        let is_known = inner.proved.values().any(|proved| *proved == source);
+        let is_loopback = source.to_canonical().is_loopback();
+
+        // Apply the limit for one source address. Loopback addresses are exempt.
         let source_max = inner.source_max;
-        let has_room = inner.make_room(source_max, of_source)
-            && (is_proved && limited || inner.make_room(TOTAL_MAX, of_strangers));
-        if !has_room {
+        let is_from_source =
+            |handshake: &PendingHandshake| !is_loopback && handshake.source == source;
+        if !inner.make_room(source_max, is_from_source) {
             return None;
         }
+
+        // Apply the limit `TOTAL_MAX`, which all sources share. A known peer's address is exempt,
+        // so that other clients cannot lock the peer out. A loopback address is never exempt,
+        // because it has already skipped the per-address limit and would have no limit at all.
+        let has_own_slots = is_known && !is_loopback;
+        let uses_shared_slot = |handshake: &PendingHandshake| !handshake.has_own_slots;
+        if !has_own_slots && !inner.make_room(TOTAL_MAX, uses_shared_slot) {
+            return None;
+        }
+
         let number = inner.next;
         inner.next += 1;
-        let honest_until = Deadline::after(HONEST);
-        let is_proved = is_proved && limited;
+        let protected_until = Deadline::after(HANDSHAKE_GRACE);
         let handshake =
-            PendingHandshake { source, is_proved, socket: Arc::clone(socket), honest_until };
+            PendingHandshake { source, has_own_slots, socket: Arc::clone(socket), protected_until };
         inner.handshakes.insert(number, handshake);
         Some(Slot { slots: Arc::clone(self), number })
     }
 
-    /// Remembers that `peer` proved its key from `source`.
+    /// Records that `peer` has authenticated from `source`.
     pub(crate) fn remember(&self, peer: &NodeId, source: IpAddr) {
         self.lock().proved.insert(peer.clone(), source);
     }
 
-    /// Forgets all nodes that are not peers, which limits what is remembered.
+    /// Forgets the addresses of nodes that are not peers any more, so that the list stays bounded.
     pub(crate) fn retain(&self, is_peer: impl Fn(&NodeId) -> bool) {
         self.lock().proved.retain(|peer, _| is_peer(peer));
     }
 
-    /// Closes the sockets of all handshakes.
+    /// Closes the sockets of all pending handshakes.
     pub(crate) fn close(&self) {
         self.lock().handshakes.values().for_each(PendingHandshake::end);
     }
@@ -113,15 +133,20 @@ impl HandshakeSlots {
 }
 
 impl Inner {
-    /// Whether one more fits into the `limit` slots of those that `counts` selects, if necessary by
-    /// dropping the oldest.
-    fn make_room(&mut self, limit: usize, counts: impl Fn(&PendingHandshake) -> bool) -> bool {
-        let mut counted = self.handshakes.iter().filter(|(_, handshake)| counts(handshake));
+    /// Tries to make room for a new handshake, and returns whether there is room. At most `limit`
+    /// of the handshakes that `is_counted` selects may be in progress.
+    ///
+    /// If the limit is reached, the oldest of them is dropped, provided that it has already taken
+    /// longer than a legitimate handshake would.
+    fn make_room(&mut self, limit: usize, is_counted: impl Fn(&PendingHandshake) -> bool) -> bool {
+        let mut counted = self.handshakes.iter().filter(|(_, handshake)| is_counted(handshake));
         let Some((oldest, handshake)) = counted.next() else { return true };
-        if counted.count() + 1 < limit {
+        let count = 1 + counted.count();
+        if count < limit {
             return true;
         }
-        if !handshake.honest_until.has_passed() {
+
+        if !handshake.protected_until.has_passed() {
             return false;
         }
         handshake.end();
@@ -132,9 +157,9 @@ impl Inner {
 }
 
 impl PendingHandshake {
-    /// Closes the socket; its thread notices at once and ends.
+    /// Shuts down the socket, which makes the handshake's thread exit immediately.
     fn end(&self) {
-        // Fails only if the socket is already disconnected, which is the goal.
+        // This fails only if the socket is already disconnected, so the error can be ignored.
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 }

@@ -1,11 +1,28 @@
-//! Checks of peers' identities, and of this node's own: a disk that was rolled back (R54), two
-//! processes with one name (R55), a cluster that was recovered by force elsewhere (R62) or founded
-//! twice. A peer that fails a check gets no session, so its votes cannot count.
+//! Checks the identities of peers, and of this node itself.
 //!
-//! Each node sends how many records its disk has written, in its hello and again before a message
-//! if the number has changed. Peers store it beside their own state. Each hello also names the
-//! highest number seen of the *receiver's* disk. A disk that was rolled back thus learns it from
-//! the first peer that knows, and stops talking to all of them.
+//! A peer that fails a check is disconnected, so its votes cannot count. The checks detect:
+//!
+//! - a disk that was rolled back, for example to a snapshot, and may have forgotten votes (R54)
+//! - two processes that run as the same node (R55)
+//! - a cluster that was recovered by force elsewhere (R62), or two clusters that were initialized
+//!   with the same id
+//!
+//! To detect a rollback, each node tells its peers how many state records it has written (its
+//! *write sequence*). It does so in the first message of a connection (the *hello*), and whenever
+//! the number changes. Peers store the number on their own disks. A lower number reveals a
+//! rollback.
+//!
+//! A hello also echoes the highest write sequence that the receiver has ever reported to the
+//! sender. If the receiver's disk shows a lower number, the receiver knows that it was rolled back,
+//! and withdraws from the cluster.
+//!
+//! If the problem is on this node, the node withdraws from elections in one of three ways:
+//!
+//! | function | cause | lasts |
+//! |---|---|---|
+//! | `suspend_voting` | our disk was rolled back; another cluster with our id takes precedence; our recovered cluster ends | as long as this disk is used |
+//! | `withdraw_until_restart` alone | a voter with an old release rejects our key, and our cluster has never had a master | until the daemon restarts |
+//! | `withdraw`, in `recoveries` | a forced recovery has replaced our cluster | until `Exclusions` lifts it |
 
 pub(crate) mod recoveries;
 
@@ -36,58 +53,92 @@ use crate::input_sink::InputSink;
 use crate::network::cluster_query::Found;
 use crate::storage::disk_metadata::DiskMetadata;
 
-/// A peer that claims to have seen this many more writes of our disk than there are is lying.
+/// The largest plausible number of disk writes that a rollback of this node's disk can have lost.
+///
+/// A node detects its own rollback when a peer remembers a higher write count for it than its disk
+/// shows. If the peer's number is higher by more than this limit, it is ignored as implausible.
 const SEEN_AHEAD_MAX: u64 = 1 << 20;
-/// Digits of the boot id that are shown to people.
+/// The number of digits of the hashed boot id that are shown in messages.
 const BOOT_DIGITS: usize = 12;
-/// How a node joins the cluster beside which it was founded.
+/// The advice that is shown when this node was initialized on its own, although it should have
+/// joined a running cluster.
 pub(crate) const JOIN_INSTEAD: &str = "Run `quorate invite` there and `quorate join` here: that is \
                                        the only way to add a node to a running cluster";
 
-/// The results of all checks.
+/// Performs the identity checks, and keeps their results.
 pub(crate) struct IdentityChecks {
     disk_metadata: Arc<DiskMetadata>,
+    /// Passes input and events to this node's election state machine.
     delivery: Arc<dyn InputSink>,
-    /// How many records this node's disk has written.
+    /// The number of state records that this node has written to its disk.
     written: AtomicU64,
+    /// A short hash of this machine's boot id. Log messages show it to distinguish two machines
+    /// that use the same key.
     boot: Option<String>,
+    /// The problems found so far; `lock` locks this mutex. No other lock is taken, and no input or
+    /// event is delivered, while it is held.
     found: Mutex<Findings>,
-    /// The recoveries for which this node stays out. Taken before the core's lock.
+    /// The reasons why this node stays out of elections after its cluster was recovered by force
+    /// (`quorate recover`) without it. Only `change_exclusions` changes them.
+    ///
+    /// Lock order: this mutex first, then the lock of `disk_metadata` or the driver's lock.
     exclusions: Mutex<Exclusions>,
-    /// Gets a message when a member of a former cluster has called, or this cluster has ended.
+    /// Wakes the thread that queries the old cluster's voters after a forced recovery
+    /// (`recovery-watch`). This happens when a member of the old cluster connects, and when our own
+    /// cluster shuts down permanently.
     watch_wakeup: (Sender<()>, Receiver<()>),
 }
 
+/// The problems that the checks have found so far.
+///
+/// None of this is stored on disk. Except in `removed_by`, an entry also keeps its alarm from being
+/// raised again for the same peer.
+///
+/// | field | filled by | a peer's entry is removed by |
+/// |---|---|---|
+/// | `rolled_back` | `check_disk` | a hello without a rollback; `set_members` |
+/// | `doubled_by` | `check_own_identity` | a hello without `doubled`; `set_members` |
+/// | `recovered` | `report_recovery` | any hello that reaches `check_hello` |
+/// | `founded_apart` | `report_second_founding` | the same |
+/// | `removed_by` | `on_refusal` | the same |
+/// | `rivals` | `report_rivals` | nothing |
 #[derive(Default)]
 struct Findings {
+    /// Tracks the peers that run as two processes. `doubled_by` is the reverse: the peers that see
+    /// this node twice.
     duplicate_detector: DuplicateDetector,
-    /// Nodes whose disk was rolled back, and the evidence.
+    /// The nodes whose disk was rolled back, each with a message that gives the evidence.
     rolled_back: BTreeMap<NodeId, String>,
-    /// Peers that see two processes with our name.
+    /// The peers which report that two processes are running as this node.
     doubled_by: BTreeSet<NodeId>,
-    /// Nodes of a cluster that was recovered by force from ours.
+    /// The peers that have moved on to a new cluster, which `quorate recover` has created from
+    /// ours.
     recovered: BTreeSet<NodeId>,
-    /// Nodes of another recovery of the same cluster, which has to end.
+    /// The nodes that belong to a rival cluster which has to shut down in favour of ours. Both
+    /// clusters come from separate forced recoveries of the same old cluster.
     rivals: BTreeSet<NodeId>,
-    /// Nodes of a cluster with our id that does not list this node.
+    /// Nodes that have our cluster id, but whose cluster.yaml does not list this node.
     founded_apart: BTreeSet<NodeId>,
-    /// Voters with a later revision that does not list this node.
+    /// Voters whose newer revision of cluster.yaml does not list this node. Such a voter can also
+    /// be in `founded_apart`, which does not depend on the revision.
     removed_by: BTreeSet<NodeId>,
 }
 
 impl IdentityChecks {
-    /// No findings yet. `written` is the state's sequence at this start.
+    /// Creates the checks. `written` is the number of writes that the state file records at the
+    /// daemon's start.
     pub(crate) fn new(
         disk_metadata: Arc<DiskMetadata>,
         delivery: Arc<dyn InputSink>,
         written: u64,
     ) -> Self {
-        // This is not an error; the messages for people only contain less.
+        // A missing boot id is not an error. Messages then merely lack that detail.
         let boot = clock::boot_id().map(|id| {
             let mut name = hash_of(id.as_bytes()).to_string();
             name.truncate(BOOT_DIGITS);
             name
         });
+
         let written = AtomicU64::new(written);
         let exclusions = Mutex::new(disk_metadata.exclusions());
         Self {
@@ -101,34 +152,46 @@ impl IdentityChecks {
         }
     }
 
-    /// This node's disk has written the record `sequence`.
+    /// Records that this node has written the state record with the number `sequence`.
     pub(crate) fn wrote(&self, sequence: u64) {
         self.written.fetch_max(sequence, Ordering::SeqCst);
     }
 
-    /// How many records this node's disk has written.
+    /// Returns the number of state records that this node has written to its disk.
     pub(crate) fn written(&self) -> u64 {
         self.written.load(Ordering::SeqCst)
     }
 
-    /// The highest number of records known of that peer's disk. Read it before the peer can have
-    /// sent its hello: what it reports through another session meanwhile must not count against
-    /// this one.
-    pub(crate) fn floor(&self, peer: &NodeId) -> Option<DiskProgress> {
+    /// Returns the highest count of disk writes that `peer` has reported. If the peer's next hello
+    /// has a lower count, its disk was rolled back.
+    ///
+    /// Call this before the peer sends that hello. Otherwise this could happen: the peer sends a
+    /// hello with count 7, and then reports 8 on another connection. This method returns 8, and the
+    /// hello wrongly looks like a rollback.
+    pub(crate) fn highest_seen_sequence(&self, peer: &NodeId) -> Option<DiskProgress> {
         self.disk_metadata.seen(peer)
     }
 
-    /// The hello for `peer`, whose key is proved or required.
+    /// Returns the introductory message (hello) for `peer`: a copy of `plain`, with the fields for
+    /// the identity checks filled in.
+    ///
+    /// These fields are meant for that peer alone. Send the hello only after `peer` has
+    /// authenticated, or over a connection whose TLS configuration accepts only its key.
     pub(crate) fn hello_to(&self, peer: &NodeId, plain: &Hello) -> Hello {
         let mut formers = self.disk_metadata.formers();
-        // A peer is only told of former clusters to which it belonged. A recovery that has ended
-        // keeps nobody out.
+        // If our cluster comes from a forced recovery, the hello lists the old clusters that it has
+        // replaced. That makes a peer that still belongs to one of them withdraw from elections.
+        //
+        // List only the old clusters of which `peer` was a member. If our cluster has shut down,
+        // list none, because the old clusters may then continue.
         formers.retain(|former| former.keys.contains_key(peer) && !self.has_ended());
+
         let hello = Hello {
             sequence: self.written(),
             boot: self.boot.clone(),
             seen: self.disk_metadata.seen(peer),
             doubled: self.lock().duplicate_detector.is_doubled(peer),
+            // The remaining flags announce the optional features that this release supports.
             hears_progress: true,
             deltas: true,
             patches: true,
@@ -139,17 +202,20 @@ impl IdentityChecks {
         hello.with_formers(formers.iter().map(|former| former.cluster))
     }
 
-    /// Members of former clusters, those of the latest one last. Their keys only entitle them to
-    /// learn what became of their cluster.
+    /// Returns the members of the clusters from which ours was recovered, with the most recent
+    /// cluster last. These nodes may connect only to ask what has become of their cluster.
     pub(crate) fn former_members(&self) -> Vec<Member> {
         self.disk_metadata.formers().iter().rev().flat_map(Former::members).collect()
     }
 
-    /// Sets the members.
-    pub(crate) fn follow<'a>(&self, members: impl Iterator<Item = &'a Member> + Clone) {
+    /// Updates the list of members. For nodes that have left, forgets the findings about
+    /// rolled-back disks and duplicate processes.
+    pub(crate) fn set_members<'a>(&self, members: impl Iterator<Item = &'a Member> + Clone) {
+        // Disk rollbacks are detected only for voters, so track only their counts of disk writes.
         let voters = members.clone().filter(|member| member.votes());
         let disks = voters.map(|member| (member.id.clone(), member.storage));
         self.disk_metadata.set_voters(disks.collect());
+
         let names: BTreeSet<_> = members.map(|member| &member.id).collect();
         let mut found = self.lock();
         found.duplicate_detector.keep(|peer| names.contains(peer));
@@ -157,24 +223,31 @@ impl IdentityChecks {
         found.doubled_by.retain(|peer| names.contains(peer));
     }
 
-    /// `peer` is accepted, so its number of records counts from now on. It must not count earlier:
-    /// a copy that only tried to connect must not make the original disk look rolled back.
-    pub(crate) fn entered(&self, peer: &NodeId, theirs: &Hello) {
+    /// Records the number of disk writes that `peer` has reported in its hello. If the peer later
+    /// reports fewer, its disk was rolled back.
+    ///
+    /// Call this only after the peer has been accepted. A rejected clone of the peer could report a
+    /// higher number, and the real peer would then look rolled back.
+    pub(crate) fn record_hello_sequence(&self, peer: &NodeId, theirs: &Hello) {
         self.disk_metadata.note_sequence(peer, theirs.storage, theirs.sequence);
     }
 
-    /// Whether two processes are alive as `peer`.
+    /// Returns whether two processes are currently running as `peer`.
     pub(crate) fn is_doubled(&self, peer: &NodeId) -> bool {
         self.lock().duplicate_detector.is_doubled(peer)
     }
 
-    /// `peer` reported before a message how many records its disk has written.
-    pub(crate) fn progress(&self, peer: &NodeId, theirs: &Hello, sequence: u64) {
+    /// Records the number of disk writes that `peer` has reported just before one of its messages.
+    /// The number is used to detect a later rollback of the peer's disk.
+    pub(crate) fn record_sequence(&self, peer: &NodeId, theirs: &Hello, sequence: u64) {
         self.disk_metadata.note_sequence(peer, theirs.storage, sequence);
     }
 
-    /// Checks a hello of our cluster. `floor` is the number of records known before it, `place` the
-    /// address that it came from.
+    /// Checks the hello of a member for a rolled-back disk and for a duplicate process. Returns an
+    /// error message if the peer must be rejected.
+    ///
+    /// `floor` is the highest number of disk writes that the peer has reported before this hello.
+    /// `place` is the address from which the hello came.
     pub(crate) fn check_hello(
         &self,
         peer: &NodeId,
@@ -185,12 +258,18 @@ impl IdentityChecks {
     ) -> Result<HelloVerdict, String> {
         self.check_own_identity(peer, theirs);
         self.check_disk(peer, theirs, floor)?;
+
+        // Add the boot id to the address, so that a message about duplicate processes can tell the
+        // two machines apart.
         let place = match &theirs.boot {
             Some(boot) => format!("{place} (boot {boot})"),
             None => place,
         };
+        // A duplicate process counts as gone once it has sent no hello for this long.
         let timeout = (dead_after * 2).max(ALONE_MIN);
         let now = Duration::from_nanos(clock::now().boot_ns);
+
+        // Check whether another process has recently used the same key as this peer's process.
         let hello_verdict = self.lock().duplicate_detector.check_instance(
             peer,
             theirs.instance,
@@ -198,38 +277,41 @@ impl IdentityChecks {
             now,
             timeout,
         );
+
         match &hello_verdict {
             HelloVerdict::Doubled { is_news, other } => {
-                let words = format!(
+                let message = format!(
                     "two processes use the key of {peer}, at {place} and {other}: neither counts \
                      until one is gone"
                 );
                 if *is_news {
-                    self.report(Code::AlarmTwoInstances, words.clone());
+                    self.report(Code::AlarmTwoInstances, message.clone());
                 }
-                Err(words)
+                Err(message)
             }
             HelloVerdict::AloneAgain => {
-                let words = format!("only one process uses the key of {peer} now, at {place}");
-                self.report(Code::TwoInstancesOver, words);
+                let message = format!("only one process uses the key of {peer} now, at {place}");
+                self.report(Code::TwoInstancesOver, message);
                 Ok(hello_verdict)
             }
             HelloVerdict::Known | HelloVerdict::New | HelloVerdict::Returned => Ok(hello_verdict),
         }
     }
 
-    /// Whether that process was the last to say hello as `peer`, and is the only one.
+    /// Returns whether the daemon process `instance` was the last to connect as `peer`, and no
+    /// other process is known to use that peer's key.
     pub(crate) fn is_the_one(&self, peer: &NodeId, instance: u64) -> bool {
         self.lock().duplicate_detector.is_the_one(peer, instance)
     }
 
-    /// All findings, for people.
-    pub(crate) fn in_words(&self) -> Vec<String> {
+    /// Returns a human-readable message for each problem that the checks have found, except for the
+    /// entries of `rivals` and `removed_by`.
+    pub(crate) fn problem_messages(&self) -> Vec<String> {
         let found = self.lock();
         let doubled = found.duplicate_detector.doubled().map(|(peer, places)| {
             format!("two processes use the key of {peer}, at {places}: neither counts")
         });
-        let by = found.doubled_by.iter().map(|peer| {
+        let doubled_by = found.doubled_by.iter().map(|peer| {
             format!("{peer} sees two processes with this node's key: stop the one that is a copy")
         });
         let recovered = found.recovered.iter().map(|peer| {
@@ -243,17 +325,21 @@ impl IdentityChecks {
             .iter()
             .map(|peer| format!("{peer} has a cluster.yaml that does not list this node"));
         let rolled_back = found.rolled_back.values().cloned();
-        rolled_back.chain(doubled).chain(by).chain(recovered).chain(apart).collect()
+
+        rolled_back.chain(doubled).chain(doubled_by).chain(recovered).chain(apart).collect()
     }
 
-    /// Evaluates what the other side reports about this node.
+    /// Updates the findings about this node from the hello of `peer`. Raises an alarm if the peer
+    /// sees two processes with this node's key.
     fn check_own_identity(&self, peer: &NodeId, theirs: &Hello) {
-        let is_news = {
+        let is_newly_doubled = {
             let mut found = self.lock();
-            // It belongs to our cluster again.
+            // The peer has sent a valid hello, so it is in the same cluster as this node. Forget
+            // any earlier findings to the contrary.
             found.recovered.remove(peer);
             found.founded_apart.remove(peer);
             found.removed_by.remove(peer);
+
             if theirs.doubled {
                 found.doubled_by.insert(peer.clone())
             } else {
@@ -261,22 +347,30 @@ impl IdentityChecks {
                 false
             }
         };
-        if is_news {
-            let words = format!(
+
+        if is_newly_doubled {
+            let message = format!(
                 "{peer} sees two processes with this node's key: a copy of this machine or its \
                  disk runs elsewhere; stop the copy"
             );
-            self.report(Code::AlarmTwoInstances, words);
+            self.report(Code::AlarmTwoInstances, message);
         }
     }
 
-    /// Evaluates what the other side has seen of this node's disk.
+    /// Checks whether this node's own disk was rolled back, and if so, withdraws this node from
+    /// elections permanently.
+    ///
+    /// The peer's hello, `theirs`, contains the highest number of disk writes that this node has
+    /// reported to that peer. If this node's disk shows fewer writes, it was rolled back.
     pub(crate) fn compare_with_ours(&self, peer: &NodeId, theirs: &Hello, ours: &Hello) {
         let written = self.written();
+        // In `seen`, the peer tells us the highest number of disk writes that this node has ever
+        // reported to it. Ignore that number if it refers to an earlier disk of this node.
         let Some(seen) = theirs.seen.filter(|seen| seen.storage == ours.storage) else { return };
         if seen.sequence <= written {
             return;
         }
+
         if seen.sequence - written > SEEN_AHEAD_MAX {
             log::warn!(
                 "{peer} claims to have seen write {} of this disk, which is at {written}: ignored \
@@ -285,50 +379,65 @@ impl IdentityChecks {
             );
             return;
         }
-        let words = format!(
+
+        let message = format!(
             "this disk was rolled back: {peer} has seen write {} of it, and it is at {written}. It \
              may have forgotten votes, so it will not vote",
             seen.sequence
         );
-        self.silence(Code::AlarmRolledBack, words);
+        self.suspend_voting(Code::AlarmRolledBack, message);
     }
 
-    /// Silences this disk permanently, and raises that alarm.
-    fn silence(&self, code: Code, words: String) {
-        // A concurrent `Resume` must not come after this.
+    /// Suspends this node from voting, and raises the alarm `code`. The suspension is stored on
+    /// disk, and is permanent.
+    fn suspend_voting(&self, code: Code, message: String) {
+        // Hold the `exclusions` lock, because other threads need it to deliver `Input::Resume`.
+        // That input would undo the withdrawal from elections below.
         let _exclusions = lock(&self.exclusions);
-        if self.disk_metadata.suspend(&words) {
-            self.withdraw_until_restart(words.clone());
-            self.report(code, words);
+        // `suspend` returns false if this node is already suspended from voting.
+        if self.disk_metadata.suspend(&message) {
+            self.withdraw_until_restart(message.clone());
+            self.report(code, message);
         }
     }
 
-    /// The node takes no part and writes no more records, for as long as this process runs.
+    /// Withdraws this node from elections, and stops it from writing state records, until the
+    /// daemon is restarted.
     fn withdraw_until_restart(&self, reason: String) {
         self.delivery.deliver(Input::Withdraw { reason: reason.clone() });
+        // Report a disk failure to the state machine. The disk has not really failed, but this
+        // input makes the state machine stop all further writes.
         self.delivery.deliver(Input::PersistFailed { error: reason });
     }
 
+    /// Fails if the disk of `peer` was rolled back. That is the case if the hello `theirs` reports
+    /// fewer disk writes than `floor`, the highest number that the peer has reported before.
     fn check_disk(
         &self,
         peer: &NodeId,
         theirs: &Hello,
         floor: Option<DiskProgress>,
     ) -> Result<(), String> {
-        let floor = floor.filter(|floor| floor.storage == theirs.storage);
-        let Some(floor) = floor.filter(|floor| theirs.sequence < floor.sequence) else {
+        // `floor` is the highest number of disk writes that the peer has reported before. If it
+        // reports fewer, its disk was rolled back. A new disk counts from zero again, so compare
+        // only counts of the same disk.
+        let undercut_floor = floor
+            .filter(|floor| floor.storage == theirs.storage && theirs.sequence < floor.sequence);
+        let Some(floor) = undercut_floor else {
             self.lock().rolled_back.remove(peer);
             return Ok(());
         };
-        let words = format!(
+
+        let message = format!(
             "the disk of {peer} was rolled back: write {} of it was seen, and it is at {}. {peer} \
              does not count until it has a new storage id: run `quorate init --renew` there",
             floor.sequence, theirs.sequence
         );
-        if self.lock().rolled_back.insert(peer.clone(), words.clone()).is_none() {
-            self.report(Code::AlarmRolledBack, words.clone());
+        let is_news = self.lock().rolled_back.insert(peer.clone(), message.clone()).is_none();
+        if is_news {
+            self.report(Code::AlarmRolledBack, message.clone());
         }
-        Err(words)
+        Err(message)
     }
 
     fn report(&self, code: Code, message: String) {
@@ -339,20 +448,26 @@ impl IdentityChecks {
         lock(&self.found)
     }
 
-    // ---- a cluster founded twice; `protocol::founding` decides which side stops ---------------
+    // ---- two clusters with the same id; `protocol::founding` decides which one stops ---------
 
-    /// A voter of our document, which is `ours`, proved its key and refused this node's; `found` is
-    /// its answer when it was asked why.
+    /// Handles the answer of a voter that has rejected this node's key, and was then asked which
+    /// cluster it belongs to. `listed` is the voter's entry in our cluster.yaml, and `found` is its
+    /// answer. `ours` summarizes our cluster.yaml.
     pub(crate) fn on_refusal(&self, listed: &Member, ours: &Lineage, found: &Found) {
         match found {
+            // The voter has our cluster id and the disk that we expect, but its cluster.yaml does
+            // not list this node. Either this node was removed, or two clusters were founded
+            // separately with the same id.
             Found::Answers(ClusterAnswer::Same(theirs))
                 if !theirs.lists_you && theirs.storage == listed.storage =>
             {
                 if theirs.document.revision > ours.revision {
                     self.lock().removed_by.insert(listed.id.clone());
                 }
+                // This node stops only if its cluster.yaml was never edited, and ranks as younger
+                // than the voter's. Otherwise it only raises the alarm.
                 if ours.stops_for_voter(&theirs.document) {
-                    self.stop_for(&listed.id, ours, &theirs.document);
+                    self.suspend_in_favour_of(&listed.id, ours, &theirs.document);
                 } else {
                     self.report_second_founding(&listed.id);
                 }
@@ -360,8 +475,10 @@ impl IdentityChecks {
             Found::Answers(answer @ ClusterAnswer::Recovered { .. }) => {
                 self.on_recovery(&listed.id, answer, Proved::MemberKey);
             }
-            // It cannot tell to which cluster it belongs. As long as ours never had a master, the
-            // other one may be the cluster that continues; a restart asks again.
+            // The voter rejects our key, and its release is too old to say which cluster it belongs
+            // to. Since our own cluster has never had a master (term 0), this node was probably
+            // initialized by mistake, instead of joining the voter's cluster. Withdraw from
+            // elections until the daemon restarts.
             Found::Older { takes_our_key: false } if ours.position.term == Term(0) => {
                 self.withdraw_until_restart(refusal_by_older(&listed.id));
             }
@@ -373,54 +490,67 @@ impl IdentityChecks {
         }
     }
 
+    /// Returns whether a voter has reported a newer cluster.yaml that does not list this node.
     pub(crate) fn is_removed(&self) -> bool {
         !self.lock().removed_by.is_empty()
     }
 
-    /// A node that our document, which is `ours`, does not list belongs to a cluster with our id.
+    /// Handles a query from a node that has our cluster id, but is not listed in our cluster.yaml.
+    /// This suggests that two clusters were initialized separately with the same id. If the other
+    /// cluster takes precedence, withdraws this node from elections. `ours` summarizes our
+    /// cluster.yaml.
     pub(crate) fn on_second_founding(&self, query: &ClusterQuery, ours: &Lineage) {
+        // This test is stricter than `stops_for_voter` in `on_refusal`. It is also false if the
+        // other node's cluster.yaml could simply be a newer version of ours.
         if ours.is_superseded_by_nonmember(&query.document) {
-            self.stop_for(&query.node, ours, &query.document);
+            self.suspend_in_favour_of(&query.node, ours, &query.document);
         }
     }
 
-    /// Silences this disk permanently, because the cluster of `other` continues.
-    fn stop_for(&self, other: &NodeId, ours: &Lineage, theirs: &Lineage) {
-        self.silence(Code::AlarmFoundedTwice, founded_beside(other, ours, theirs));
+    /// Permanently bars this node from voting, because two clusters were founded with the same id,
+    /// and the cluster of the node `other` takes precedence over ours.
+    fn suspend_in_favour_of(&self, other: &NodeId, ours: &Lineage, theirs: &Lineage) {
+        self.suspend_voting(Code::AlarmFoundedTwice, founded_beside(other, ours, theirs));
     }
 
+    /// Raises the alarm that the cluster of `peer` does not list this node, once for each peer.
     fn report_second_founding(&self, peer: &NodeId) {
         if self.lock().founded_apart.insert(peer.clone()) {
-            let words = format!(
+            let message = format!(
                 "{peer} has a cluster.yaml that does not list this node: it was removed while it \
                  was away, or initialized from another file. If both sides have a master, stop the \
                  one that is not wanted at once"
             );
-            self.report(Code::AlarmFoundedTwice, words);
+            self.report(Code::AlarmFoundedTwice, message);
         }
     }
 }
 
-/// Why a node with the document `ours` is silent beside `other`, which has `theirs`.
+/// Returns the message for a node that withdraws from elections because two clusters were
+/// initialized separately with the same id. `ours` summarizes this node's cluster.yaml, and
+/// `theirs` that of the node `other`.
 pub(crate) fn founded_beside(other: &dyn Display, ours: &Lineage, theirs: &Lineage) -> String {
-    let places = format!(
+    let versions = format!(
         "revision {}, at {}; here revision {}, at {}",
         theirs.revision, theirs.position, ours.revision, ours.position
     );
+
     if theirs.is_founding() {
         return format!(
             "this cluster was created twice, from different files, and continues with the file \
-             that {other} has ({places}). This node will not vote or run for election"
+             that {other} has ({versions}). This node will not vote or run for election"
         );
     }
+
     format!(
-        "this cluster continues on {other}, and does not list this node ({places}): it was \
+        "this cluster continues on {other}, and does not list this node ({versions}): it was \
          initialized from another file, or removed while it was away. It will not vote or run for \
          election"
     )
 }
 
-/// Why a node is silent beside a voter that cannot tell to which cluster it belongs.
+/// Returns the message that explains why this node withdraws from elections: `voter` rejects this
+/// node's key, and the voter's release is too old to give a reason.
 pub(crate) fn refusal_by_older(voter: &NodeId) -> String {
     format!(
         "{voter} is running and does not know this node's key: it was initialized from another \

@@ -1,5 +1,8 @@
-//! Join requests over the network: one small request per session, one answer, end. A client that
-//! proved no token is not told why it was refused; the log says it (H31-H37).
+//! Serves the requests of nodes that want to join the cluster. Each session carries one small
+//! request and one answer, and is then closed.
+//!
+//! If a client has not proved a valid token, the reason for a refusal is only logged, and is not
+//! sent to the client (H31-H37).
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -15,16 +18,17 @@ use crate::network::keys::pin_of;
 use crate::network::session::{Session, SessionError};
 use crate::network::state::NetworkState;
 
-/// The answer for clients that are not told the reason.
+/// The empty reason that is sent to an unauthenticated client instead of the real one.
 const REFUSED: &str = "";
 
-/// A join request, with its connection.
+/// A join request, together with the details of the TLS session in which it arrived.
 #[derive(Debug)]
 pub(crate) struct JoinAttempt {
     pub request: JoinRequest,
-    /// The key that the session proved.
+    /// The pin of the key that the client proved in the TLS handshake.
     pub pin: Pin,
-    /// The session's number, to which the proof must refer.
+    /// A secret number that is unique to this TLS session. The client must include it when it
+    /// computes the proof of its join token, which ties the proof to this session.
     pub number: SessionNumber,
     /// The client's address.
     pub source: SocketAddr,
@@ -33,11 +37,13 @@ pub(crate) struct JoinAttempt {
 /// Why a join request is refused.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum JoinRefusal {
-    /// The client proved neither a token nor a member's key: only the log has the reason.
+    /// The client has not proved that it has a join token or a member's key. The reason is logged,
+    /// but not sent to the client.
     Unauthenticated(String),
-    /// The client proved one, and is told the reason.
+    /// The client has proved that it has a join token or a member's key. The reason is sent to the
+    /// client.
     Authenticated(String),
-    /// Not possible now; the client may retry.
+    /// The request cannot be served at the moment. The client may retry.
     Later(String),
 }
 
@@ -49,7 +55,7 @@ impl fmt::Display for JoinRefusal {
 }
 
 impl JoinRefusal {
-    /// The answer for the client.
+    /// Returns the answer to send to the client.
     pub(crate) fn answer(&self) -> JoinAnswer {
         match self {
             Self::Unauthenticated(_) => JoinAnswer::No(REFUSED.to_owned()),
@@ -59,16 +65,17 @@ impl JoinRefusal {
     }
 }
 
-/// Decides about join requests.
+/// Accepts or refuses join requests.
 pub(crate) trait JoinHandler: Send + Sync {
-    /// Whether the node may join, as far as this node can decide it alone.
+    /// Checks whether the client may join, as far as this node can decide without the other
+    /// members.
     fn check(&self, attempt: &JoinAttempt) -> Result<(), JoinRefusal>;
 
-    /// Admits the node, which takes the time of a committed edit of the document.
+    /// Adds the client to the cluster. Blocks until the edit of cluster.yaml is committed.
     fn admit(&self, attempt: &JoinAttempt) -> Result<JoinAnswer, JoinRefusal>;
 }
 
-/// Serves one join request. The error is for the log.
+/// Serves one join request. On failure, returns a message for the log.
 pub(crate) fn receive(
     shared: &NetworkState,
     mut session: Session,
@@ -77,9 +84,10 @@ pub(crate) fn receive(
     deadline: Deadline,
     slot: Slot,
 ) -> Result<(), String> {
-    let outcome = heard(&mut session, certificate, source, deadline);
-    let attempt = outcome.map_err(|ending| format!("invalid join request: {ending}"))?;
-    let decided = match shared.join_handler.get() {
+    let outcome = read_attempt(&mut session, certificate, source, deadline);
+    let attempt = outcome.map_err(|error| format!("invalid join request: {error}"))?;
+
+    let decision = match shared.join_handler.get() {
         Some(join_handler) => join_handler.check(&attempt).and_then(|()| {
             // Release the handshake slot: the client is authenticated now.
             drop(slot);
@@ -87,20 +95,26 @@ pub(crate) fn receive(
         }),
         None => Err(JoinRefusal::Later("this node is still starting".to_owned())),
     };
-    let answer = decided.as_ref().map_or_else(JoinRefusal::answer, JoinAnswer::clone);
-    let sent = session.answer_request(&answer);
+
+    let answer = match &decision {
+        Ok(answer) => answer.clone(),
+        Err(refusal) => refusal.answer(),
+    };
+    let sent = session.answer_join_request(&answer);
     session.send_close_notify();
-    match (decided, sent) {
+
+    match (decision, sent) {
         (Err(refusal), _) => Err(refusal.to_string()),
-        (Ok(_), Err(ending)) => Err(format!(
-            "{} joined, but the answer was not delivered: {ending}; it can repeat the request",
+        (Ok(_), Err(error)) => Err(format!(
+            "{} joined, but the answer was not delivered: {error}; it can repeat the request",
             attempt.request.node
         )),
         (Ok(_), Ok(())) => Ok(()),
     }
 }
 
-fn heard(
+/// Reads the client's join request from `session`.
+fn read_attempt(
     session: &mut Session,
     certificate: &CertificateDer<'_>,
     source: SocketAddr,
@@ -108,6 +122,6 @@ fn heard(
 ) -> Result<JoinAttempt, SessionError> {
     let pin = pin_of(certificate).map_err(SessionError::Tls)?;
     let number = session.number()?;
-    let request = session.read_request(deadline)?;
+    let request = session.receive_join_request(deadline)?;
     Ok(JoinAttempt { request, pin, number, source })
 }

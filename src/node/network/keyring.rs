@@ -1,6 +1,8 @@
-//! The keys that this node presents: the current one to callers; on outgoing connections during a
-//! key rotation, the next one first. [`crate::membership::key_rotation`] decides when the
-//! next key becomes current.
+//! The TLS keys that this node presents to its peers.
+//!
+//! Incoming connections always get the current key. During a key rotation, outgoing connections try
+//! the next key first. [`crate::membership::key_rotation`] decides when the next key becomes the
+//! current one.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -9,78 +11,90 @@ use rustls::ClientConfig;
 
 use crate::network::tls::{self, Keys, Listening, PinnedKeys};
 
-/// The keys of this node, as the network uses them.
+/// This node's current key, and its next key during a key rotation.
 pub(crate) struct Keyring {
-    /// The trusted keys.
+    /// The keys of the peers that this node trusts.
     trust: Arc<PinnedKeys>,
-    shown: RwLock<Shown>,
+    presented: RwLock<PresentedKeys>,
 }
 
 #[derive(Clone)]
-struct Shown {
-    present: Arc<Keys>,
+struct PresentedKeys {
+    current: Arc<Keys>,
+    /// The key that will replace the current one. Set only during a key rotation.
     next: Option<Arc<Keys>>,
+    /// The TLS configuration for incoming connections, which presents the current key.
     listening: Arc<Listening>,
 }
 
-/// How to connect to a member, and the key that is presented to it.
+/// A TLS client configuration for dialing a member, together with the pin (hash) of the key that it
+/// presents.
 pub(crate) type DialConfig = (Pin, Arc<ClientConfig>);
 
 impl Keyring {
-    /// Presents `keys` to nodes that `trust` knows.
+    /// Creates a keyring that presents `keys`, and accepts the peers whose keys are in `trust`.
     pub(crate) fn new(keys: Keys, trust: &Arc<PinnedKeys>) -> Result<Self, rustls::Error> {
         let listening = Arc::new(Listening::new(&keys, trust)?);
-        let shown = RwLock::new(Shown { present: Arc::new(keys), next: None, listening });
-        Ok(Self { trust: Arc::clone(trust), shown })
+        let presented =
+            RwLock::new(PresentedKeys { current: Arc::new(keys), next: None, listening });
+        Ok(Self { trust: Arc::clone(trust), presented })
     }
 
-    /// The TLS configuration for incoming connections.
+    /// Returns the TLS configuration for incoming connections.
     pub(crate) fn listening(&self) -> Arc<Listening> {
-        self.shown().listening
+        self.presented().listening
     }
 
-    /// The key that is presented to callers.
-    pub(crate) fn present(&self) -> Pin {
-        self.shown().present.pin()
+    /// Returns the pin of the current key, which this node presents on incoming connections.
+    pub(crate) fn current_pin(&self) -> Pin {
+        self.presented().current.pin()
     }
 
-    /// The same keys, for outgoing connections.
+    /// Returns the current key pair. One-off outgoing connections, such as cluster queries, present
+    /// this key.
     pub(crate) fn present_keys(&self) -> Arc<Keys> {
-        self.shown().present
+        self.presented().current
     }
 
-    /// From now on, outgoing connections present this key first.
-    pub(crate) fn offer(&self, next: Keys) {
-        self.change(|shown| shown.next = Some(Arc::new(next)));
+    /// Sets the next key of a key rotation. New outgoing connections try this key first.
+    pub(crate) fn set_next(&self, next: Keys) {
+        self.change(|presented| presented.next = Some(Arc::new(next)));
     }
 
-    /// From now on, only this key is presented.
-    pub(crate) fn show(&self, keys: Keys) -> Result<(), rustls::Error> {
+    /// Makes `keys` the current key and drops the next key. New connections present only `keys`.
+    pub(crate) fn set_current(&self, keys: Keys) -> Result<(), rustls::Error> {
         let listening = Arc::new(Listening::new(&keys, &self.trust)?);
-        self.change(|shown| *shown = Shown { present: Arc::new(keys), next: None, listening });
+        self.change(|presented| {
+            *presented = PresentedKeys { current: Arc::new(keys), next: None, listening }
+        });
         Ok(())
     }
 
-    /// How to connect to `peer`: as for the last connection, if that used the right key.
+    /// Returns the TLS configuration for a connection to `peer`.
+    ///
+    /// During a key rotation, the configuration presents this node's next key, unless
+    /// `refuses_next` says that the peer has rejected that key. `last` is the configuration of the
+    /// previous connection, and is reused if it presents the same key.
     pub(crate) fn dial_config_for(
         &self,
         peer: &NodeId,
         refuses_next: bool,
         last: Option<DialConfig>,
     ) -> Result<DialConfig, rustls::Error> {
-        let Shown { present, next, .. } = self.shown();
-        let keys = if refuses_next { present } else { next.unwrap_or(present) };
+        let PresentedKeys { current, next, .. } = self.presented();
+        let keys = if refuses_next { current } else { next.unwrap_or(current) };
+
         match last.filter(|(pin, _)| *pin == keys.pin()) {
-            Some(way) => Ok(way),
+            Some(config) => Ok(config),
             None => Ok((keys.pin(), tls::dialing(&keys, &self.trust, peer)?)),
         }
     }
 
-    fn shown(&self) -> Shown {
-        self.shown.read().unwrap_or_else(PoisonError::into_inner).clone()
+    fn presented(&self) -> PresentedKeys {
+        self.presented.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn change(&self, change: impl FnOnce(&mut Shown)) {
-        change(&mut self.shown.write().unwrap_or_else(PoisonError::into_inner));
+    fn change(&self, change: impl FnOnce(&mut PresentedKeys)) {
+        change(&mut self.presented.write().unwrap_or_else(PoisonError::into_inner));
     }
 }

@@ -1,4 +1,4 @@
-//! The state of an outgoing connection, for programs and in words.
+//! The state of an outgoing connection, as it is shown in the status and in the log.
 
 use std::{fmt, io};
 
@@ -8,29 +8,31 @@ use quorate_config::wire::hello::HelloError;
 use crate::network::connect::ConnectError;
 use crate::network::session::SessionError;
 
+/// The state of an outgoing connection, both as a code and as text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LinkCondition {
     pub(crate) state: LinkState,
-    pub(crate) words: String,
+    /// A description of the state for humans, such as "connection refused".
+    pub(crate) description: String,
 }
 
 impl LinkCondition {
     pub(crate) fn connected() -> Self {
-        Self { state: LinkState::Connected, words: "connected".to_owned() }
+        Self { state: LinkState::Connected, description: "connected".to_owned() }
     }
 
     pub(crate) fn refused(state: LinkState, why: impl fmt::Display) -> Self {
-        Self { state, words: format!("refused: {why}") }
+        Self { state, description: format!("refused: {why}") }
     }
 
     pub(crate) fn other(why: impl fmt::Display) -> Self {
-        Self { state: LinkState::Other, words: why.to_string() }
+        Self { state: LinkState::Other, description: why.to_string() }
     }
 }
 
 impl fmt::Display for LinkCondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.words)
+        f.write_str(&self.description)
     }
 }
 
@@ -38,17 +40,17 @@ impl From<ConnectError> for LinkCondition {
     fn from(error: ConnectError) -> Self {
         let state = match &error {
             ConnectError::Name(_) => LinkState::Unresolved,
-            ConnectError::Address(_, error) => of_socket(error),
+            ConnectError::Address(_, error) => state_of_socket_error(error),
             ConnectError::Closed => LinkState::Other,
         };
-        Self { state, words: error.to_string() }
+        Self { state, description: error.to_string() }
     }
 }
 
 impl From<&SessionError> for LinkCondition {
     fn from(error: &SessionError) -> Self {
         let state = match error {
-            SessionError::Socket(error) => of_socket(error),
+            SessionError::Socket(error) => state_of_socket_error(error),
             SessionError::Closed => LinkState::Closed,
             SessionError::Late(_) => LinkState::Unanswered,
             SessionError::Hello(HelloError::NoCommonVersion(_)) => LinkState::OtherProtocol,
@@ -59,12 +61,13 @@ impl From<&SessionError> for LinkCondition {
             | SessionError::Unexpected(_)
             | SessionError::Message(_) => LinkState::Other,
         };
-        Self { state, words: error.to_string() }
+        Self { state, description: error.to_string() }
     }
 }
 
-fn of_socket(error: &io::Error) -> LinkState {
+fn state_of_socket_error(error: &io::Error) -> LinkState {
     use io::ErrorKind as Kind;
+
     let kind = error.kind();
     if kind == Kind::ConnectionRefused {
         LinkState::Refused

@@ -1,8 +1,11 @@
-//! The sockets that listen at all addresses of one `host:port` in node.yaml.
+//! The listening sockets for one `host:port` in node.yaml, with one socket for each IP address of
+//! the host.
 //!
-//! An address may appear after the services of a machine have started. A name may resolve later
-//! than that, or to another address than before (DHCP). One thread can serve all sockets and call
-//! `ListenSockets::check` when it is due. That never waits: another thread resolves names.
+//! The set of sockets can change at run time. The machine may get an address only after the daemon
+//! has started. A host name may resolve even later, or may resolve to a new address (DHCP).
+//!
+//! A single thread can serve all sockets, and calls `ListenSockets::check` periodically to follow
+//! these changes. `check` never blocks, because names are resolved on another thread.
 
 use std::fmt;
 use std::io;
@@ -17,28 +20,32 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, ipproto, listen,
 
 use crate::network::socket::{Lookup, canonical, is_name, look_up, resolved};
 
-/// How many connections wait to be accepted, as in the standard library.
+/// The length of the queue of connections that are not yet accepted. The standard library uses the
+/// same value.
 const BACKLOG: i32 = 128;
-/// How long the start waits for a name. Its resolver may take longer, and is heard then.
+/// How long the start-up waits for the host name to resolve. If the lookup takes longer, its result
+/// is applied when it arrives.
 const FIRST_LOOKUP: Duration = Duration::from_secs(3);
-/// The interval between checks while nothing listens.
+/// The interval between checks while no socket is open or a name lookup is pending.
 const MISSING_EVERY: Duration = Duration::from_millis(250);
-/// The interval between checks while some address is served and others may appear.
+/// The interval between checks while at least one socket is open, and further addresses may still
+/// appear.
 const PRESENT_EVERY: Duration = Duration::from_secs(5);
-/// The interval between questions to the resolver.
+/// The minimum interval between two name lookups.
 const LOOKUP_EVERY: Duration = Duration::from_secs(1);
 
-/// Why an address is not listened on.
+/// The reason why this node cannot listen on an address.
 #[derive(Debug)]
 pub enum ListenFailure {
     /// The name does not resolve.
     Name(io::Error),
-    /// The system refuses that address.
+    /// A listening socket cannot be opened on this address.
     Address(SocketAddr, io::Error),
 }
 
 impl ListenFailure {
-    /// Whether it usually ends without anybody's help: a network or a name server that starts.
+    /// Returns whether the failure usually goes away by itself, for example once the network or the
+    /// name server has started.
     pub(crate) fn may_pass(&self) -> bool {
         match self {
             Self::Name(_) => true,
@@ -46,7 +53,7 @@ impl ListenFailure {
         }
     }
 
-    /// Whether another program listens there.
+    /// Returns whether another program is already listening on the address.
     pub(crate) fn is_taken(&self) -> bool {
         matches!(self, Self::Address(_, error) if error.kind() == io::ErrorKind::AddrInUse)
     }
@@ -67,31 +74,47 @@ impl fmt::Display for ListenFailure {
 /// The listening sockets of one `host:port`.
 #[derive(Debug)]
 pub struct ListenSockets {
-    /// As in node.yaml.
+    /// The `host:port` as it is written in node.yaml.
     address: String,
+    /// Whether the host is a name that has to be resolved, rather than an IP address.
     is_name: bool,
-    /// Whether it uses stored addresses, because the name has not resolved yet.
+    /// Whether the sockets use the addresses stored by an earlier run, because the name has not
+    /// resolved yet. `fall_back_to` sets the flag, and the first successful lookup clears it.
     is_provisional: bool,
     open: Vec<OpenSocket>,
-    /// Addresses that cannot be listened on yet.
+    /// The addresses on which a socket could not be opened. Each check retries them.
     missing: Vec<SocketAddr>,
+    /// The most relevant reason why a socket could not be opened, or why the name did not resolve.
+    ///
+    /// It can be set while other sockets are open. It is cleared before addresses are tried again
+    /// (in `apply_lookup` and `check`), and `lasting_error` takes it. A new failure replaces it as
+    /// follows:
+    ///
+    /// - A failed lookup replaces any failure. A resolver error is ignored, however, while sockets
+    ///   are open and `is_provisional` is set.
+    /// - A failed bind replaces only a failure that may be temporary (`may_pass`).
+    /// - A slow lookup is recorded only if there is no failure and no open socket.
     failure: Option<ListenFailure>,
-    /// The last failure that was logged.
-    told: String,
+    /// The message of `failure` after `open` or the last check, or empty if there was no failure.
+    /// It keeps the same failure from being logged at every check.
+    logged_failure: String,
+    /// The name lookup that is in progress, if any.
     lookup: Option<Lookup>,
+    /// The earliest time at which another name lookup may start.
     next_lookup: Deadline,
+    /// When `check` is due next, or `None` if the sockets can never change.
     next_check: Option<Deadline>,
 }
 
 #[derive(Debug)]
 struct OpenSocket {
-    /// As it was asked for: the port may be 0.
-    asked: SocketAddr,
+    /// The address that was passed to `bind`. Its port is 0 if the kernel was asked to choose one.
+    requested: SocketAddr,
     listener: TcpListener,
 }
 
 impl ListenSockets {
-    /// Listens at all addresses of `address`, as far as that is possible now.
+    /// Opens a socket on each IP address of `address` that is available at the moment.
     pub fn open(address: &str) -> Self {
         let mut sockets = Self {
             address: address.to_owned(),
@@ -100,41 +123,47 @@ impl ListenSockets {
             open: Vec::new(),
             missing: Vec::new(),
             failure: None,
-            told: String::new(),
+            logged_failure: String::new(),
             lookup: None,
             next_lookup: Deadline::now(),
             next_check: None,
         };
+
         if sockets.is_name {
-            sockets.look_up();
-            sockets.read(FIRST_LOOKUP);
+            sockets.start_lookup();
+            sockets.poll_lookup(FIRST_LOOKUP);
         } else {
-            sockets.follow(resolved(address));
+            sockets.apply_lookup(resolved(address));
         }
-        sockets.told = sockets.failure.as_ref().map(ToString::to_string).unwrap_or_default();
-        sockets.plan();
+
+        // The caller logs the initial failure, so `check` must not log it again.
+        sockets.logged_failure =
+            sockets.failure.as_ref().map(ToString::to_string).unwrap_or_default();
+        sockets.schedule_check();
         sockets
     }
 
-    /// Listens at `stored` until the name resolves, unless it has resolved already (R291).
+    /// If the name has failed to resolve, listens on `stored` until it does resolve (R291).
+    /// `stored` contains the addresses that the name had in an earlier run.
     pub(crate) fn fall_back_to(&mut self, stored: Vec<SocketAddr>) {
         let Some(failure @ ListenFailure::Name(_)) = &self.failure else { return };
         log::warn!("listening at the last addresses of {}, because {failure}", self.address);
-        self.follow(Ok(stored));
+        self.apply_lookup(Ok(stored));
         self.is_provisional = true;
     }
 
-    /// The `host:port`, if that has a host name and a socket is open for it.
+    /// Returns the configured `host:port` if the host is a name and at least one socket is open.
     pub(crate) fn open_name(&self) -> Option<&str> {
         (self.is_name && self.is_open()).then_some(&self.address)
     }
 
-    /// The open sockets; there may be none yet.
+    /// Returns the open sockets. There may be none yet.
     pub(crate) fn listeners(&self) -> impl Iterator<Item = &TcpListener> {
         self.open.iter().map(|socket| &socket.listener)
     }
 
-    /// The next connection, for a command that listens; none once `deadline` has passed.
+    /// Waits for the next connection on any socket, and returns `None` once `deadline` has passed.
+    /// Used by commands that listen for a limited time.
     pub(crate) fn accept_by(
         &self,
         deadline: Deadline,
@@ -145,87 +174,121 @@ impl ListenSockets {
                     socket.set_nonblocking(true)?;
                     return Ok(Some((socket, canonical(source))));
                 }
-                // The caller has given up.
+                // The client disconnected before it was accepted.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => return Err(error),
             }
         }
+
         Ok(None)
     }
 
-    /// Whether it listens anywhere.
+    /// Returns whether at least one socket is open.
     pub fn is_open(&self) -> bool {
         !self.open.is_empty()
     }
 
-    /// Why it does not listen at one of the addresses, if that is so.
+    /// Returns the reason why listening on one of the addresses has failed, if it has.
     pub fn failure(&self) -> Option<&ListenFailure> {
         self.failure.as_ref()
     }
 
-    /// The error because of which it will not listen anywhere before somebody changes something.
+    /// Removes and returns the stored error if no socket is open and only an operator can fix the
+    /// cause, for example because the port is in use.
     pub(crate) fn lasting_error(&mut self) -> Option<io::Error> {
-        let is_lasting = |failure: &mut ListenFailure| !failure.may_pass();
-        match self.failure.take_if(|failure| self.open.is_empty() && is_lasting(failure))? {
+        if self.is_open() {
+            return None;
+        }
+
+        match self.failure.take_if(|failure| !failure.may_pass())? {
             ListenFailure::Name(error) | ListenFailure::Address(_, error) => Some(error),
         }
     }
 
-    /// Where it listens; before it does, where it will.
+    /// Returns the addresses of the open sockets. While no socket is open, returns the addresses
+    /// that are being retried.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
-        let open = self.listeners().filter_map(|listener| listener.local_addr().ok());
         if self.is_open() {
-            open.collect()
+            self.listeners().filter_map(|listener| listener.local_addr().ok()).collect()
         } else {
-            open.chain(self.missing.iter().copied()).collect()
+            self.missing.clone()
         }
     }
 
-    /// When to call `check`; never if nothing can change.
+    /// Returns when `check` should be called next, or `None` if the sockets can never change.
     pub(crate) fn next_check(&self) -> Option<Deadline> {
         self.next_check
     }
 
-    /// Listens at addresses that have appeared, if it is time to look. Returns whether the sockets
-    /// are others than before.
+    /// Opens sockets on addresses that have become available. Does nothing until the next check is
+    /// due. Returns whether the set of sockets has changed.
     pub(crate) fn check(&mut self) -> bool {
         if !self.next_check.is_some_and(Deadline::has_passed) {
             return false;
         }
-        let asked = |sockets: &Self| sockets.open.iter().map(|one| one.asked).collect::<Vec<_>>();
-        let before = asked(self);
-        if !self.read(Duration::ZERO) && !self.missing.is_empty() {
+
+        let before = self.requested_addresses();
+
+        // Apply the result of a finished name lookup. If there is none, retry the addresses that
+        // have failed.
+        let has_lookup_result = self.poll_lookup(Duration::ZERO);
+        if !has_lookup_result && !self.missing.is_empty() {
             let missing = std::mem::take(&mut self.missing);
             self.failure = None;
-            missing.into_iter().for_each(|address| self.try_one(address));
+            for address in missing {
+                self.try_listen(address);
+            }
         }
-        let may_look = self.is_name && self.lookup.is_none() && self.next_lookup.has_passed();
-        if may_look && self.needs_lookup() {
-            self.look_up();
+
+        let may_start_lookup =
+            self.is_name && self.lookup.is_none() && self.next_lookup.has_passed();
+        if may_start_lookup && self.needs_lookup() {
+            self.start_lookup();
         }
-        let words = self.failure.as_ref().map(ToString::to_string).unwrap_or_default();
-        if words != self.told && !words.is_empty() {
-            log::warn!("cannot listen on {}: {words}; trying again", self.address);
+
+        // Log a failure only when it changes.
+        let message = self.failure.as_ref().map(ToString::to_string).unwrap_or_default();
+        if message != self.logged_failure && !message.is_empty() {
+            log::warn!("cannot listen on {}: {message}; trying again", self.address);
         }
-        self.told = words;
-        self.plan();
-        asked(self) != before
+        self.logged_failure = message;
+
+        self.schedule_check();
+        self.requested_addresses() != before
     }
 
+    /// Returns the addresses to which the open sockets were bound.
+    fn requested_addresses(&self) -> Vec<SocketAddr> {
+        self.open.iter().map(|socket| socket.requested).collect()
+    }
+
+    /// Returns whether the host name has to be resolved again. That is the case if the sockets use
+    /// addresses stored by an earlier run, if no socket is open, or if the machine has lost a
+    /// socket's address.
     fn needs_lookup(&self) -> bool {
-        self.is_provisional || !self.is_open() || self.open.iter().any(|one| !is_local(one.asked))
+        self.is_provisional
+            || !self.is_open()
+            || self.open.iter().any(|socket| !is_local(socket.requested))
     }
 
-    fn plan(&mut self) {
+    /// Sets the time of the next check.
+    fn schedule_check(&mut self) {
+        // No further check is needed once a literal IP address has its socket. A host name always
+        // needs checks, because it may resolve to another address at any time.
         let is_complete = self.is_open() && self.missing.is_empty() && !self.is_name;
+        if is_complete {
+            self.next_check = None;
+            return;
+        }
+
         let is_urgent = !self.is_open() || self.lookup.is_some();
         let every = if is_urgent { MISSING_EVERY } else { PRESENT_EVERY };
-        self.next_check = (!is_complete).then(|| Deadline::after(every));
+        self.next_check = Some(Deadline::after(every));
     }
 
-    /// Asks the resolver, on another thread.
-    fn look_up(&mut self) {
+    /// Starts to resolve the host name on another thread.
+    fn start_lookup(&mut self) {
         match look_up(&self.address) {
             Ok(answer) => self.lookup = Some(answer),
             Err(error) => self.failure = Some(ListenFailure::Name(error)),
@@ -233,16 +296,19 @@ impl ListenSockets {
         self.next_lookup = Deadline::after(LOOKUP_EVERY);
     }
 
-    /// Follows the resolver's answer, if it comes in time.
-    fn read(&mut self, timeout: Duration) -> bool {
+    /// Waits up to `timeout` for the pending name lookup, and applies its result. Returns whether a
+    /// result arrived.
+    fn poll_lookup(&mut self, timeout: Duration) -> bool {
         let Some(answer) = &self.lookup else { return false };
+
         match answer.recv_timeout(timeout) {
             Ok(found) => {
                 self.lookup = None;
-                self.follow(found);
+                self.apply_lookup(found);
                 true
             }
             Err(RecvTimeoutError::Timeout) => {
+                // The lookup continues. Meanwhile, record why no socket is open.
                 if !self.is_open() && self.failure.is_none() {
                     self.failure = Some(ListenFailure::Name(io::ErrorKind::TimedOut.into()));
                 }
@@ -255,31 +321,42 @@ impl ListenSockets {
         }
     }
 
-    /// Listens at `found`, and no longer at addresses that neither the name nor this machine has.
-    fn follow(&mut self, found: io::Result<Vec<SocketAddr>>) {
+    /// Opens sockets on the addresses in `found`. An existing socket stays open as long as its
+    /// address is in `found` or is still assigned to this machine.
+    fn apply_lookup(&mut self, found: io::Result<Vec<SocketAddr>>) {
         match found {
             Ok(found) => {
-                self.open.retain(|one| found.contains(&one.asked) || is_local(one.asked));
+                self.open.retain(|socket| {
+                    found.contains(&socket.requested) || is_local(socket.requested)
+                });
                 self.missing.clear();
                 self.is_provisional = false;
                 self.failure = None;
-                found.into_iter().for_each(|address| self.try_one(address));
+                for address in found {
+                    self.try_listen(address);
+                }
             }
-            // That was logged when the stored addresses were taken.
+            // `fall_back_to` has already logged that the name does not resolve.
             Err(_) if self.is_provisional && self.is_open() => {}
             Err(error) => self.failure = Some(ListenFailure::Name(error)),
         }
     }
 
-    fn try_one(&mut self, address: SocketAddr) {
-        if self.open.iter().any(|one| one.asked == address) || self.missing.contains(&address) {
+    /// Opens a socket on `address` unless it was already tried. If that fails, adds the address to
+    /// `missing`.
+    fn try_listen(&mut self, address: SocketAddr) {
+        if self.open.iter().any(|socket| socket.requested == address)
+            || self.missing.contains(&address)
+        {
             return;
         }
-        match bound(address) {
-            Ok(listener) => self.open.push(OpenSocket { asked: address, listener }),
+
+        match bind_listener(address) {
+            Ok(listener) => self.open.push(OpenSocket { requested: address, listener }),
             Err(error) => {
                 self.missing.push(address);
-                // What somebody has to change is said rather than what may pass.
+                // Replace the stored failure only if it may be temporary. A failure that an
+                // operator has to fix is more important, and is kept.
                 if self.failure.as_ref().is_none_or(ListenFailure::may_pass) {
                     self.failure = Some(ListenFailure::Address(address, error));
                 }
@@ -289,46 +366,58 @@ impl ListenSockets {
 }
 
 impl fmt::Display for ListenSockets {
-    /// Where it listens, for people.
+    /// Writes the addresses of the sockets, or the configured `host:port` if no address is known.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let places: Vec<String> = self.addresses().iter().map(ToString::to_string).collect();
-        f.write_str(
-            if places.is_empty() { self.address.clone() } else { places.join(", ") }.as_str(),
-        )
+        let addresses: Vec<String> = self.addresses().iter().map(ToString::to_string).collect();
+        if addresses.is_empty() {
+            f.write_str(&self.address)
+        } else {
+            f.write_str(&addresses.join(", "))
+        }
     }
 }
 
-/// Whether this machine has that address now. The kernel says nothing when an address goes: its
-/// sockets stay, and no connection arrives.
+/// Returns whether this machine currently has the IP address, by trying to bind to it.
+///
+/// A listening socket cannot tell: when its address is removed, it stays open without an error, and
+/// merely receives no connections.
 fn is_local(mut address: SocketAddr) -> bool {
     address.set_port(0);
     let probe = UdpSocket::bind(address);
     !probe.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
 }
 
-/// A non-blocking socket that listens at `address`. `[::]` stands for both families, whatever the
-/// default of the system is, and for IPv4 if the kernel has no IPv6.
-fn bound(address: SocketAddr) -> io::Result<TcpListener> {
+/// Opens a non-blocking socket that listens on `address`.
+///
+/// `[::]` accepts both IPv4 and IPv6, regardless of the system's default. If the kernel has no IPv6
+/// support, `0.0.0.0` is used instead.
+fn bind_listener(address: SocketAddr) -> io::Result<TcpListener> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = match socket_with(family, SocketType::STREAM, flags, Some(ipproto::TCP)) {
         Ok(socket) => socket,
-        Err(error) => return instead(address, error).ok_or(error).map(bound)?,
+        Err(error) => {
+            let fallback = instead(address, error).ok_or(error)?;
+            return bind_listener(fallback);
+        }
     };
+
     if address.is_ipv6() && address.ip().is_unspecified() {
         set_ipv6_v6only(&socket, false)?;
     }
-    // A restart does not wait for old connections.
+    // Let a restarted daemon bind the port while old connections are still in `TIME_WAIT`.
     set_socket_reuseaddr(&socket, true)?;
+
     bind(&socket, &address)?;
     listen(&socket, BACKLOG)?;
     Ok(TcpListener::from(socket))
 }
 
-/// What to listen on if the system answers `error` to the wish for a socket for `address`.
+/// Returns the fallback address to use after creating a socket for `address` has failed with
+/// `error`. The only fallback is from `[::]` to `0.0.0.0`, on a kernel without IPv6.
 pub(crate) fn instead(address: SocketAddr, error: Errno) -> Option<SocketAddr> {
-    let is_everywhere = address.is_ipv6() && address.ip().is_unspecified();
+    let is_ipv6_wildcard = address.is_ipv6() && address.ip().is_unspecified();
     let has_no_ipv6 = error == Errno::AFNOSUPPORT;
-    let everywhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port());
-    (is_everywhere && has_no_ipv6).then_some(everywhere)
+    let ipv4_wildcard = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port());
+    (is_ipv6_wildcard && has_no_ipv6).then_some(ipv4_wildcard)
 }

@@ -1,5 +1,6 @@
-//! Connections between nodes: sends and receives messages, and tracks the state of each connection.
-//! Sending never blocks. A peer is identified by its pinned key, not by its name.
+//! The connections between nodes. This module sends and receives messages, and tracks the state of
+//! each connection. Sending never blocks. A peer is identified by its key, which cluster.yaml pins,
+//! and not by its name.
 //!
 //! ```text
 //!            ┌ send-bravo: outbox ──── connects, only writes ───▶ bravo's listener
@@ -12,8 +13,8 @@
 //! send(), deliver() ── observers ── all sessions with members that do not vote
 //! ```
 //!
-//! Each direction has a connection of its own. If only one side can dial, it opens both: see
-//! `callback`.
+//! Two nodes use two connections, one for each direction. If only one node can connect to the
+//! other, for example because of NAT, that node opens both connections (see `callback`).
 //!
 //! | thread | what it does | waits for |
 //! |---|---|---|
@@ -21,12 +22,12 @@
 //! | `handshake` | performs one incoming handshake, then ends | its socket |
 //! | `read-NAME` | receives the messages of one voter | its socket |
 //! | `call-NAME` | performs one outgoing handshake, then ends | its socket |
-//! | `send-NAME` | is the heartbeat sender of one voter, and sends all other messages to it too | its outbox, its socket |
-//! | `call-back` | dials for a peer that cannot dial, then ends | its socket |
-//! | `dial-check` | checks whether such a peer can be dialed again | 1 s |
+//! | `send-NAME` | sends heartbeats and all other messages to one voter | its outbox, its socket |
+//! | `call-back` | opens a connection for a peer that cannot connect to this node, then ends | its socket |
+//! | `dial-check` | checks whether a peer that is connected by callback can be reached directly again | 1 s |
 //! | `lookup` | resolves one name, then ends | the name server |
 //! | `compress` | compresses one large patch, then ends | nothing |
-//! | `recovery-watch` | asks the voters of former clusters | their answers |
+//! | `recovery-watch` | queries the voters of the old cluster after a forced recovery | their answers |
 //! | `observers` | serves the sessions with all observers | their outboxes and sockets |
 
 mod backoff;
@@ -86,13 +87,14 @@ use quorate_protocol::membership::{ClusterConfig, Member};
 use quorate_protocol::message::Envelope;
 use quorate_protocol::types::{NodeId, Pin};
 
-/// The settings of a network.
+/// The settings with which `Network::start` is called.
 pub struct NetworkOptions {
     /// The identity of this node.
     pub identity: Identity,
-    /// The sequence of the state file at this start (R54).
+    /// The sequence number of the state file at start-up, which counts the records written so far.
+    /// Peers use it to detect a disk that was rolled back (R54).
     pub sequence: u64,
-    /// The metadata beside the state.
+    /// The metadata that is stored next to the state file, such as the last addresses of the peers.
     pub disk_metadata: Arc<DiskMetadata>,
     /// This node's keys.
     pub keys: Keys,
@@ -100,13 +102,14 @@ pub struct NetworkOptions {
     pub listen: String,
     /// The address at which other nodes reach this one, if it is known.
     pub advertise: Option<String>,
-    /// The address at which it serves HTTP, if node.yaml names one.
+    /// The address at which this node serves HTTP, if node.yaml configures one.
     pub http: Option<String>,
     /// The members to connect to, with their keys; this node itself is skipped.
     pub members: Vec<Member>,
-    /// Parses the body of a document.
+    /// Parses the text of a cluster.yaml that a peer has sent.
     pub parse_config: fn(&str) -> Result<ClusterConfig, String>,
-    /// The initial `dead_after`: half of it without acknowledged bytes ends a connection.
+    /// The initial value of `dead_after`, the time after which a silent node counts as dead. A
+    /// connection is closed if sent data stays unacknowledged for half of this time.
     pub dead_after: Duration,
 }
 
@@ -116,18 +119,18 @@ impl fmt::Debug for NetworkOptions {
     }
 }
 
-/// Why the network did not start. Nothing is running then.
+/// The reason why the network could not start. No thread is left running after this error.
 #[derive(Debug)]
 pub enum NetworkError {
     /// The address to listen on is invalid or in use.
     Listen {
         address: String,
-        /// The error of the system.
+        /// The error from the operating system.
         error: io::Error,
     },
     /// The key cannot be used for TLS.
     Key(rustls::Error),
-    /// There is no thread, file descriptor or random source.
+    /// The system could not provide a thread, a file descriptor or random bytes.
     System(io::Error),
 }
 
@@ -158,53 +161,62 @@ impl std::error::Error for NetworkError {}
 /// All connections of this node.
 pub struct Network {
     shared: Arc<NetworkState>,
-    /// Where it listened at the start, for people.
-    place: String,
+    /// The listening addresses at start-up, as text for messages.
+    listen_description: String,
     listener: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl fmt::Debug for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Network({} at {})", self.shared.hello.node, self.place)
+        write!(f, "Network({} at {})", self.shared.hello.node, self.listen_description)
     }
 }
 
 impl Network {
-    /// Listens, and starts to connect to every member. Returns before any of them is connected.
+    /// Opens the listening sockets, and starts to connect to every member. Does not wait for these
+    /// connections.
+    ///
+    /// `on_bound` is called once the port is bound, before any message can arrive.
     ///
     /// # Errors
-    /// It cannot listen, or the system lacks resources; nothing is running then.
-    ///
-    /// `on_bound` runs when the port is bound, before any message can arrive.
+    /// Fails if this node cannot listen, or if the system lacks resources. No thread is left
+    /// running in that case.
     pub fn start(
         options: NetworkOptions,
         delivery: Arc<dyn InputSink>,
         on_bound: impl FnOnce(),
     ) -> Result<Arc<Self>, NetworkError> {
-        let sockets = listening(&options.listen, &options.disk_metadata)?;
+        let sockets = open_listen_sockets(&options.listen, &options.disk_metadata)?;
         on_bound();
-        let place = sockets.to_string();
+
+        let listen_description = sockets.to_string();
         let members = options.members.clone();
         let shared = Arc::new(NetworkState::new(options, delivery)?);
-        shared.listens_at(&sockets);
+        shared.record_listen_addresses(&sockets);
         shared.identity_checks.restore_exclusion();
-        let theirs = Arc::clone(&shared);
-        let started = spawn("listener", move || listener::run(&theirs, sockets));
+
+        let thread_state = Arc::clone(&shared);
+        let started = spawn("listener", move || listener::run(&thread_state, sockets));
         let thread = started.map_err(NetworkError::System)?;
-        let network = Arc::new(Self { shared, place, listener: Mutex::new(Some(thread)) });
+        let network =
+            Arc::new(Self { shared, listen_description, listener: Mutex::new(Some(thread)) });
+
+        // Start the threads that connect to the members. If that fails, stop the listener again.
         let started = network.shared.set_members(&members).and_then(|()| network.watch_formers());
         if let Err(error) = started {
             network.stop(Duration::ZERO);
             return Err(NetworkError::System(error));
         }
+
         Ok(network)
     }
 
-    /// Only a cluster that was recovered by force has former clusters.
+    /// Starts the `recovery-watch` thread if this cluster was recovered by force, that is, if its
+    /// generation is above 1. The thread queries the voters of the old cluster.
     fn watch_formers(&self) -> io::Result<()> {
         if self.shared.hello.generation > 1 {
-            let theirs = Arc::clone(&self.shared);
-            spawn("recovery-watch", move || recovery_watch::run(&theirs))?;
+            let thread_state = Arc::clone(&self.shared);
+            spawn("recovery-watch", move || recovery_watch::run(&thread_state))?;
         }
         Ok(())
     }
@@ -215,114 +227,129 @@ impl Network {
         self.shared.post(envelope);
     }
 
-    /// This node has accepted `document`, so patches may be based on it.
+    /// Records that this node has accepted `document` as its latest cluster.yaml, so that later
+    /// revisions can be transferred as patches against it.
     pub(crate) fn note_accepted(&self, document: &Document) {
         self.shared.recent_documents.note(document);
     }
 
-    /// The document changed: trusts and connects to exactly these members from now on. A removed
-    /// member still gets the messages that wait for it, but is no longer heard.
+    /// Sets the members that this node trusts and connects to, after cluster.yaml has changed.
+    ///
+    /// Messages that are already queued for a removed member are still sent, but messages from that
+    /// member are not accepted any more.
     pub(crate) fn set_members(&self, members: Vec<Member>) {
         if let Err(error) = self.shared.set_members(&members) {
             log::error!("cannot reach every member: {error}; check the limits of this process");
         }
     }
 
-    /// The timing of the document changed. Timeouts follow it, on open connections too.
+    /// Adjusts the network timeouts to a new `dead_after` from cluster.yaml. This also applies to
+    /// open connections.
     pub fn set_timing(&self, dead_after: Duration) {
         self.shared.set_timing(dead_after);
     }
 
-    /// This node's disk has written the record `sequence`. Must be called before a message that
-    /// relies on that record is sent.
+    /// Records that this node has written its state file `sequence` times. Peers are sent this
+    /// count, so that they can detect a rolled-back disk. Must be called before sending any message
+    /// that relies on the write.
     pub(crate) fn wrote(&self, sequence: u64) {
         self.shared.identity_checks.wrote(sequence);
     }
 
-    /// All current identity problems, for people.
+    /// Returns a message for each current identity problem, such as a rolled-back disk or two
+    /// processes with the same key.
     pub fn identity_problems(&self) -> Vec<String> {
-        self.shared.identity_checks.in_words()
+        self.shared.identity_checks.problem_messages()
     }
 
-    /// Whether a voter has refused this node, because a later revision does not list it.
+    /// Returns whether a voter has refused this node because a newer revision of cluster.yaml does
+    /// not list this node.
     pub fn is_removed(&self) -> bool {
         self.shared.identity_checks.is_removed()
     }
 
-    /// The state of each peer's connections, and what it reported about itself.
+    /// Returns the state of the connections with each peer, and what the peer has reported about
+    /// itself.
     pub fn connections(&self) -> BTreeMap<NodeId, ConnectionStatus> {
         self.shared.connections()
     }
 
-    /// Sends the findings of this node about itself to all peers, if they have changed.
+    /// Sends `report`, which lists the problems that this node has found in itself, to all peers.
+    /// Does nothing if the report is unchanged.
     pub(crate) fn share_findings(&self, report: &SelfReport) {
         self.shared.share_findings(report);
     }
 
-    /// What the connected peers report about themselves.
+    /// Returns the problems that each connected peer has reported about itself.
     pub(crate) fn self_reports(&self) -> BTreeMap<String, SelfReport> {
         self.shared.self_reports()
     }
 
-    /// Also connects to that member at `place`, until the document has its address or this process
-    /// ends.
+    /// Adds `place` as a further address at which to try to reach `peer`. The address is kept until
+    /// cluster.yaml lists it or this process exits.
     pub fn locate(&self, peer: &NodeId, place: &str) -> Result<(), String> {
         self.shared.locate(peer, place)
     }
 
-    /// Sets the addresses of services. No connection to a peer comes from one of them.
+    /// Sets the floating IP addresses of the services. These are never used as the source address
+    /// of a connection to a peer.
     pub(crate) fn set_floating_addresses(&self, addresses: Vec<IpAddr>) {
         self.shared.set_floating(addresses);
     }
 
-    /// While this is set, a peer whose release has no services counts as unhealthy.
+    /// Sets whether the master has to run services. If so, a peer whose release does not support
+    /// services counts as unhealthy.
     pub(crate) fn require_services(&self, is_required: bool) {
         self.shared.requires_services.store(is_required, Ordering::Relaxed);
     }
 
-    /// Dials a node that waits at `address` to join, and serves its request.
+    /// Connects to a node that is waiting at `address` to join the cluster, and serves its join
+    /// request.
     pub(crate) fn offer_connection(&self, address: &str) {
         callback::offer(&self.shared, address);
     }
 
-    /// The first address on which it listens; unspecified as long as there is none.
+    /// Returns the first listening address, or `0.0.0.0:0` while no address is known.
     pub fn local_addr(&self) -> SocketAddr {
-        let nowhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
-        self.shared.listening().first().copied().unwrap_or(nowhere)
+        let unspecified = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
+        self.shared.listening().first().copied().unwrap_or(unspecified)
     }
 
-    /// Where it listened at the start, or waits to listen, for people.
+    /// Returns, as text, the addresses on which this node was listening or trying to listen at
+    /// start-up.
     pub fn listens(&self) -> &str {
-        &self.place
+        &self.listen_description
     }
 
-    /// The key that this node presents to callers.
+    /// Returns the current key pair, which this node presents on incoming connections.
     pub fn present_keys(&self) -> Arc<Keys> {
         self.shared.keyring.present_keys()
     }
 
-    /// The pin of the key that this node presents to callers.
+    /// Returns the pin of the current key, which this node presents on incoming connections.
     pub(crate) fn present_pin(&self) -> Pin {
-        self.shared.keyring.present()
+        self.shared.keyring.current_pin()
     }
 
-    /// From now on, this node's connections present this key first, and the current one where it is
-    /// refused.
+    /// Sets the next key of a key rotation. New outgoing connections try `next` first, and fall
+    /// back to the current key if the peer rejects `next`.
     pub(crate) fn offer_key(&self, next: Keys) {
-        self.shared.keyring.offer(next);
+        self.shared.keyring.set_next(next);
     }
 
-    /// From now on, this node presents only this key. Open sessions continue.
+    /// Makes `keys` the only key that new connections present. Open sessions continue.
     pub(crate) fn show_key(&self, keys: Keys) -> Result<(), rustls::Error> {
-        self.shared.keyring.show(keys)
+        self.shared.keyring.set_current(keys)
     }
 
-    /// Whether `peer` has shown that it trusts that key of ours, by accepting a session with it.
+    /// Returns whether `peer` has accepted a connection on which this node presented the key with
+    /// the hash `pin`.
     pub(crate) fn has_taken(&self, peer: &NodeId, pin: Pin) -> bool {
         self.shared.has_taken(peer, pin)
     }
 
-    /// Reconnects to `peer` with the next key, if the current connection uses another one.
+    /// Reconnects to `peer` in order to present this node's new key `next`, unless the current
+    /// connection already uses that key.
     pub(crate) fn offer_next(&self, peer: &NodeId, next: Pin) {
         self.shared.offer_next(peer, next);
     }
@@ -343,25 +370,34 @@ impl Network {
     pub fn stop(&self, flush: Duration) {
         self.shared.flush(flush);
         self.shared.close();
+
         let listener = lock(&self.listener).take();
-        // The listener has been woken and waits for nothing else. Once it has ended, the port is
-        // free.
+        // The join is quick, because `close` has woken the listener thread. The port is free once
+        // that thread has exited.
         if listener.is_some_and(|thread| thread.join().is_err()) {
             log::error!("the listener thread panicked");
         }
     }
 }
 
-/// The listening sockets. There is none while this machine does not have that address, or cannot
-/// resolve that name: both may come after its services have started.
-fn listening(address: &str, disk_metadata: &DiskMetadata) -> Result<ListenSockets, NetworkError> {
+/// Opens the listening sockets for `address`, and logs the addresses that are unavailable.
+///
+/// It is not an error if the machine does not have the address yet, or if the name does not resolve
+/// yet. Both are common while a machine boots. The result then has no open socket, and the listener
+/// retries.
+fn open_listen_sockets(
+    address: &str,
+    disk_metadata: &DiskMetadata,
+) -> Result<ListenSockets, NetworkError> {
     let mut sockets = ListenSockets::open(address);
     if let Some(stored) = disk_metadata.listened_at(address) {
         sockets.fall_back_to(stored);
     }
+
     if let Some(error) = sockets.lasting_error() {
         return Err(NetworkError::Listen { address: address.to_owned(), error });
     }
+
     match sockets.failure() {
         None => {}
         Some(failure) if sockets.is_open() => {
@@ -377,5 +413,6 @@ fn listening(address: &str, disk_metadata: &DiskMetadata) -> Result<ListenSocket
              IP address"
         ),
     }
+
     Ok(sockets)
 }

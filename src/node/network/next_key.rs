@@ -1,5 +1,7 @@
-//! The second key of a node during a key rotation: first the next key beside the current one, then
-//! the former key until no member needs it.
+//! The key files of a node during a key rotation.
+//!
+//! A rotation first creates the next key beside the current key. After the switch, the old key is
+//! kept until no member needs it. The files in the key directory show how far the rotation has got:
 //!
 //! | in the directory | meaning |
 //! |---|---|
@@ -19,7 +21,7 @@ use crate::network::keys::{KeyError, Keys};
 const NEXT_FILE: &str = "node.key.next";
 const OLD_FILE: &str = "node.key.old";
 
-/// The directory of a node's keys.
+/// Manages the next key and the old key in a node's key directory.
 #[derive(Clone, Debug)]
 pub struct SpareKeys {
     directory: PathBuf,
@@ -27,12 +29,12 @@ pub struct SpareKeys {
 }
 
 impl SpareKeys {
-    /// The keys of `node` in `directory`.
+    /// Creates a handle for the keys of `node` in `directory`.
     pub fn new(directory: &Path, node: &NodeId) -> Self {
         Self { directory: directory.to_owned(), node: node.clone() }
     }
 
-    /// The next key, if there is one.
+    /// Loads the next key, or returns `None` if there is none.
     pub fn next(&self) -> Result<Option<Keys>, KeyError> {
         match Keys::of_file(&self.path(NEXT_FILE), &self.node) {
             Ok(keys) => Ok(Some(keys)),
@@ -41,60 +43,78 @@ impl SpareKeys {
         }
     }
 
-    /// Creates the next key, unless there is one.
+    /// Returns the next key, after generating and saving it if it does not exist yet.
     pub(crate) fn make_next(&self) -> Result<Keys, KeyError> {
         if let Some(keys) = self.next()? {
             return Ok(keys);
         }
+
         let keys = Keys::generate(&self.node);
         keys.write_key(&self.path(NEXT_FILE))?;
         Ok(keys)
     }
 
-    /// Makes the next key the current one, and that the old one. An interruption leaves one of the
-    /// three states in the table, from which a repeated call continues.
+    /// Makes the next key the current key, and keeps the previous key as `node.key.old`.
+    ///
+    /// An interruption is safe, because `node.key` exists at every moment. After an interruption
+    /// before `node.key` is replaced, the next call continues the rotation. After a later one, the
+    /// certificate may still belong to the old key, and `settle` recreates it.
     pub fn advance(&self) -> Result<Keys, KeyError> {
-        let [present, next, old] =
-            [Keys::file_in(&self.directory), self.path(NEXT_FILE), self.path(OLD_FILE)];
-        let wrong = |path: &Path, error| KeyError::Write(path.to_owned(), error);
-        gone(fs::remove_file(&old)).map_err(|error| wrong(&old, error))?;
-        fs::hard_link(&present, &old).map_err(|error| wrong(&old, error))?;
+        let current = Keys::file_in(&self.directory);
+        let next = self.path(NEXT_FILE);
+        let old = self.path(OLD_FILE);
+        let write_error = |path: &Path, error| KeyError::Write(path.to_owned(), error);
+
+        // Hard-link the current key as `node.key.old`. First remove any such link that an
+        // interrupted call has left behind.
+        ignore_not_found(fs::remove_file(&old)).map_err(|error| write_error(&old, error))?;
+        fs::hard_link(&current, &old).map_err(|error| write_error(&old, error))?;
         Keys::sync(&self.directory)?;
-        fs::rename(&next, &present).map_err(|error| wrong(&present, error))?;
+
+        // Switch to the next key, atomically.
+        fs::rename(&next, &current).map_err(|error| write_error(&current, error))?;
         Keys::sync(&self.directory)?;
+
         Keys::restore_certificate(&self.directory, &self.node)
     }
 
-    /// Whether a former key is kept, because other members may not know yet that it is obsolete.
+    /// Returns whether the old key file still exists. It is kept while some members may not know
+    /// that the key was replaced.
     pub(crate) fn has_old(&self) -> bool {
         fs::symlink_metadata(self.path(OLD_FILE)).is_ok()
     }
 
-    /// Makes the certificate anew from the key, if it is damaged or a rotation was interrupted
-    /// between the two.
+    /// Recreates the certificate from the key if the certificate is damaged, or if a rotation was
+    /// interrupted after it replaced the key but before it replaced the certificate.
     pub fn settle(&self) -> Result<(), KeyError> {
         let needs_certificate = match Keys::load(&self.directory) {
+            // The certificate does not match the key. If `node.key.old` exists, a key rotation was
+            // interrupted, which explains the mismatch. Only then is the certificate recreated.
             Err(KeyError::Mismatch(_)) => self.has_old(),
+            // `path` is the damaged file. If it is not the key file, it is the certificate, which
+            // can be recreated from the key.
             Err(KeyError::Malformed(path, _)) => path != Keys::file_in(&self.directory),
             Ok(_) | Err(_) => false,
         };
+
         if needs_certificate {
             Keys::restore_certificate(&self.directory, &self.node)?;
         }
         Ok(())
     }
 
-    /// Removes the former key, which no member needs any more.
+    /// Deletes the old key. Called when no member needs that key any more.
     pub(crate) fn forget_old(&self) -> Result<(), KeyError> {
         let old = self.path(OLD_FILE);
-        gone(fs::remove_file(&old)).map_err(|error| KeyError::Write(old, error))?;
+        ignore_not_found(fs::remove_file(&old)).map_err(|error| KeyError::Write(old, error))?;
         Keys::sync(&self.directory)
     }
 
-    /// When the current key was created, in milliseconds since 1970, according to its file.
+    /// Returns the modification time of the current key file, in milliseconds since 1970. This
+    /// serves as the creation time of the key.
     pub(crate) fn made_ms(&self) -> Option<u64> {
-        let about = fs::symlink_metadata(Keys::file_in(&self.directory)).ok()?;
-        u64::try_from(about.mtime()).ok()?.checked_mul(1000)
+        let metadata = fs::symlink_metadata(Keys::file_in(&self.directory)).ok()?;
+        u64::try_from(metadata.mtime()).ok()?.checked_mul(1000)
     }
 
     fn path(&self, file: &str) -> PathBuf {
@@ -102,8 +122,10 @@ impl SpareKeys {
     }
 }
 
-/// A file to be removed may already be gone.
-fn gone(removed: io::Result<()>) -> io::Result<()> {
-    let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-    removed.or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) })
+/// Treats the removal of a file that does not exist as a success.
+fn ignore_not_found(removed: io::Result<()>) -> io::Result<()> {
+    match removed {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
 }

@@ -1,4 +1,5 @@
-//! The operator's side of `--host`: creates a key, and connects to a node with it.
+//! The client side of `--host`. Generates an operator's key, and connects to a remote node with
+//! that key.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -14,29 +15,34 @@ use crate::network::connect::{AddressHistory, ConnectOptions, Dialer, Sources};
 use crate::network::session::{HANDSHAKE_LIMIT, Session};
 use crate::network::tls::{self, Keys};
 
-/// The port of a host that is given without one.
+/// The port that is used if `--host` does not specify one.
 const PORT_DEFAULT: u16 = 9901;
 
-/// Why there is no session. No request was sent.
+/// The reason why no session with the remote node could be opened. No request was sent.
 #[derive(Debug)]
 pub enum RemoteError {
     /// The node cannot be reached, or does not support operators.
     Unreachable(String),
     /// One side does not trust the other's key.
     Denied(String),
-    /// The node has no room for the session now.
+    /// The node cannot accept another session at the moment.
     Busy,
 }
 
-/// A new private key as PEM, and its fingerprint.
+/// Generates a private key. Returns the key as PEM, and its fingerprint.
 pub fn new_key(name: &NodeId) -> (String, Pin) {
     let keys = Keys::generate(name);
     (keys.to_pem(), keys.pin())
 }
 
-/// Connects to `host`: a node of the key file, which must have its own key, or an address, at which
-/// any of them may answer. The stream carries the protocol of the control socket.
+/// Connects to `host`, and returns a stream that speaks the same protocol as the local control
+/// socket.
+///
+/// `file` is the operator's key file, which lists the nodes and their keys. If `host` names one of
+/// those nodes, the server must have that node's key. Otherwise `host` is an address, and the
+/// server may have the key of any listed node.
 pub fn connect(file: &KeyFile, host: &str) -> Result<UnixStream, RemoteError> {
+    // Choose the address to dial, and the node keys to accept there.
     let (address, nodes) = match file.nodes.iter().find(|node| node.id.as_str() == host) {
         Some(node) => (node.address.clone(), std::slice::from_ref(node)),
         None => (with_port(host), &file.nodes[..]),
@@ -45,10 +51,12 @@ pub fn connect(file: &KeyFile, host: &str) -> Result<UnixStream, RemoteError> {
     let config = Keys::from_pem(file.private_key.as_bytes(), &file.operator)
         .and_then(|keys| tls::operating(&keys, pins).map_err(|error| error.to_string()))
         .map_err(|why| RemoteError::Denied(format!("the private key is damaged: {why}")))?;
+
     let mut session = dial(&address, &config)?;
     if !session.is_for_operator() {
         return Err(unreachable("its release does not support --host: upgrade it"));
     }
+    // The node's first frame says whether it admits this operator.
     match session.receive_greeting(Deadline::after(HANDSHAKE_LIMIT)).map_err(unreachable)? {
         Greeting::Admitted => {}
         Greeting::Busy => return Err(RemoteError::Busy),
@@ -60,17 +68,22 @@ pub fn connect(file: &KeyFile, host: &str) -> Result<UnixStream, RemoteError> {
             )));
         }
     }
-    let (ours, theirs) = UnixStream::pair().map_err(unreachable)?;
-    // When the relay fails, the stream ends, and its reader reports that.
-    spawn("relay", move || session.relay(&theirs, &|| true).ok()).map_err(unreachable)?;
-    Ok(ours)
+
+    // A thread copies the data between the TLS session and one end of a socket pair. A relay error
+    // needs no handling here: it closes the stream, and the caller reports that when it reads.
+    let (caller_end, relay_end) = UnixStream::pair().map_err(unreachable)?;
+    let is_always_allowed = || true;
+    spawn("relay", move || session.relay(&relay_end, &is_always_allowed).ok())
+        .map_err(unreachable)?;
+    Ok(caller_end)
 }
 
 fn with_port(host: &str) -> String {
     with_default_port(host, PORT_DEFAULT)
 }
 
-/// A session with the first of the name's addresses at which an expected key answers.
+/// Tries the IP addresses of `address` in turn. Returns a session with the first server that proves
+/// an expected key.
 fn dial(address: &str, config: &Arc<ClientConfig>) -> Result<Session, RemoteError> {
     let options = ConnectOptions {
         sources: &Sources::default(),
@@ -79,16 +92,22 @@ fn dial(address: &str, config: &Arc<ClientConfig>) -> Result<Session, RemoteErro
     };
     let mut dialer =
         Dialer::new(address, &AddressHistory::default(), options).map_err(unreachable)?;
-    let mut other_key = None;
+
+    let mut wrong_key_error = None;
     loop {
         let socket = match dialer.connect() {
             Ok((socket, _)) => Arc::new(socket),
-            Err(why) => return Err(other_key.map_or_else(|| unreachable(why), RemoteError::Denied)),
+            Err(why) => {
+                // No address is left. If a server answered with a wrong key, report that instead of
+                // the connection error.
+                return Err(wrong_key_error.map_or_else(|| unreachable(why), RemoteError::Denied));
+            }
         };
+
         let mut session = Session::calling(socket, Arc::clone(config)).map_err(unreachable)?;
         match session.handshake(Deadline::after(HANDSHAKE_LIMIT)) {
             Ok(_) => return Ok(session),
-            Err(ending) if ending.is_wrong_key() => other_key = Some(ending.to_string()),
+            Err(ending) if ending.is_wrong_key() => wrong_key_error = Some(ending.to_string()),
             Err(ending) => return Err(unreachable(ending)),
         }
     }

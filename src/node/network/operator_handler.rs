@@ -1,5 +1,7 @@
-//! Incoming sessions of remote operators. No request is read before the caller's key is found in
-//! the committed document, and the session ends when the key is removed from it.
+//! Serves the incoming sessions of remote operators.
+//!
+//! No request is read until the client's key has been found in the committed cluster.yaml. The
+//! session ends when the key is removed from cluster.yaml.
 
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
@@ -13,13 +15,14 @@ use crate::network::keys::pin_of;
 use crate::network::session::Session;
 use crate::network::state::NetworkState;
 
-/// Knows the operators, and serves their requests.
+/// Authenticates remote operators, and serves their requests.
 pub(crate) trait OperatorHandler: Send + Sync {
-    /// Whether the committed document lists an operator with this key.
+    /// Returns whether the committed cluster.yaml lists an operator with the key `pin`.
     fn knows(&self, pin: Pin) -> bool;
 
-    /// Calls `relay` with a stream on which the operator's requests are answered. If there is no
-    /// room for the session, `relay` is not called, and the error says why.
+    /// Serves a remote operator. Opens a local stream that answers requests, and passes it to
+    /// `relay`, which connects it to the operator. If too many operators are connected, returns the
+    /// reason without calling `relay`.
     fn serve(
         &self,
         pin: Pin,
@@ -28,7 +31,9 @@ pub(crate) trait OperatorHandler: Send + Sync {
     ) -> Result<(), String>;
 }
 
-/// Serves one session. The error is for the log.
+/// Serves one operator session until it ends. On failure, returns a message for the log.
+///
+/// `slot` counts this connection towards the limit on unauthenticated connections.
 pub(crate) fn receive(
     shared: &NetworkState,
     mut session: Session,
@@ -44,19 +49,28 @@ pub(crate) fn receive(
         let why = format!("cluster.yaml lists no operator with the key SHA256:{pin}");
         return refuse(session, Greeting::Unknown, why);
     }
+
     // Release the handshake slot: the client is authenticated now.
     drop(slot);
-    let served = handler.serve(pin, source, &mut |local| {
+
+    let mut relay = |local: &UnixStream| {
+        // The session ends when the operator's key is removed from cluster.yaml.
+        let is_still_allowed = || handler.knows(pin);
         let greeted = session.send_greeting(Greeting::Admitted);
-        if let Err(ending) = greeted.and_then(|()| session.relay(local, &|| handler.knows(pin))) {
+        if let Err(ending) = greeted.and_then(|()| session.relay(local, &is_still_allowed)) {
             log::debug!("the session of the operator at {source} ended: {ending}");
         }
-    });
-    served.or_else(|why| refuse(session, Greeting::Busy, why))
+    };
+
+    match handler.serve(pin, source, &mut relay) {
+        Ok(()) => Ok(()),
+        Err(why) => refuse(session, Greeting::Busy, why),
+    }
 }
 
+/// Sends the rejecting `greeting`, and closes the session. Always returns `Err(why)`.
 fn refuse(mut session: Session, greeting: Greeting, why: String) -> Result<(), String> {
-    // A client that does not get it still notices the end of the stream.
+    // Ignore a failed send. The client still notices that the connection is closed.
     session.send_greeting(greeting).ok();
     session.send_close_notify();
     Err(why)

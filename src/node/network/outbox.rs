@@ -1,10 +1,14 @@
-//! The bounded queue of messages for one peer. Posting never blocks, and messages that are too old
-//! are not sent. Each peer has its own queue, so a blocked peer delays no other.
+//! The bounded queue of outgoing messages for one peer.
 //!
-//! A newer heartbeat, beat or document replaces a waiting one of the same kind, since the peer
-//! needs only the latest (R23). Everything else keeps its order, except that small messages may
-//! overtake documents. When the queue is full, the oldest message that its sender repeats
-//! anyway is dropped first.
+//! Posting never blocks. Each peer has its own queue, so a blocked peer cannot delay the others.
+//! Messages are sent in order, with these exceptions:
+//!
+//! - A message that has waited too long is dropped.
+//! - A new `Heartbeat`, `Beat`, `Append` or `Offer` replaces a queued message of the same kind,
+//!   because the peer needs only the latest one (R23).
+//! - A message that carries the cluster configuration may be overtaken by *small* messages, which
+//!   do not carry it.
+//! - A full queue drops a message, preferably the oldest one that the protocol will resend anyway.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,76 +21,95 @@ use quorate_protocol::message::Message;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
 use quorate_system::thread::lock;
 
-/// The most messages that wait for one peer.
+/// The maximum number of queued messages for one peer.
 pub(crate) const CAPACITY: usize = 64;
 
 /// The queue for one peer.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     inner: Mutex<Inner>,
+    /// Wakes the thread that sends the messages.
     waker: Waker,
 }
 
 #[derive(Debug, Default)]
 struct Inner {
-    queue: VecDeque<(Deadline, Message)>,
-    /// Messages that waited longer are not sent: their sender has repeated them since.
+    /// The messages, oldest first.
+    queue: VecDeque<Queued>,
+    /// How long a message may wait in the queue. An older message is dropped, because the protocol
+    /// has retransmitted it by then.
     fresh_for: Duration,
+    /// The number of messages that were dropped instead of sent.
     dropped: u64,
     is_closed: bool,
+    /// Whether `Outbox::retry_now` was called since the last connection attempt began.
     is_retry_requested: bool,
 }
 
+#[derive(Debug)]
+struct Queued {
+    message: Message,
+    expires_at: Deadline,
+}
+
 impl Outbox {
-    /// An empty outbox, whose messages are worth sending for `fresh_for`.
+    /// Creates an empty outbox whose messages expire after `fresh_for`.
     pub(crate) fn new(fresh_for: Duration) -> io::Result<Self> {
         let inner = Mutex::new(Inner { fresh_for, ..Inner::default() });
         Ok(Self { inner, waker: Waker::new()? })
     }
 
-    /// Messages that are posted from now on are worth sending for `span`.
+    /// Sets how long newly posted messages may wait in the queue before they expire.
     pub(crate) fn keep_fresh_for(&self, span: Duration) {
         self.lock().fresh_for = span;
     }
 
-    /// Adds `message`. It replaces an older one of its kind, or the least important one if the
-    /// outbox is full.
+    /// Queues `message`, and wakes the sender. Removes any queued message that `message`
+    /// supersedes. If the queue is full, drops the least important message.
     pub(crate) fn post(&self, message: Message) {
         let mut inner = self.lock();
         if inner.is_closed {
             inner.dropped += 1;
             return;
         }
+
         if is_replaced_by_newer(&message) {
             let kind = discriminant(&message);
-            inner.queue.retain(|(_, queued)| discriminant(queued) != kind);
+            inner.queue.retain(|queued| discriminant(&queued.message) != kind);
         }
+
         if inner.queue.len() >= CAPACITY {
-            let least = inner.queue.iter().position(|(_, queued)| is_repeated_anyway(queued));
-            inner.queue.remove(least.unwrap_or(0));
+            // Make room by dropping the oldest message that the protocol would resend anyway. If
+            // there is none, drop the oldest message.
+            let repeated_at =
+                inner.queue.iter().position(|queued| is_repeated_anyway(&queued.message));
+            inner.queue.remove(repeated_at.unwrap_or(0));
             inner.dropped += 1;
         }
-        let until = Deadline::after(inner.fresh_for);
-        inner.queue.push_back((until, message));
+
+        let expires_at = Deadline::after(inner.fresh_for);
+        inner.queue.push_back(Queued { message, expires_at });
         drop(inner);
         self.waker.wake();
     }
 
-    /// Takes the oldest message that is still worth sending.
+    /// Removes and returns the oldest message that has not expired.
     pub(crate) fn take(&self) -> Option<Message> {
         self.take_first(|_| true)
     }
 
-    /// The same, but documents stay.
+    /// Like `take`, but leaves messages that carry the cluster configuration in the queue.
     pub(crate) fn take_small(&self) -> Option<Message> {
         self.take_first(|message| !carries_document(message))
     }
 
+    /// Removes and returns the oldest unexpired message for which `is_wanted` is true. Older
+    /// matching messages that have expired are dropped.
     fn take_first(&self, is_wanted: fn(&Message) -> bool) -> Option<Message> {
         let mut inner = self.lock();
-        while let Some(at) = inner.queue.iter().position(|(_, message)| is_wanted(message)) {
-            let (fresh_until, message) = inner.queue.remove(at)?;
-            if !fresh_until.has_passed() {
+        while let Some(index) = inner.queue.iter().position(|queued| is_wanted(&queued.message)) {
+            let Queued { message, expires_at } = inner.queue.remove(index)?;
+            if !expires_at.has_passed() {
                 return Some(message);
             }
             inner.dropped += 1;
@@ -94,13 +117,14 @@ impl Outbox {
         None
     }
 
-    /// How many messages were never sent: too old, dropped from a full outbox, or left at the end.
+    /// Returns how many messages were dropped because they expired, the queue was full, or the
+    /// outbox was closed.
     #[cfg(test)]
     pub(crate) fn dropped(&self) -> u64 {
         self.lock().dropped
     }
 
-    /// Closes the outbox: it accepts no more messages, but those in it can still be taken.
+    /// Closes the outbox. New messages are dropped, but the queued messages can still be taken.
     pub(crate) fn close(&self) {
         self.lock().is_closed = true;
         self.waker.wake();
@@ -110,29 +134,32 @@ impl Outbox {
         self.lock().is_closed
     }
 
-    /// Whether it is open, and a message that bypasses it overtakes only documents.
+    /// Returns whether a message without the cluster configuration may bypass the queue, and be
+    /// written directly to the socket. That requires an open outbox in which every queued message
+    /// carries the configuration, because only those messages may be overtaken.
     pub(crate) fn is_idle(&self) -> bool {
         let inner = self.lock();
-        inner.queue.iter().all(|(_, message)| carries_document(message)) && !inner.is_closed
+        inner.queue.iter().all(|queued| carries_document(&queued.message)) && !inner.is_closed
     }
 
-    /// Ends a pause, because the peer has just shown that it is reachable.
+    /// Makes the sender skip its backoff and reconnect immediately, for example because the peer
+    /// has just shown that it is reachable.
     pub(crate) fn retry_now(&self) {
         self.lock().is_retry_requested = true;
         self.waker.wake();
     }
 
-    /// Whether the peer has shown that it is reachable since the last attempt began.
+    /// Returns whether `retry_now` was called since the last connection attempt began.
     pub(crate) fn is_retry_requested(&self) -> bool {
         self.lock().is_retry_requested
     }
 
-    /// Forgets earlier calls of `retry_now`: the attempt that begins now serves them.
+    /// Clears the request made by `retry_now`. Called when a connection attempt begins.
     pub(crate) fn clear_retry_request(&self) {
         self.lock().is_retry_requested = false;
     }
 
-    /// Waits until `deadline`, a call of `retry_now` or the close.
+    /// Blocks until `deadline` passes, `retry_now` is called, or the outbox is closed.
     pub(crate) fn pause(&self, deadline: Deadline) -> io::Result<()> {
         loop {
             let inner = self.lock();
@@ -140,13 +167,18 @@ impl Outbox {
                 return Ok(());
             }
             drop(inner);
-            if !wait_for_waker(&self.waker, deadline)? {
+
+            // The waker also fires for each posted message, which must not end the pause. So return
+            // here only on a timeout, and otherwise check the conditions again.
+            let is_woken = wait_for_waker(&self.waker, deadline)?;
+            if !is_woken {
                 return Ok(());
             }
         }
     }
 
-    /// Wakes the sender for a message, a call of `retry_now` or the close.
+    /// Returns the waker that is triggered when a message is posted, `retry_now` is called, or the
+    /// outbox is closed.
     pub(crate) fn waker(&self) -> &Waker {
         &self.waker
     }
@@ -156,7 +188,7 @@ impl Outbox {
     }
 }
 
-/// Whether a newer message of its kind makes this one useless.
+/// Returns whether a newer message of the same kind makes `message` obsolete.
 fn is_replaced_by_newer(message: &Message) -> bool {
     match message {
         Message::Beat(_) | Message::Heartbeat(_) | Message::Append(_) | Message::Offer(_) => true,
@@ -176,7 +208,8 @@ fn is_replaced_by_newer(message: &Message) -> bool {
     }
 }
 
-/// Whether its sender repeats it soon, so that losing it costs little.
+/// Returns whether the protocol soon sends `message` again anyway, so that dropping it costs
+/// little.
 fn is_repeated_anyway(message: &Message) -> bool {
     match message {
         Message::Beat(_)

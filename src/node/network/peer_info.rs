@@ -1,6 +1,8 @@
-//! What each member last reported about itself at the start of a session in either direction, and
-//! the state of its own connection to this node. None of it is trusted: the key identifies the
-//! member, and the document says what it may do.
+//! Information about each peer: the contents of its latest hello, and the state of its connection
+//! to this node.
+//!
+//! A hello is the first frame that each side sends in a session. Its contents grant no rights. A
+//! member is identified by its key, and cluster.yaml determines what the member may do.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -9,40 +11,44 @@ use quorate_config::wire::hello::{FeatureLevel, Hello, SPOKEN};
 use quorate_protocol::types::NodeId;
 use quorate_system::thread::lock;
 
-/// What is known of one member.
+/// The information that this node has about one peer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PeerInfo {
+    /// The release of quorate that the peer runs.
     pub release: Option<String>,
-    /// The version of the protocol that is spoken with it; none before its hello.
+    /// The protocol version that is used with the peer, or `None` before its first hello.
     pub protocol: Option<u32>,
-    /// What it supports; none before its hello.
+    /// The feature level of the peer's release, or `None` before its first hello.
     pub level: Option<FeatureLevel>,
-    /// Whether it is the small build.
+    /// Whether the peer runs the small build of quorate, as opposed to the full build.
     pub is_small: bool,
-    /// Whether it reports findings about itself.
+    /// Whether the peer sends reports about the problems that it finds in itself.
     pub shares_findings: bool,
-    /// The address that it announces.
+    /// The address that the peer advertises as its own.
     pub address: Option<String>,
-    /// The address at which it serves HTTP.
+    /// The address at which the peer serves HTTP.
     pub http: Option<String>,
-    /// The address at which it reaches this node, if that differs from the document and this node
-    /// announces it too.
+    /// This node's advertised address, if the peer dials that address instead of the one in
+    /// cluster.yaml. This happens after this node has moved to a new address.
     pub reaches_us: Option<String>,
-    /// The state of its own connection to this node, in words; none if it never connected.
+    /// A description of the state of the peer's connection to this node, or `None` if the peer has
+    /// never connected.
     pub call: Option<String>,
-    /// How many of its messages were skipped because only a later release knows them.
+    /// The number of the peer's messages that were ignored because only a later release understands
+    /// them.
     pub passed_over: u64,
-    /// The kind of the last of these.
+    /// The kind of the last message that was ignored as unknown.
     pub unknown: Option<String>,
 }
 
-/// What is known of all members.
+/// The `PeerInfo` of every peer.
 #[derive(Debug, Default)]
 pub(crate) struct PeerDirectory(Mutex<BTreeMap<NodeId, PeerInfo>>);
 
 impl PeerDirectory {
-    /// `peer` sent its hello to `us`. Returns whether it announces a new address.
-    pub(crate) fn met(&self, peer: &NodeId, hello: &Hello, us: &Hello) -> bool {
+    /// Stores the contents of a `hello` from `peer`. `us` is this node's own hello. Returns whether
+    /// the peer's advertised address has changed.
+    pub(crate) fn record_hello(&self, peer: &NodeId, hello: &Hello, us: &Hello) -> bool {
         let mut all = self.lock();
         let peer_info = all.entry(peer.clone()).or_default();
         peer_info.release = hello.release.clone();
@@ -51,42 +57,49 @@ impl PeerDirectory {
         peer_info.shares_findings = hello.findings;
         peer_info.http = hello.http.clone();
         peer_info.protocol = SPOKEN.common(hello.versions());
-        // If two sessions begin at once, the hello of one may not contain this yet.
-        if let Some(place) = hello.places.get(&us.node) {
-            let is_own_address = us.address.as_ref() == Some(place);
-            peer_info.reaches_us = if is_own_address { Some(place.clone()) } else { None };
+
+        // The peer's hello may name the address at which the peer reaches this node. Set
+        // `reaches_us` if that is the address which this node advertises, and clear it otherwise.
+        //
+        // If the hello names no address, keep the old value, because the peer may not have finished
+        // connecting to this node yet.
+        if let Some(reached_at) = hello.places.get(&us.node) {
+            let is_own_address = us.address.as_ref() == Some(reached_at);
+            peer_info.reaches_us = if is_own_address { Some(reached_at.clone()) } else { None };
         }
-        let is_news = peer_info.address != hello.address;
+
+        let has_changed = peer_info.address != hello.address;
         peer_info.address = hello.address.clone();
-        is_news
+        has_changed
     }
 
-    /// Sets the state of `peer`'s connection to this node; true if it is new.
-    pub(crate) fn called(&self, peer: &NodeId, words: String) -> bool {
+    /// Sets the description of `peer`'s connection to this node. Returns whether the description
+    /// has changed.
+    pub(crate) fn set_inbound_status(&self, peer: &NodeId, description: String) -> bool {
         let mut all = self.lock();
         let peer_info = all.entry(peer.clone()).or_default();
-        let is_news = peer_info.call.as_ref() != Some(&words);
-        peer_info.call = Some(words);
-        is_news
+        let has_changed = peer_info.call.as_ref() != Some(&description);
+        peer_info.call = Some(description);
+        has_changed
     }
 
-    /// `peer` sent a message of that unknown kind; true if the last one was of another kind, or
-    /// none.
-    pub(crate) fn passed_over(&self, peer: &NodeId, kind: &str) -> bool {
+    /// Counts a message of the unknown `kind` from `peer`. Returns true if it is the peer's first
+    /// unknown message, or if `kind` differs from that of the previous one.
+    pub(crate) fn note_unknown_message(&self, peer: &NodeId, kind: &str) -> bool {
         let mut all = self.lock();
         let peer_info = all.entry(peer.clone()).or_default();
         peer_info.passed_over += 1;
-        let is_news = peer_info.unknown.as_deref() != Some(kind);
+        let has_changed = peer_info.unknown.as_deref() != Some(kind);
         peer_info.unknown = Some(kind.to_owned());
-        is_news
+        has_changed
     }
 
-    /// What is known of `peer`.
+    /// Returns the information about `peer`, or the defaults if there is none.
     pub(crate) fn of(&self, peer: &NodeId) -> PeerInfo {
         self.lock().get(peer).cloned().unwrap_or_default()
     }
 
-    /// Forgets nodes that are no longer members.
+    /// Removes the entries of all nodes that are not members.
     pub(crate) fn retain(&self, is_member: impl Fn(&NodeId) -> bool) {
         self.lock().retain(|peer, _| is_member(peer));
     }

@@ -1,8 +1,13 @@
-//! Sessions for requests between nodes. They have sockets and threads of their own, so that no report delays a
-//! heartbeat. One is accepted only from the process whose election session has passed the identity
-//! checks, and takes the same route as the election: that address, or a callback.
+//! The connections between nodes that carry requests and reports, such as those of monitoring
+//! (*request sessions*). Heartbeats and votes use other connections (*election sessions*), so that
+//! a report cannot delay a heartbeat.
+//!
+//! A request session relies on the election session with the same peer in two ways. It is accepted
+//! only from a process whose election session has passed the identity checks. And it is opened in
+//! the same way: by dialing the same address, or by asking the peer to connect (a *callback*).
 
 use std::collections::BTreeMap;
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -15,76 +20,99 @@ use rustls::pki_types::CertificateDer;
 
 use crate::network::connect::{AddressHistory, ConnectOptions, Dialer};
 use crate::network::handshake_limit::Slot;
+use crate::network::outbound::PeerLink;
 use crate::network::session::{HANDSHAKE_LIMIT, Session, SessionError};
 use crate::network::state::NetworkState;
 use crate::network::{Network, callback, socket};
 use crate::rate_limit::RateLimiter;
 
-/// Most incoming sessions at a time.
+/// The maximum number of concurrent incoming sessions.
 const SESSIONS_MAX: usize = 256;
-/// A session in which nothing arrives for this long ends.
+/// A session is closed if it receives nothing for this long.
 const IDLE_MAX: Duration = Duration::from_secs(15);
-/// A session whose data is not acknowledged for this long ends.
+/// A session is closed if sent data stays unacknowledged for this long.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(5);
+/// The error message for a peer whose release does not support request sessions.
 const OLD_RELEASE: &str = "its release does not support monitoring: upgrade it";
 
-/// Takes a frame of a peer. An answer ends the session.
+/// Handles one frame from a peer. If the handler returns a reply, the reply is sent and the session
+/// is closed.
 pub(crate) type LinkHandler = Box<dyn Fn(&NodeId, &[u8]) -> Option<Vec<u8>> + Send + Sync>;
 
-/// What the network knows of these sessions.
+/// The shared state of all request sessions.
 #[derive(Default)]
 pub(crate) struct PeerLinks {
     handler: OnceLock<LinkHandler>,
+    /// The number of open incoming sessions.
     sessions: AtomicUsize,
-    /// The processes that do not know such sessions. Each call would be a warning in their log.
-    unable: Mutex<BTreeMap<NodeId, u64>>,
+    /// The peers whose release cannot serve requests, each with the id of its current daemon
+    /// process. Such a peer would log a warning for every attempt to send it a request. So this
+    /// node tries again only after the id has changed, which means that the peer has restarted.
+    unsupported: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl Network {
-    /// Sets who takes the frames of peers. Called once.
+    /// Sets the handler for the frames that peers send in request sessions. Must be called only
+    /// once.
     pub(crate) fn set_link_handler(&self, handler: LinkHandler) {
         assert!(self.shared.peer_links.handler.set(handler).is_ok(), "there is one handler");
     }
 
-    /// Opens a session for requests, or says why there is none.
+    /// Opens a request session to `peer`. On failure, returns the reason as text.
     pub(crate) fn open_peer_link(&self, peer: &NodeId) -> Result<Session, String> {
         let shared = &self.shared;
         let link = shared.link_to(peer).ok_or("it is not connected")?;
-        let ((_, mut config), instance) = link
-            .current_dial_config()
-            .zip(shared.instance_of(peer))
-            .ok_or("it is not connected")?;
-        let unable = || lock(&shared.peer_links.unable);
-        if unable().get(peer) == Some(&instance) {
-            return Err(OLD_RELEASE.into());
-        }
-        Arc::make_mut(&mut config).alpn_protocols = vec![PROTOCOL.to_vec()];
-        let in_words = |error: SessionError| error.to_string();
-        let socket = if let Some((_, target)) = link.dialed() {
-            let sources = &shared.sources();
-            let history = AddressHistory::default();
-            let options =
-                ConnectOptions { sources, user_timeout: UNACKNOWLEDGED_MAX, outbox: None };
-            let connected = Dialer::among(vec![target], &history, options).connect();
-            Arc::new(connected.map_err(|why| why.to_string())?.0)
-        } else {
-            let (socket, _) = callback::request(shared, peer)?;
-            socket::set_user_timeout(&socket, UNACKNOWLEDGED_MAX)
-                .map_err(|error| error.to_string())?;
-            socket
+        let (Some((_, mut config)), Some(instance)) =
+            (link.current_dial_config(), shared.instance_of(peer))
+        else {
+            return Err("it is not connected".into());
         };
-        let mut session = Session::calling(socket, config).map_err(in_words)?;
-        session.handshake(Deadline::after(HANDSHAKE_LIMIT)).map_err(in_words)?;
-        if !session.is_peer_link() {
-            unable().insert(peer.clone(), instance);
+        if lock(&shared.peer_links.unsupported).get(peer) == Some(&instance) {
             return Err(OLD_RELEASE.into());
         }
-        session.send_bytes(&shared.hello.instance.to_be_bytes()).map_err(in_words)?;
+
+        // Present the same key as the election session does, but ask for the request protocol.
+        Arc::make_mut(&mut config).alpn_protocols = vec![PROTOCOL.to_vec()];
+        let socket = connect_by_same_route(shared, &link, peer)?;
+
+        let to_message = |error: SessionError| error.to_string();
+        let mut session = Session::calling(socket, config).map_err(to_message)?;
+        session.handshake(Deadline::after(HANDSHAKE_LIMIT)).map_err(to_message)?;
+        if !session.is_peer_link() {
+            lock(&shared.peer_links.unsupported).insert(peer.clone(), instance);
+            return Err(OLD_RELEASE.into());
+        }
+
+        // Send `instance`, the number that identifies this daemon process, as the first frame. The
+        // peer answers requests only from the process that also sends it heartbeats and votes.
+        session.send_bytes(&shared.hello.instance.to_be_bytes()).map_err(to_message)?;
         Ok(session)
     }
 }
 
-/// Serves an incoming session until it ends.
+/// Opens a TCP connection to `peer` in the same way as the current session of `link` was opened: by
+/// dialing the same address, or by asking the peer to connect to this node (a callback).
+fn connect_by_same_route(
+    shared: &NetworkState,
+    link: &PeerLink,
+    peer: &NodeId,
+) -> Result<Arc<TcpStream>, String> {
+    if let Some((_, target)) = link.dialed() {
+        let sources = &shared.sources();
+        let history = AddressHistory::default();
+        let options = ConnectOptions { sources, user_timeout: UNACKNOWLEDGED_MAX, outbox: None };
+        let connected = Dialer::among(vec![target], &history, options).connect();
+        let (socket, _) = connected.map_err(|why| why.to_string())?;
+        return Ok(Arc::new(socket));
+    }
+
+    let (socket, _) = callback::request(shared, peer)?;
+    socket::set_user_timeout(&socket, UNACKNOWLEDGED_MAX).map_err(|error| error.to_string())?;
+    Ok(socket)
+}
+
+/// Serves an incoming session until it ends. The first frame must arrive by `deadline`. Until it
+/// arrives, `slot` makes this connection count towards the limit on concurrent handshakes.
 pub(super) fn receive(
     shared: &NetworkState,
     mut session: Session,
@@ -95,6 +123,8 @@ pub(super) fn receive(
     let (peer, _) = shared.trust.holder_of(certificate).map_err(SessionError::Tls)?;
     let instance = session.receive_bytes(deadline)?;
     drop(slot);
+
+    // A session beyond the limit is closed without being served.
     let sessions = &shared.peer_links.sessions;
     let has_room = sessions.fetch_add(1, Relaxed) < SESSIONS_MAX;
     let outcome = if has_room { serve(shared, session, &peer, &instance) } else { Ok(()) };
@@ -102,25 +132,35 @@ pub(super) fn receive(
     outcome
 }
 
+/// Passes each frame to the handler, until the handler replies. `instance` is the number that
+/// identifies the client's daemon process, which the client sent in its first frame.
 fn serve(
     shared: &NetworkState,
     mut session: Session,
     peer: &NodeId,
     instance: &[u8],
 ) -> Result<(), SessionError> {
+    // The handler is unset while the daemon is starting.
     let Some(handler) = shared.peer_links.handler.get() else { return Ok(()) };
     socket::set_user_timeout(&session.socket(), UNACKNOWLEDGED_MAX)?;
-    let mut allowance = RateLimiter::full();
+
+    let mut rate_limiter = RateLimiter::full();
     loop {
         let frame = session.receive_bytes(Deadline::after(IDLE_MAX))?;
-        if shared.instance_of(peer).is_none_or(|known| known.to_be_bytes() != instance) {
+        // `instance` identifies the daemon process that sent the request. Serve the request only if
+        // that same process is currently connected for heartbeats and votes.
+        let is_same_process =
+            shared.instance_of(peer).is_some_and(|current| current.to_be_bytes() == instance);
+        if !is_same_process {
             return Ok(());
         }
+
         if let Some(answer) = handler(peer, &frame) {
             return session.send_bytes(&answer);
         }
-        if let Some(until) = allowance.charge(frame.len()) {
-            session.pause(until)?;
+        // Pause reading if the peer has exceeded its rate limit.
+        if let Some(until) = rate_limiter.charge(frame.len()) {
+            session.wait_for_close(until)?;
         }
     }
 }

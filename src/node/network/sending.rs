@@ -1,8 +1,12 @@
-//! Writes messages to the open session of a voter.
+//! Writes messages to the outgoing session with a voter.
 //!
-//! The voter's thread, its heartbeat sender, does whatever may block. While that thread is idle, the
-//! thread that posts a small message writes it to the non-blocking socket itself, which saves a
-//! wake-up for each.
+//! Each voter has a sender thread, which does all the work that may block. There is also a fast
+//! path: while the sender thread is idle, any thread that posts a *small* message, one without the
+//! cluster configuration, writes it directly to the non-blocking socket. This saves one thread
+//! wake-up for each message.
+//!
+//! Two encodings save bandwidth. A periodic message is sent as a *delta* against the previous one.
+//! The cluster configuration is sent as a *patch* against a revision that the peer has.
 
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
@@ -24,16 +28,26 @@ use crate::network::session::{
 };
 use crate::network::state::NetworkState;
 
-/// The session, while there is one. The voter's thread holds the lock except when it is idle.
+/// The writer of the open session, or `None` while disconnected. The sender thread holds the lock,
+/// except while it waits or encodes a patch.
 #[derive(Default)]
 pub(crate) struct Sending(Mutex<Option<Writer>>);
 
 struct Writer {
     session: Box<Session>,
+    /// The last periodic message that was sent. The next one may be sent as a delta against it.
     base: DeltaBase,
     partial_write: PartialWrite,
-    /// The result of the last write by another thread: whether the socket took all of it.
-    is_drained: Result<bool, SessionError>,
+    /// The outcome of the last write. Another thread may write directly only if this is
+    /// `Ok(LastWrite::Complete)`. Otherwise the sender thread first has to finish the write or
+    /// handle the error.
+    last_write: Result<LastWrite, SessionError>,
+}
+
+/// Whether the socket has accepted the whole of the last frame.
+enum LastWrite {
+    Complete,
+    Incomplete,
 }
 
 impl std::fmt::Debug for Sending {
@@ -43,17 +57,18 @@ impl std::fmt::Debug for Sending {
 }
 
 impl Sending {
-    /// Sends `message` at once, or puts it into `outbox`; never blocks.
+    /// Writes `message` directly to the socket if it is small and the sender thread is idle.
+    /// Otherwise queues it in `outbox`. Never blocks.
     pub(crate) fn post(&self, message: Message, outbox: &Outbox, shared: &NetworkState) {
         if !codec::carries_document(&message)
             && let Ok(Some(writer)) = self.0.try_lock().as_deref_mut()
-            && matches!(writer.is_drained, Ok(true))
+            && writer.is_ready()
             && outbox.is_idle()
         {
-            let begun = writer.begin(&message, shared);
-            writer.is_drained =
-                begun.and_then(|()| writer.session.write_frame(&mut writer.partial_write));
-            if !matches!(writer.is_drained, Ok(true)) {
+            writer.last_write = writer.write_directly(&message, shared);
+
+            // Leave an incomplete or failed write to the sender thread.
+            if !writer.is_ready() {
                 outbox.waker().wake();
             }
         } else {
@@ -61,8 +76,10 @@ impl Sending {
         }
     }
 
-    /// Writes the rest of an earlier message, then messages as they come. Returns the session when
-    /// it has failed, or when the outbox is closed and everything is sent.
+    /// Finishes `partial_write`, and then sends messages as they are posted.
+    ///
+    /// Runs until the session fails, or until the outbox is closed and empty. Returns the session,
+    /// together with the error if it has failed.
     pub(crate) fn run(
         &self,
         session: Box<Session>,
@@ -72,42 +89,60 @@ impl Sending {
     ) -> (Box<Session>, Option<SessionError>) {
         let socket = session.socket();
         let base = DeltaBase::default();
-        *lock(&self.0) = Some(Writer { session, base, partial_write, is_drained: Ok(false) });
-        let mut prepared = Ok(None);
+        let last_write = Ok(LastWrite::Incomplete);
+        *lock(&self.0) = Some(Writer { session, base, partial_write, last_write });
+
+        // Each iteration has two parts: it writes while holding the lock, and then releases the
+        // lock to wait or to encode a patch. `step_result` carries the result of the second part (a
+        // patch, nothing, or an error) into the next iteration.
+        let mut step_result = Ok(None);
         loop {
-            let mut place = lock(&self.0);
-            let mut writer = place.take().expect("only this thread removes the session");
-            // Read before the outbox is emptied, so that all posted before the close is sent.
+            // Take the writer out of the mutex; it is put back at the end of the iteration. If the
+            // function returns before that, the mutex stays `None`, which marks the link as
+            // disconnected.
+            let mut guard = lock(&self.0);
+            let mut writer = guard.take().expect("only this thread removes the session");
+
+            // Check whether the outbox is closed before draining it. In the opposite order, a
+            // message that is posted just before the outbox closes could be missed.
             let is_closed = link.outbox.is_closed();
-            let next = match prepared.and_then(|patch| writer.drain(patch, link, shared)) {
+            let next = match step_result.and_then(|patch| writer.drain(patch, link, shared)) {
                 Ok(Next::Idle) if is_closed => return (writer.session, None),
                 Ok(next) => next,
                 Err(ending) => return (writer.session, Some(ending)),
             };
-            *place = Some(writer);
-            drop(place);
-            prepared = next.perform(&socket, &link.outbox);
+
+            *guard = Some(writer);
+            drop(guard);
+            step_result = next.perform(&socket, &link.outbox);
         }
     }
 }
 
-/// What the voter's thread does next without the lock, so that heartbeats are sent meanwhile.
+/// What the sender thread does next. It does this without holding the writer's lock, so that other
+/// threads can send heartbeats in the meantime.
 enum Next {
-    /// Waits for a message.
+    /// Wait for a message to be posted.
     Idle,
-    /// Also waits until the socket has room for the next part of a patch.
+    /// Wait for a message to be posted, or for the socket to have room for the next part of a
+    /// patch.
     Writable,
-    /// Encodes a message as a patch of that base.
+    /// Encode the message as a patch against the given base revision.
     Encode(Box<(Message, Option<Document>)>),
 }
 
 impl Next {
+    /// Performs the step. Returns the patch if the step was `Encode`.
     fn perform(self, socket: &TcpStream, outbox: &Outbox) -> Result<Option<Patch>, SessionError> {
         let (interest, deadline) = match self {
-            Self::Encode(job) => return Ok(Some(patches::encode(&job.0, job.1.as_ref())?)),
+            Self::Encode(job) => {
+                let (message, base) = *job;
+                return Ok(Some(patches::encode(&message, base.as_ref())?));
+            }
             Self::Idle => (Interest::Reading, None),
             Self::Writable => (Interest::Writing, Some(Deadline::after(FRAME_LIMIT))),
         };
+
         let ready = wait_with_waker(socket, interest, outbox.waker(), deadline)?;
         let is_late = !ready.socket && !ready.waker && deadline.is_some();
         if is_late { Err(SessionError::Late("sending")) } else { Ok(None) }
@@ -115,30 +150,60 @@ impl Next {
 }
 
 impl Writer {
-    /// Makes `message` the one that is being written. The last one must be complete.
+    /// Encodes `message` into `partial_write`, if possible as a delta against the last periodic
+    /// message. The previous frame must have been written completely.
     fn begin(&mut self, message: &Message, shared: &NetworkState) -> Result<(), SessionError> {
         self.session.queue_preamble(shared)?;
-        let frame = match self.session.takes_deltas().then(|| self.base.encode(message)).flatten() {
+
+        let delta = if self.session.takes_deltas() { self.base.encode(message) } else { None };
+        let frame = match delta {
             Some(delta) => frame_of(Class::Delta, &delta),
             None => outgoing_frame(message),
         };
+
         match frame {
             Some(frame) => self.partial_write = PartialWrite::whole(frame),
+            // The message is too large for a frame, so it is dropped. The peer never gets it, so
+            // the next message must not be encoded as a difference from it. Reset `base`, so that
+            // the next message is sent in full.
             None => self.base = DeltaBase::default(),
         }
         Ok(())
     }
 
-    /// Writes all that waits, beginning with a `patch` that was just encoded. The other side may
-    /// only request callbacks: anything else, or the end of its stream, ends the session.
+    /// Returns whether the last frame was written completely, so that the next one can follow.
+    fn is_ready(&self) -> bool {
+        matches!(self.last_write, Ok(LastWrite::Complete))
+    }
+
+    /// Encodes `message`, and writes as much of it as the socket accepts without blocking.
+    fn write_directly(
+        &mut self,
+        message: &Message,
+        shared: &NetworkState,
+    ) -> Result<LastWrite, SessionError> {
+        self.begin(message, shared)?;
+        let is_complete = self.session.write_frame(&mut self.partial_write)?;
+        Ok(if is_complete { LastWrite::Complete } else { LastWrite::Incomplete })
+    }
+
+    /// Writes all queued messages, starting with `patch` if one was just encoded. Returns what the
+    /// sender thread has to do next.
+    ///
+    /// Also reads from the session, on which the peer may send only callback requests. Any other
+    /// frame, or the end of the stream, is an error.
     fn drain(
         &mut self,
         mut patch: Option<Patch>,
         link: &PeerLink,
         shared: &Arc<NetworkState>,
     ) -> Result<Next, SessionError> {
-        std::mem::replace(&mut self.is_drained, Ok(true))?;
+        // Other threads may write to this session directly. If such a write has failed, return its
+        // error. If it was only incomplete, the loop below finishes it.
+        std::mem::replace(&mut self.last_write, Ok(LastWrite::Complete))?;
         callback::serve_requests(shared, link, &mut self.session)?;
+
+        // Each iteration finishes the current frame, and then picks the next one.
         loop {
             self.session.write_frame_by(&mut self.partial_write, Deadline::after(FRAME_LIMIT))?;
             if let Some(patch) = patch.take() {
@@ -146,19 +211,32 @@ impl Writer {
                 self.partial_write = self.session.begin_patch(patch)?;
                 continue;
             }
+
+            // A new cluster configuration is sent as a patch, in several parts. Until its last part
+            // has been sent, take only *small* messages from the outbox, which are those without a
+            // configuration.
             let has_parts = self.session.has_parts();
-            match if has_parts { link.outbox.take_small() } else { link.outbox.take() } {
-                Some(message) if self.session.patches(&message) => {
+            let message = if has_parts { link.outbox.take_small() } else { link.outbox.take() };
+            if let Some(message) = message {
+                if self.session.should_send_as_patch(&message) {
                     let recent = &shared.recent_documents;
                     let base = self.session.choose_base(&message, &link.announced, recent);
                     return Ok(Next::Encode(Box::new((message, base))));
                 }
-                Some(message) => self.begin(&message, shared)?,
-                None if self.session.queue_findings(shared)? => {}
-                None => match self.session.next_part()? {
-                    Some(part) => self.partial_write = part,
-                    None => return Ok(if has_parts { Next::Writable } else { Next::Idle }),
-                },
+                self.begin(&message, shared)?;
+                continue;
+            }
+
+            // No message is waiting. If this node has a new report about its own problems, send
+            // that. Otherwise send the next part of the patch.
+            let has_queued_report = self.session.queue_findings(shared)?;
+            if has_queued_report {
+                continue;
+            }
+            match self.session.next_part()? {
+                Some(part) => self.partial_write = part,
+                None if has_parts => return Ok(Next::Writable),
+                None => return Ok(Next::Idle),
             }
         }
     }

@@ -1,7 +1,9 @@
-//! The address at which each peer was last reached, for the time when its name does not resolve
-//! (R291). The name server may be a service of this cluster, which starts only after an election.
+//! Remembers the IP address at which each peer was last reached, as a fallback for when the peer's
+//! host name does not resolve (R291).
 //!
-//! A peer has to prove its key, so an outdated address only costs an attempt.
+//! The name server may be a service of this very cluster. It then starts only after an election,
+//! and the election needs the peers' addresses. An outdated address is harmless: the machine there
+//! lacks the peer's key, so the attempt just fails.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,10 +17,11 @@ use crate::network::outbound::PeerLink;
 use crate::network::socket::is_name;
 use crate::storage::disk_metadata::DiskMetadata;
 
+/// The last known IP addresses of the peers that have a host name. They are kept on disk.
 #[derive(Debug)]
 pub(crate) struct StoredAddresses {
     disk_metadata: Arc<DiskMetadata>,
-    /// The members that have a host name, by their `host:port` in cluster.yaml.
+    /// The members whose address is a host name, keyed by their `host:port` in cluster.yaml.
     named: Mutex<BTreeMap<Label, NodeId>>,
 }
 
@@ -27,21 +30,26 @@ impl StoredAddresses {
         Self { disk_metadata, named: Mutex::default() }
     }
 
+    /// Notes which members have a host name, and forgets the addresses of removed members.
     pub(crate) fn set_members(&self, members: &[Member]) {
-        let named = members.iter().filter(|it| is_name(&it.address));
-        *lock(&self.named) = named.map(|it| (it.address.clone(), it.id.clone())).collect();
-        self.disk_metadata.retain_reached(|peer| members.iter().any(|it| it.id == *peer));
+        let named = members.iter().filter(|member| is_name(&member.address));
+        *lock(&self.named) =
+            named.map(|member| (member.address.clone(), member.id.clone())).collect();
+        self.disk_metadata.retain_reached(|peer| members.iter().any(|member| member.id == *peer));
     }
 
-    /// Stores the address of a new connection, on which the peer has proved its key. A peer may be
-    /// dialed by a name that cluster.yaml does not list yet.
+    /// Stores the IP address at which `link` has just reached its peer, as a fallback for when the
+    /// peer's host name does not resolve.
+    ///
+    /// The fallback is needed only if a host name was dialed, or if cluster.yaml lists one.
+    /// Otherwise any stored address is removed.
     pub(crate) fn note_connected(&self, link: &PeerLink) {
         let Some((dialed, target)) = link.dialed() else { return };
-        let has_name = is_name(&dialed) || is_name(&link.listed());
+        let has_name = is_name(&dialed) || is_name(&link.listed_address());
         self.disk_metadata.set_reached_at(&link.peer, has_name.then_some(target));
     }
 
-    /// The stored address of the member that cluster.yaml lists at `name`.
+    /// Returns the stored address of the member whose `host:port` in cluster.yaml is `name`.
     pub(crate) fn of(&self, name: &str) -> Option<SocketAddr> {
         let peer = lock(&self.named).get(name)?.clone();
         self.disk_metadata.reached_at(&peer)

@@ -1,6 +1,8 @@
-//! Trusted keys and the TLS configuration: version 1.3, a key on both sides, no resumption. A peer
-//! is identified by its pinned public key; names and dates in certificates are ignored (R74).
-//! Without resumption and early data, recorded traffic cannot be replayed.
+//! The TLS configuration, and the set of trusted keys.
+//!
+//! All connections use TLS 1.3 with mutual authentication. A peer is identified by its *pin*, the
+//! hash of its public key. The names and dates in certificates are ignored (R74). Session
+//! resumption and early data are disabled, so recorded traffic cannot be replayed.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -25,57 +27,69 @@ pub use crate::network::keys::Keys;
 use crate::network::keys::pin_of;
 use quorate_config::wire::cluster_query;
 use quorate_config::wire::codec::quoted;
-use quorate_config::wire::join::PROTOCOL;
+use quorate_config::wire::join;
 use quorate_config::wire::operator;
 use quorate_config::wire::peer_link;
 use quorate_config::wire::token::Seed;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, Pin};
 
-/// The protocols that are open to callers that are no members. Each checks the caller itself.
-const OF_ANYBODY: [&[u8]; 3] = [PROTOCOL, cluster_query::PROTOCOL, operator::PROTOCOL];
+/// The ALPN protocols that clients may use without being members. TLS accepts any key for these,
+/// and the handler of each protocol authorizes the client itself.
+const OPEN_PROTOCOLS: [&[u8]; 3] = [join::PROTOCOL, cluster_query::PROTOCOL, operator::PROTOCOL];
 
-/// The trusted keys. They change with the document; the network ends sessions whose key is removed.
+/// The keys that this node trusts, each with the name of its node. The set follows cluster.yaml.
+/// When a key is removed, the network closes the sessions that use it.
 #[derive(Debug, Default)]
 pub struct PinnedKeys(RwLock<Vec<(Pin, NodeId)>>);
 
 impl PinnedKeys {
-    /// Trusts exactly the keys of `members`. A node may be listed twice, and with several keys.
+    /// Replaces the trusted keys with the keys of `members`. A node may be listed twice, and may
+    /// have several keys.
     pub fn set<'a>(&self, members: impl Iterator<Item = &'a Member>) {
         let with_name = |member: &'a Member| member.pins().map(|pin| (pin, member.id.clone()));
         let pins = members.flat_map(with_name).collect();
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = pins;
     }
 
-    /// The node to which that key belongs.
+    /// Returns the node that the key `pin` belongs to. If several nodes have that key, the last one
+    /// wins.
     pub fn holder(&self, pin: &Pin) -> Option<NodeId> {
         let pins = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        // All pins are compared, each in constant time, so the duration reveals nothing about the
-        // list.
-        let matching = pins.iter().filter(|(trusted, _)| is_same(trusted, pin));
-        matching.fold(None, |_, (_, holder)| Some(holder.clone()))
+        // Compare against every pin, each in constant time, so that the timing reveals nothing
+        // about the list. The loop therefore does not stop at a match.
+        let mut last_holder = None;
+        for (trusted, holder) in pins.iter() {
+            if constant_time_eq(trusted, pin) {
+                last_holder = Some(holder.clone());
+            }
+        }
+        last_holder
     }
 
-    /// The node to which the certificate belongs, and its pin. An unknown one is refused, with its
-    /// pin in the reason.
+    /// Returns the node that the key in `certificate` belongs to, and the pin of that key.
     ///
     /// # Errors
-    /// It is not a certificate, or its key is unknown.
+    /// Fails if the certificate cannot be parsed, or if its key is unknown. In the second case the
+    /// error contains the pin.
     pub(crate) fn holder_of(
         &self,
         certificate: &CertificateDer<'_>,
     ) -> Result<(NodeId, Pin), Error> {
         let pin = pin_of(certificate)?;
-        let holder = self.holder(&pin).ok_or_else(|| refusal(pin, ExpectedKey::AnyMember))?;
+        let holder =
+            self.holder(&pin).ok_or_else(|| wrong_key_error(pin, ExpectedKey::AnyMember))?;
         Ok((holder, pin))
     }
 }
 
-fn is_same(one: &Pin, other: &Pin) -> bool {
-    one.0.iter().zip(&other.0).fold(0, |all, (a, b)| all | (a ^ b)) == 0
+/// Compares two pins in a time that does not depend on where they differ.
+fn constant_time_eq(one: &Pin, other: &Pin) -> bool {
+    let differing_bits = one.0.iter().zip(&other.0).fold(0, |bits, (a, b)| bits | (a ^ b));
+    differing_bits == 0
 }
 
-/// A key that is pinned for no node, or not for the expected one.
+/// The error for a key that belongs to no node, or to a different node than expected.
 #[derive(Debug)]
 struct WrongKey {
     presented: Pin,
@@ -85,14 +99,15 @@ struct WrongKey {
 /// The key that the other side has to present.
 #[derive(Clone, Debug)]
 enum ExpectedKey {
-    /// That of this node, which was called.
+    /// The key of the specific node that was dialed.
     Node(NodeId),
+    /// The key of any member.
     AnyMember,
-    /// One of those that a token names.
+    /// The key of any of the members that a join token lists.
     OfToken(Vec<Seed>),
-    /// One of those in an operator's key file.
+    /// Any of the node keys that an operator's key file lists.
     OfKeyFile(Vec<Pin>),
-    /// Any key: the caller wants to join.
+    /// Any key at all, for example that of a node that wants to join.
     Any,
 }
 
@@ -127,20 +142,20 @@ impl fmt::Display for WrongKey {
 
 impl std::error::Error for WrongKey {}
 
-fn refusal(presented: Pin, wanted: ExpectedKey) -> Error {
-    let wrong = WrongKey { presented, wanted };
-    CertificateError::Other(OtherError(Arc::new(wrong))).into()
+fn wrong_key_error(presented: Pin, wanted: ExpectedKey) -> Error {
+    let wrong_key = WrongKey { presented, wanted };
+    CertificateError::Other(OtherError(Arc::new(wrong_key))).into()
 }
 
-/// The key that the other side showed in place of the one that was wanted.
+/// If `error` reports an unexpected key, returns the pin of the key that the other side presented.
 pub(crate) fn wrong_key(error: &Error) -> Option<Pin> {
     let Error::InvalidCertificate(CertificateError::Other(OtherError(reason))) = error else {
         return None;
     };
-    reason.downcast_ref::<WrongKey>().map(|wrong| wrong.presented)
+    reason.downcast_ref::<WrongKey>().map(|wrong_key| wrong_key.presented)
 }
 
-/// Whether the other side refused our key.
+/// Returns whether `error` is an alert with which the other side has rejected our key.
 pub(crate) fn is_refusal_of_our_key(error: &Error) -> bool {
     use rustls::AlertDescription as Alert;
     const UNTRUSTED: [Alert; 4] =
@@ -148,7 +163,7 @@ pub(crate) fn is_refusal_of_our_key(error: &Error) -> bool {
     matches!(error, Error::AlertReceived(alert) if UNTRUSTED.contains(alert))
 }
 
-/// A TLS error, for people.
+/// Returns a message that describes a TLS error to an operator.
 pub(crate) fn in_words(error: &Error) -> String {
     if let Error::InvalidCertificate(CertificateError::Other(reason)) = error {
         reason.to_string()
@@ -161,108 +176,130 @@ pub(crate) fn in_words(error: &Error) -> String {
     }
 }
 
-/// The configuration for a connection to `wanted`.
+/// Returns the client configuration for a connection to the member `wanted`.
 pub fn dialing(
     keys: &Keys,
     trust: &Arc<PinnedKeys>,
     wanted: &NodeId,
 ) -> Result<Arc<ClientConfig>, Error> {
-    caller(keys, PinVerifier::new(trust, ExpectedKey::Node(wanted.clone())))
+    client_config(keys, PinVerifier::new(trust, ExpectedKey::Node(wanted.clone())))
 }
 
-/// The configuration for a connection to a member that a token names, in order to join.
+/// Returns the client configuration for a join request. The server must be one of the `seeds`, the
+/// members that the join token lists.
 pub fn joining(keys: &Keys, seeds: &[Seed]) -> Result<Arc<ClientConfig>, Error> {
-    let mut config =
-        caller(keys, PinVerifier::new(&Arc::default(), ExpectedKey::OfToken(seeds.to_vec())))?;
-    Arc::make_mut(&mut config).alpn_protocols = vec![PROTOCOL.to_vec()];
+    // Only the token decides which keys are accepted, so the set of trusted members is empty.
+    let mut config = client_config(
+        keys,
+        PinVerifier::new(&Arc::default(), ExpectedKey::OfToken(seeds.to_vec())),
+    )?;
+    Arc::make_mut(&mut config).alpn_protocols = vec![join::PROTOCOL.to_vec()];
     Ok(config)
 }
 
-/// The configuration for an operator's connection to a node with one of `pins`.
+/// Returns the client configuration for a remote operator. The server must have one of the keys in
+/// `pins`.
 pub(crate) fn operating(keys: &Keys, pins: Vec<Pin>) -> Result<Arc<ClientConfig>, Error> {
-    let mut config = caller(keys, PinVerifier::new(&Arc::default(), ExpectedKey::OfKeyFile(pins)))?;
+    let mut config =
+        client_config(keys, PinVerifier::new(&Arc::default(), ExpectedKey::OfKeyFile(pins)))?;
     Arc::make_mut(&mut config).alpn_protocols = vec![operator::PROTOCOL.to_vec()];
     Ok(config)
 }
 
-/// The same configuration, but only for asking which cluster the other side belongs to.
-pub(crate) fn for_asking(mut config: Arc<ClientConfig>) -> Arc<ClientConfig> {
+/// Changes `config` to request the protocol for cluster queries, which ask a node which cluster it
+/// belongs to.
+pub(crate) fn for_cluster_query(mut config: Arc<ClientConfig>) -> Arc<ClientConfig> {
     Arc::make_mut(&mut config).alpn_protocols = vec![cluster_query::PROTOCOL.to_vec()];
     config
 }
 
-/// The configuration for a connection to a node whose key is not yet known.
+/// Returns a client configuration that accepts any server key. The caller has to check the key
+/// after the handshake.
 pub(crate) fn calling_any_key(keys: &Keys) -> Result<Arc<ClientConfig>, Error> {
-    caller(keys, PinVerifier::new(&Arc::default(), ExpectedKey::Any))
+    client_config(keys, PinVerifier::new(&Arc::default(), ExpectedKey::Any))
 }
 
-fn caller(keys: &Keys, check: PinVerifier) -> Result<Arc<ClientConfig>, Error> {
-    let provider = Arc::clone(&check.provider);
+fn client_config(keys: &Keys, verifier: PinVerifier) -> Result<Arc<ClientConfig>, Error> {
+    let provider = Arc::clone(&verifier.provider);
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
+        // rustls calls any custom verifier "dangerous". This one checks pins instead of certificate
+        // chains.
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(check))
+        .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_auth_cert(keys.certificates(), keys.key())?;
+
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     Ok(Arc::new(config))
 }
 
-/// The configuration for incoming connections.
+/// Returns the server configuration for incoming connections from members.
 pub fn listening(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Arc<ServerConfig>, Error> {
-    called(keys, PinVerifier::new(trust, ExpectedKey::AnyMember))
+    server_config(keys, PinVerifier::new(trust, ExpectedKey::AnyMember))
 }
 
-/// The configurations for incoming connections: callers that want to join or only to ask may have
-/// any key, all others need one of the document's.
+/// The server configurations for incoming connections. The client selects one by ALPN.
 #[derive(Debug)]
 pub(crate) struct Listening {
+    /// For election sessions, which carry heartbeats and votes. Requires a key that cluster.yaml
+    /// lists.
     members: Arc<ServerConfig>,
+    /// For monitoring sessions. Requires a key that cluster.yaml lists.
     monitors: Arc<ServerConfig>,
+    /// For join requests, cluster queries and remote operators. Accepts any key.
     newcomers: Arc<ServerConfig>,
 }
 
 impl Listening {
-    /// With this node's keys, for nodes that `trust` knows.
+    /// Creates the configurations, which present `keys` and recognize the members in `trust`.
     pub(crate) fn new(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Self, Error> {
-        let mut newcomers = called(keys, PinVerifier::new(trust, ExpectedKey::Any))?;
-        Arc::make_mut(&mut newcomers).alpn_protocols = OF_ANYBODY.map(<[u8]>::to_vec).to_vec();
+        let mut newcomers = server_config(keys, PinVerifier::new(trust, ExpectedKey::Any))?;
+        Arc::make_mut(&mut newcomers).alpn_protocols = OPEN_PROTOCOLS.map(<[u8]>::to_vec).to_vec();
+
         let members = listening(keys, trust)?;
         let mut monitors = Arc::clone(&members);
         Arc::make_mut(&mut monitors).alpn_protocols = vec![peer_link::PROTOCOL.to_vec()];
+
         Ok(Self { members, monitors, newcomers })
     }
 
-    /// The configuration for a caller with this first message.
+    /// Returns the configuration for the protocol that the client requests in `hello`.
     pub(crate) fn answering(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
         if hello.alpn().is_some_and(|mut names| names.any(|name| name == peer_link::PROTOCOL)) {
             return Arc::clone(&self.monitors);
         }
-        let is_of_anybody = |name: &[u8]| OF_ANYBODY.contains(&name);
-        let is_newcomer = hello.alpn().is_some_and(|mut names| names.any(is_of_anybody));
+
+        let is_open_protocol = |name: &[u8]| OPEN_PROTOCOLS.contains(&name);
+        let is_newcomer = hello.alpn().is_some_and(|mut names| names.any(is_open_protocol));
         Arc::clone(if is_newcomer { &self.newcomers } else { &self.members })
     }
 }
 
-fn called(keys: &Keys, check: PinVerifier) -> Result<Arc<ServerConfig>, Error> {
-    let provider = Arc::clone(&check.provider);
+fn server_config(keys: &Keys, verifier: PinVerifier) -> Result<Arc<ServerConfig>, Error> {
+    let provider = Arc::clone(&verifier.provider);
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(Arc::new(check))
+        .with_client_cert_verifier(Arc::new(verifier))
         .with_single_cert(keys.certificates(), keys.key())?;
+
+    // Disable session resumption.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }
 
-/// The server name that every connection requests; it is ignored.
+/// Returns the server name for all outgoing connections. rustls requires a name, but no side checks
+/// it.
 pub(crate) fn server_name() -> ServerName<'static> {
     ServerName::try_from("quorate").expect("a plain word is a DNS name")
 }
 
-/// Checks the other side's key, and that it really holds it.
+/// A certificate verifier that checks the other side's public key against the expected pins, and
+/// verifies the handshake signature.
 #[derive(Debug)]
 struct PinVerifier {
+    /// The members' keys. They are consulted only if `wanted` is `Node` or `AnyMember`.
     trust: Arc<PinnedKeys>,
     wanted: ExpectedKey,
     provider: Arc<CryptoProvider>,
@@ -274,19 +311,20 @@ impl PinVerifier {
         Self { trust: Arc::clone(trust), wanted, provider }
     }
 
-    fn key(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+    fn verify_key(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         let pin = pin_of(certificate)?;
-        let is_good = match &self.wanted {
+        let is_expected = match &self.wanted {
             ExpectedKey::Node(wanted) => self.trust.holder(&pin).as_ref() == Some(wanted),
             ExpectedKey::AnyMember => self.trust.holder(&pin).is_some(),
             ExpectedKey::OfToken(seeds) => seeds.iter().any(|seed| seed.is(&pin)),
             ExpectedKey::OfKeyFile(pins) => pins.contains(&pin),
             ExpectedKey::Any => true,
         };
-        if is_good { Ok(()) } else { Err(refusal(pin, self.wanted.clone())) }
+
+        if is_expected { Ok(()) } else { Err(wrong_key_error(pin, self.wanted.clone())) }
     }
 
-    fn signature(
+    fn verify_signature(
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
@@ -297,13 +335,17 @@ impl PinVerifier {
     }
 }
 
-/// One algorithm of each kind, since both ends are quorate. They are fast and free of side channels
-/// even on processors without AES instructions, such as a Raspberry Pi's.
+/// Returns a crypto provider with a single algorithm of each kind, which is enough because both
+/// ends run quorate.
+///
+/// These algorithms are fast and free of side channels even on processors without AES instructions,
+/// such as that of a Raspberry Pi.
 fn provider() -> CryptoProvider {
     static SIGNATURES: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
         all: &[ED25519],
         mapping: &[(SignatureScheme::ED25519, &[ED25519])],
     };
+
     CryptoProvider {
         cipher_suites: vec![cipher_suite::TLS13_CHACHA20_POLY1305_SHA256],
         kx_groups: vec![kx_group::X25519],
@@ -312,7 +354,8 @@ fn provider() -> CryptoProvider {
     }
 }
 
-/// TLS 1.2 is not offered; its signatures are refused nevertheless.
+/// Returns the error for a TLS 1.2 signature. TLS 1.2 is never offered, so this is only a
+/// safeguard.
 fn no_tls12() -> Error {
     Error::General("TLS 1.2 is not supported".into())
 }
@@ -326,7 +369,7 @@ impl ServerCertVerifier for PinVerifier {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.key(end_entity).map(|()| ServerCertVerified::assertion())
+        self.verify_key(end_entity).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -344,7 +387,7 @@ impl ServerCertVerifier for PinVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signature(message, certificate, signed)
+        self.verify_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -363,7 +406,7 @@ impl ClientCertVerifier for PinVerifier {
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.key(end_entity).map(|()| ClientCertVerified::assertion())
+        self.verify_key(end_entity).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -381,7 +424,7 @@ impl ClientCertVerifier for PinVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signature(message, certificate, signed)
+        self.verify_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -1,5 +1,8 @@
-//! Runs the programs of probes. A run that was killed can hang in the kernel, as on a dead NFS
-//! server. The same command is not started again until that run has ended, so runs do not pile up.
+//! Runs the external commands of probes.
+//!
+//! A process that was killed can remain stuck in the kernel, for example on a dead NFS server. The
+//! same command is not started again until that process has exited, so that stuck processes do not
+//! pile up.
 
 use std::ffi::OsString;
 use std::sync::Mutex;
@@ -14,39 +17,48 @@ use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 
-/// How often to check whether a killed run has ended.
+/// How often to check whether a killed process has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A program, and what it is started with.
+/// A command to run, with its environment, input and user.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ProbeCommand<'a> {
     pub argv: &'a [String],
-    /// Its complete environment.
+    /// The complete environment of the command. No variables are inherited.
     pub environment: &'a [(String, String)],
     pub stdin: &'a [u8],
-    /// The account that it runs under, if not that of this process.
+    /// The account to run the command as, or `None` for the account of this process.
     pub account: Option<Account>,
 }
 
-/// The command was not started, because an earlier run of it was killed and has not ended.
+/// An error: the command was not started, because an earlier run of it was killed and has still not
+/// exited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct EarlierRunHangs;
 
-/// Runs commands and collects their output. Threads can share it.
+/// Runs commands and collects their output. Can be shared between threads.
 #[derive(Debug, Default)]
 pub struct CommandRunner {
     limits: ChildLimits,
-    /// The runs that were killed and have not ended, each with its `argv`.
-    unreaped: Mutex<Vec<(Vec<String>, UnreapedGroup)>>,
+    /// The process groups that were killed but have not exited yet.
+    unreaped: Mutex<Vec<StuckRun>>,
+}
+
+/// A run of a command whose process group was killed, but has not exited yet.
+#[derive(Debug)]
+struct StuckRun {
+    argv: Vec<String>,
+    group: UnreapedGroup,
 }
 
 impl CommandRunner {
-    /// Its commands run with `limits`.
+    /// Creates a runner that applies the resource `limits` to every command.
     pub fn new(limits: ChildLimits) -> Self {
         Self { limits, unreaped: Mutex::default() }
     }
 
-    /// Waits up to `timeout` for an earlier run, and then gives the command all of `timeout`.
+    /// Runs `command` with the full `timeout`. If an earlier run is stuck, first waits for that run
+    /// to exit, also for up to `timeout`.
     pub(crate) fn run_for(
         &self,
         command: ProbeCommand<'_>,
@@ -56,9 +68,11 @@ impl CommandRunner {
         Ok(self.run(command, timeout))
     }
 
-    /// Ends by `deadline`, including the wait for an earlier run. If that run still hangs, this one
-    /// has timed out.
+    /// Runs `command`, and returns by `deadline`. If an earlier run was killed but has not exited
+    /// yet, first waits for it. If that wait lasts until `deadline`, the result is a timeout.
     pub fn run_until(&self, command: ProbeCommand<'_>, deadline: Deadline) -> Ran {
+        // If the wait below times out, it will have used all the time until `deadline`. Measure
+        // that time in advance, to report it as the duration.
         let took = deadline.left();
         match self.wait_for_earlier_run(command.argv, deadline) {
             Ok(()) => self.run(command, deadline.left()),
@@ -69,6 +83,8 @@ impl CommandRunner {
         }
     }
 
+    /// Waits until every earlier run of the command `argv` that was killed has exited. Fails if one
+    /// still has not exited at `deadline`.
     fn wait_for_earlier_run(
         &self,
         argv: &[String],
@@ -76,9 +92,10 @@ impl CommandRunner {
     ) -> Result<(), EarlierRunHangs> {
         let still_hangs = || {
             let mut unreaped = lock(&self.unreaped);
-            unreaped.retain(|(_, group)| !group.is_gone());
-            unreaped.iter().any(|(earlier, _)| earlier == argv)
+            unreaped.retain(|run| !run.group.is_gone());
+            unreaped.iter().any(|run| run.argv == argv)
         };
+
         while still_hangs() {
             if deadline.has_passed() {
                 return Err(EarlierRunHangs);
@@ -99,12 +116,16 @@ impl CommandRunner {
             limits: self.limits,
             account,
         });
-        lock(&self.unreaped).extend(unreaped.map(|group| (argv.to_vec(), group)));
+
+        if let Some(group) = unreaped {
+            lock(&self.unreaped).push(StuckRun { argv: argv.to_vec(), group });
+        }
         ran
     }
 }
 
-/// The last line of its standard error after a colon, as the end of a message; or nothing.
+/// Returns the last line of the command's standard error as `: LINE`, for appending to a message.
+/// Returns an empty string if there is no such line.
 pub(crate) fn stderr_suffix(ran: &Ran) -> String {
     last_line(&ran.stderr).map(|line| format!(": {line}")).unwrap_or_default()
 }

@@ -1,11 +1,13 @@
-//! The failure of a probe, or of an exchange with a server. Its constructor states the cause, and
-//! the outcome of a probe follows from that alone (M6):
+//! The error type for probes and other exchanges with a server.
+//!
+//! The choice of constructor records the cause of the failure, and that cause alone determines the
+//! outcome of a probe (M6):
 //!
 //! | constructor | cause | outcome |
 //! |---|---|---|
 //! | `remote` | any client would have failed | down |
 //! | `local` | this node lacks a resource, a permission or a setting | error |
-//! | `limit` | the target has answered with more, or something else, than quorate handles | error |
+//! | `limit` | the target's answer is too large or of a kind that quorate does not support | error |
 
 use std::{fmt, io};
 
@@ -15,9 +17,14 @@ use rustix::io::Errno;
 
 use crate::network::socket::in_words;
 
-/// The errors that a peer, an ICMP message or a missing route can cause. EACCES is among them, since
-/// ICMPv6's "administratively prohibited" becomes that. A packet filter that drops the packet gives
-/// EPERM, and a blackhole route gives EINVAL: the target is then as unreachable as without a route.
+/// The error codes that the peer, an ICMP message or a missing route can cause. They count as a
+/// failure of the target rather than of this node.
+///
+/// Three of them look like local errors, but mean that the target is unreachable:
+///
+/// - `EACCES`: the kernel's code for the `ICMPv6` message "administratively prohibited";
+/// - `EPERM`: a packet filter has dropped the packet;
+/// - `EINVAL`: the route is a blackhole route.
 const FROM_NETWORK: [Errno; 18] = [
     Errno::CONNREFUSED,
     Errno::CONNRESET,
@@ -39,24 +46,27 @@ const FROM_NETWORK: [Errno; 18] = [
     Errno::INVAL,
 ];
 
-/// Why an exchange failed.
+/// The reason why a probe or an exchange with a server has failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClientError {
-    /// What happened; for a local problem also its remedy.
+    /// The error message. For a problem of this node, it also says how to fix the problem.
     pub message: String,
-    /// Whether the problem is this node's, and not the server's (M6).
+    /// Whether the problem lies with this node rather than with the server (M6).
     pub is_local: bool,
-    /// Whether that problem is a limit of quorate, which every node would meet.
+    /// Whether the problem is a limitation of quorate, so that every node would fail in the same
+    /// way.
     pub is_limit: bool,
-    /// Whether an HTTP request had been written completely.
+    /// Whether the HTTP request had been sent completely before the failure.
     pub was_sent: bool,
-    /// Whether there is no route to the server's network, so that nothing has arrived there.
+    /// Whether this node has no route to the server's network, so that no packet has reached the
+    /// server.
     pub lacks_route: bool,
-    /// The attempt that has failed, if it is one that can show that a server does not serve.
+    /// The kind of attempt that failed, such as a TCP connect or a ping. It is set only if the
+    /// failure suggests that the server is out of service.
     pub attempt: Option<FailedAttempt>,
 }
 
-/// An attempt to reach a server.
+/// The way in which an attempt to reach a server has failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FailedAttempt {
     /// No TCP connection was established.
@@ -67,14 +77,14 @@ pub enum FailedAttempt {
     Query,
     /// A name server has reported its own failure, or has refused the query.
     QueryRefused,
-    /// A server has answered the offer of TLS with an alert that names no cause.
+    /// The server replied to the TLS `ClientHello` with an alert that gives no specific cause.
     TlsRefused,
-    /// A server has closed the connection at the offer of TLS.
+    /// The server closed the connection in response to the TLS `ClientHello`.
     TlsDropped,
 }
 
 impl ClientError {
-    /// A failure of the server, or of the network.
+    /// Creates an error for a failure of the server or the network.
     pub fn remote(message: impl Into<String>) -> Self {
         Self {
             message: message.into(),
@@ -86,25 +96,32 @@ impl ClientError {
         }
     }
 
-    /// A problem of this node.
+    /// Creates an error for a problem of this node.
     pub fn local(message: impl Into<String>) -> Self {
         Self { is_local: true, ..Self::remote(message) }
     }
 
-    /// The target has answered, but a limit of quorate prevents a verdict.
+    /// Creates an error for a target that has answered, but whose answer cannot be judged because
+    /// of a limitation of quorate.
     pub fn limit(what: impl fmt::Display, remedy: &str) -> Self {
         Self { is_limit: true, ..Self::local(format!("{what}; {remedy}")) }
     }
 
-    /// The failure of a system call, after the words `what`. It is this node's problem unless the
-    /// network can cause it.
+    /// Creates an error from a failed system call, with `what` as the start of the message. If the
+    /// network can cause that error code, the error counts as a failure of the target. Otherwise it
+    /// counts as a problem of this node.
     pub fn io(what: &str, error: &io::Error) -> Self {
         let errno = Errno::from_io_error(error);
         let lacks_route =
             matches!(errno, Some(Errno::NETUNREACH | Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL));
-        let Some(errno) = errno.filter(|it| !FROM_NETWORK.contains(it)) else {
+
+        // The errnos in `FROM_NETWORK` count as a failure of the target, and so does an error
+        // without an errno, such as a timeout. Any other errno is a problem of this node.
+        let local_errno = errno.filter(|errno| !FROM_NETWORK.contains(errno));
+        let Some(errno) = local_errno else {
             return Self { lacks_route, ..Self::remote(format!("{what}: {}", in_words(error))) };
         };
+
         let remedy = match errno {
             Errno::MFILE | Errno::NFILE => "raise the node's limit on open files",
             Errno::NOMEM | Errno::NOBUFS => "free some memory on the node",
@@ -114,19 +131,26 @@ impl ClientError {
             Errno::MSGSIZE => "shorten `send`",
             _ => "correct that on the node, or choose others with `on`",
         };
+
         Self { lacks_route, ..Self::local(format!("{what}: {error}; {remedy}")) }
     }
 
-    /// Marks it as the failure of `attempt`.
+    /// Records which kind of attempt has failed.
     pub fn of(self, attempt: FailedAttempt) -> Self {
         Self { attempt: Some(attempt), ..self }
     }
 
-    /// The more informative of this and an `earlier` failure, at another address of one server.
+    /// Returns the more informative of this error and `earlier`, which occurred at another address
+    /// of the same server. `earlier` wins a tie.
     pub fn or_earlier(self, earlier: Option<Self>) -> Self {
-        // An address without a route says least: many nodes have only one family.
-        let weight = |it: &Self| (!it.lacks_route, !it.is_local);
-        earlier.filter(|earlier| weight(earlier) >= weight(&self)).unwrap_or(self)
+        // Rank the errors by how much they say about the server. A failure of the server ranks
+        // highest, and a problem of this node comes next. A missing route ranks lowest: it usually
+        // means only that this node lacks IPv6 (or IPv4), and says nothing about the server.
+        let rank = |error: &Self| (!error.lacks_route, !error.is_local);
+        match earlier {
+            Some(earlier) if rank(&earlier) >= rank(&self) => earlier,
+            Some(_) | None => self,
+        }
     }
 }
 
@@ -141,10 +165,12 @@ impl std::error::Error for ClientError {}
 impl From<ClientError> for ServiceProbeError {
     fn from(error: ClientError) -> Self {
         let why = one_line(&error.message, REASON_BYTES_MAX);
-        match (error.is_limit, error.is_local) {
-            (true, _) => Self::Limit(why),
-            (false, true) => Self::Local(why),
-            (false, false) => Self::Down(why),
+        if error.is_limit {
+            Self::Limit(why)
+        } else if error.is_local {
+            Self::Local(why)
+        } else {
+            Self::Down(why)
         }
     }
 }

@@ -8,33 +8,38 @@ use rustix::fs::{Mode, OFlags};
 
 use super::ClientError;
 
-/// Largest file that the settings may name: enough for a bundle of certificates.
+/// The maximum size of a file that a probe's settings name. 512 KiB is enough for a bundle of CA
+/// certificates.
 const FILE_BYTES_MAX: u64 = 512 << 10;
 
-/// The text of a file that a machine need not have.
+/// Reads an optional system file as text. A missing file is treated as empty.
 pub fn system_file(path: &Path) -> Result<String, ClientError> {
     match fs::read(path) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(error) => {
             let what = format!("cannot read {}", path.display());
+            // A failed read is always a problem of this node, even if `ClientError::io` attributes
+            // the error code to the network.
             Err(ClientError { is_local: true, ..ClientError::io(&what, &error) })
         }
     }
 }
 
-/// The text of a regular file that the settings name. `path` must not be a symbolic link.
+/// Reads a small regular file that the settings refer to, as text. `path` must not be a symbolic
+/// link.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    // Opening a FIFO would block.
+    // Without `NONBLOCK`, opening a FIFO would block.
     let flags = OFlags::NONBLOCK | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
     let meta = file.metadata()?;
     if !meta.is_file() || meta.len() > FILE_BYTES_MAX {
         return Err(io::Error::other(format!("not a file of at most {FILE_BYTES_MAX} bytes")));
     }
+
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    // The error would quote a byte of a secret.
+    // Discard the decoder's error message, because it could quote a byte of a secret.
     quorate_config::settings::decoded(bytes, "")
         .map_err(|_| io::Error::other("it is not UTF-8 or UTF-16 text"))
 }

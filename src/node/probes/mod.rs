@@ -1,5 +1,5 @@
-//! The kinds of probes that every build has, and the loop that repeats a probe. The health command,
-//! the probes of services and the checks of the monitor all use these.
+//! The probe types that every build of quorate includes, and the loop that repeats a probe. They
+//! are shared by the health command, the probes of services, and the monitoring checks.
 
 pub mod command;
 pub mod tcp;
@@ -11,5 +11,6 @@ mod error;
 
 pub use error::{ClientError, FailedAttempt};
 
-/// Why the target is up; or why it is down, or was not probed.
+/// The result of one probe. `Ok` describes a target that is up. `Err` gives the reason why the
+/// target is down or could not be probed.
 pub type ProbeFinding = Result<String, ClientError>;

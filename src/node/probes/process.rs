@@ -1,4 +1,5 @@
-//! The `process` probe: whether a process runs on this node, by its name or by a pid file.
+//! The `process` probe, which checks that a process is running on this node. The process is
+//! identified by its name or by a pid file.
 
 use std::io;
 use std::path::Path;
@@ -10,12 +11,15 @@ use quorate_system::procfs::{self, Process, Snapshot};
 use super::files::read_text;
 use super::{ClientError, ProbeFinding};
 
-/// The kernel cuts the name of a process to this length (`TASK_COMM_LEN`, proc_pid_comm(5)).
+/// The kernel truncates process names to this length. It is `TASK_COMM_LEN` (16) without the
+/// terminating NUL (proc_pid_comm(5)).
 const NAME_BYTES_MAX: usize = 15;
+/// The error message for when /proc does not show all processes, so that the probe cannot decide.
 const HIDDEN: &str = "/proc hides processes from the daemon; under systemd, install the drop-in \
                       checks.conf: see checks.md";
 
-/// `on_count` gets the number of processes with the name, if they were counted.
+/// Checks that the process `wanted` is running. If the search is by name, `on_count` is called with
+/// the number of matching processes.
 pub fn probe(wanted: &ProcessProbe, on_count: impl FnOnce(usize)) -> ProbeFinding {
     match (&wanted.pidfile, wanted.name.as_deref()) {
         (Some(pidfile), name) => by_pidfile(pidfile, name),
@@ -27,9 +31,11 @@ fn by_name(name: &str, on_count: impl FnOnce(usize)) -> ProbeFinding {
     let snapshot = Snapshot::take().map_err(unreadable)?;
     let is_match = |process: &&Process| !process.is_dead() && is_named(process.pid, name);
     let count = snapshot.processes.iter().filter(is_match).count();
+    // Finding no match proves nothing if /proc hides some processes.
     if count == 0 && !snapshot.is_complete() {
         return Err(ClientError::local(with_paths(HIDDEN)));
     }
+
     on_count(count);
     match count {
         0 => Err(ClientError::remote(format!("no process is named {name}"))),
@@ -38,10 +44,14 @@ fn by_name(name: &str, on_count: impl FnOnce(usize)) -> ProbeFinding {
     }
 }
 
-/// No result quotes the file: an editor of cluster.yaml must not be able to read files of the node.
+/// Checks that the process in `pidfile` is running, and that it has the given `name`, if any.
+///
+/// No message ever quotes the file's content. Otherwise, anyone who can edit cluster.yaml could use
+/// this probe to read files on the node.
 pub(super) fn by_pidfile(pidfile: &Path, name: Option<&str>) -> ProbeFinding {
     let shown = pidfile.display();
     let down = |reason: String| Err(ClientError::remote(reason));
+
     let text = match pidfile.canonicalize().and_then(|real| read_text(&real)) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -49,30 +59,40 @@ pub(super) fn by_pidfile(pidfile: &Path, name: Option<&str>) -> ProbeFinding {
         }
         Err(error) => return Err(ClientError::local(format!("cannot read {shown}: {error}"))),
     };
+
     // PostgreSQL and others write further lines after the process id.
     let pid = text.split_whitespace().next().and_then(|word| word.parse::<i32>().ok());
     let Some(pid) = pid.filter(|pid| *pid > 0) else {
         return down(format!("{shown} contains no process id"));
     };
-    // getsid(2) also finds a process that /proc hides.
-    match (Process::read(pid), name) {
-        _ if procfs::session_of(pid).is_none() => {
-            down(format!("the process of {shown} has exited"))
-        }
-        (Ok(Some(process)), _) if process.is_dead() => {
-            down(format!("the process of {shown} has exited"))
-        }
-        (Ok(Some(_)), Some(name)) if !is_named(pid, name) => {
-            down(format!("the process of {shown} is not named {name}"))
-        }
-        (Ok(None) | Err(_), Some(_)) => Err(ClientError::local(with_paths(HIDDEN))),
-        (Ok(Some(_)), _) | (_, None) => Ok(format!("the process of {shown} is running")),
+
+    // Test for existence with getsid(2), which also works for a process that /proc hides.
+    let process = Process::read(pid);
+    let exists = procfs::session_of(pid).is_some();
+    let is_zombie = matches!(&process, Ok(Some(process)) if process.is_dead());
+    if !exists || is_zombie {
+        return down(format!("the process of {shown} has exited"));
     }
+
+    // The name can be checked only if /proc shows the process.
+    if let Some(name) = name {
+        let is_visible = matches!(process, Ok(Some(_)));
+        if !is_visible {
+            return Err(ClientError::local(with_paths(HIDDEN)));
+        }
+        if !is_named(pid, name) {
+            return down(format!("the process of {shown} is not named {name}"));
+        }
+    }
+
+    Ok(format!("the process of {shown} is running"))
 }
 
+/// Returns whether the process `pid` is called `name`. Only the first `NAME_BYTES_MAX` bytes are
+/// compared, because the kernel stores no more.
 fn is_named(pid: i32, name: &str) -> bool {
-    procfs::name_of(pid)
-        == String::from_utf8_lossy(&name.as_bytes()[..name.len().min(NAME_BYTES_MAX)])
+    let truncated = &name.as_bytes()[..name.len().min(NAME_BYTES_MAX)];
+    procfs::name_of(pid) == String::from_utf8_lossy(truncated)
 }
 
 fn unreadable(error: io::Error) -> ClientError {

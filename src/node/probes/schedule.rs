@@ -1,5 +1,5 @@
-//! Repeats a probe at an interval. Runs never overlap, and the schedule does not drift: a run is
-//! due one interval after the previous one was due.
+//! Repeats a probe at an interval. Runs never overlap. The schedule does not drift, because each
+//! run is due one interval after the previous run was due, rather than after it ended.
 
 use std::time::Duration;
 
@@ -7,14 +7,17 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
 
-/// Calls `run` when it is due, and at once for each of the `requests`, until that channel closes.
-/// `run` returns the interval until its next call.
+/// Calls `run` repeatedly until the channel `requests` is closed. `run` returns the interval until
+/// its next call. A message on `requests` triggers an immediate call.
 pub fn repeat(requests: &Receiver<()>, mut run: impl FnMut() -> Duration) {
     let mut due = clock::now();
     loop {
         let interval = run();
         due = next_due(due, clock::now(), interval);
-        match requests.recv_timeout(due.held_since(clock::now())) {
+
+        let time_left = due.held_since(clock::now());
+        match requests.recv_timeout(time_left) {
+            // A run was requested. Later runs are scheduled from this one.
             Ok(()) => due = clock::now(),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
@@ -22,8 +25,8 @@ pub fn repeat(requests: &Receiver<()>, mut run: impl FnMut() -> Duration) {
     }
 }
 
-/// When the next run is due, after one that was due at `due` and ended at `now`. Missed runs are
-/// skipped.
+/// Returns when the next run is due, given that the previous run was due at `due` and ended at
+/// `now`. Missed runs are not made up for.
 pub(crate) fn next_due(due: Moment, now: Moment, interval: Duration) -> Moment {
     let next = due.after(interval);
     if now.may_have_reached(next) { now } else { next }

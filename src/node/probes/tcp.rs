@@ -1,4 +1,4 @@
-//! The `tcp` probe: whether a port accepts a connection.
+//! The `tcp` probe, which checks that a port accepts connections.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -12,11 +12,12 @@ use quorate_system::thread::spawn;
 use super::{ClientError, FailedAttempt, ProbeFinding};
 use crate::network::socket::resolved;
 
-/// Connects to one target, whose name the C library resolves. getaddrinfo(3) has no deadline, so it
-/// runs on a thread of its own.
+/// Probes one TCP target. The host name is resolved by getaddrinfo(3), which has no timeout and
+/// therefore runs on a separate thread.
 #[derive(Debug, Default)]
 pub(crate) struct TcpConnector {
-    /// The lookup that an earlier probe has left behind. No other one is started until it ends.
+    /// A name lookup that an earlier probe started and stopped waiting for. The next probe waits
+    /// for this lookup instead of starting another one.
     lookup: Option<Receiver<io::Result<Vec<SocketAddr>>>>,
 }
 
@@ -39,29 +40,37 @@ impl TcpConnector {
             None => {
                 let (sender, lookup) = bounded(1);
                 let address = target.to_string();
-                // Sending fails only if the probe has been removed meanwhile.
+                // The send fails only if the probe has been removed in the meantime.
                 spawn("resolve", move || sender.send(resolved(&address)).ok()).map_err(
                     |error| ClientError::local(format!("{error}; raise the limit on tasks")),
                 )?;
                 lookup
             }
         };
-        let found = lookup.recv_timeout(deadline.left()).unwrap_or_else(|_| {
-            self.lookup = Some(lookup);
-            Err(io::ErrorKind::TimedOut.into())
-        });
+
+        let found = match lookup.recv_timeout(deadline.left()) {
+            Ok(found) => found,
+            Err(_) => {
+                // Keep the unfinished lookup for the next probe.
+                self.lookup = Some(lookup);
+                Err(io::ErrorKind::TimedOut.into())
+            }
+        };
         found.map_err(|error| ClientError::io(&format!("cannot resolve {}", target.host), &error))
     }
 }
 
-/// A non-blocking connection to the first of `addresses` that answers.
+/// Connects to the first of `addresses` that answers. Returns that address and a non-blocking
+/// socket.
 pub fn connect(
     addresses: &[SocketAddr],
     deadline: Deadline,
 ) -> Result<(SocketAddr, TcpStream), ClientError> {
     let mut race = Race::new(addresses.iter().copied());
     let mut failure = None;
+
     loop {
+        // The closure prepares each new socket, and returns the deadline of its attempt.
         match race.step(|socket, _| socket.set_nodelay(true).map(|()| deadline), None) {
             RaceEvent::Connected(socket, address) => return Ok((address, socket)),
             RaceEvent::Failed(address, _) if deadline.has_passed() => {
@@ -70,10 +79,15 @@ pub fn connect(
             }
             RaceEvent::Failed(address, error) => {
                 let mut error = ClientError::io(&format!("cannot connect to {address}"), &error);
-                // Every node has IPv4, so there EADDRNOTAVAIL means that no port is free.
-                error.lacks_route &= !error.is_local || address.is_ipv6();
+                // `ClientError::io` treats `EADDRNOTAVAIL` as a missing route. That is right for
+                // IPv6, where the error means that this node has no IPv6 address. For IPv4 it means
+                // that no local port is free, so clear `lacks_route`.
+                if error.is_local && address.is_ipv4() {
+                    error.lacks_route = false;
+                }
                 failure = Some(error.of(FailedAttempt::Connect).or_earlier(failure));
             }
+            // All addresses have failed. `Woken` cannot occur, because `step` gets no waker.
             RaceEvent::Woken | RaceEvent::Exhausted => {
                 return Err(failure.unwrap_or(ClientError::remote("the name has no address")));
             }

@@ -1,4 +1,4 @@
-//! The `unit` probe: whether a service of systemd, OpenRC or runit is running on this node.
+//! The `unit` probe, which checks that a systemd, OpenRC or runit service is running on this node.
 
 use std::path::Path;
 
@@ -11,9 +11,11 @@ use super::command::{CommandRunner, ProbeCommand};
 use super::files::system_file;
 use super::{ClientError, ProbeFinding, process};
 
+/// The directories that are searched for the init system's tools.
 const PROGRAM_DIRECTORIES: [&str; 5] = ["/usr/bin", "/bin", "/usr/sbin", "/sbin", "/usr/local/bin"];
 
-/// `output` gets what the program of the init system has printed, if one was run.
+/// Checks that `unit` is running. If a tool of the init system is run for this, its output is
+/// stored in `output`.
 pub fn probe(
     unit: &str,
     commands: &CommandRunner,
@@ -35,13 +37,14 @@ pub fn probe(
     }
 }
 
-/// The properties and their values are those of org.freedesktop.systemd1(5). `systemctl is-active`
-/// accepts the same states.
+/// Evaluates the output of `systemctl show`. The same states count as running as for `systemctl
+/// is-active`. The properties and their values are documented in org.freedesktop.systemd1(5).
 pub fn systemd(unit: &str, output: &str) -> ProbeFinding {
     let value = |name| output.lines().find_map(|line| line.strip_prefix(name));
-    let Some((state, detail)) = value("ActiveState=").zip(value("SubState=")) else {
+    let (Some(state), Some(detail)) = (value("ActiveState="), value("SubState=")) else {
         return Err(unexpected("systemctl", output));
     };
+
     match state {
         "active" | "reloading" | "refreshing" => Ok(format!("{unit} is {state} ({detail})")),
         _ if value("LoadState=") == Some("not-found") => {
@@ -51,28 +54,41 @@ pub fn systemd(unit: &str, output: &str) -> ProbeFinding {
     }
 }
 
-/// A service has a link in the directory of its state (`rc_service_state` in librc.c). It remains
-/// `started` after a crash, so its pid file is checked too, if OpenRC has recorded one.
+/// Checks an OpenRC service by reading OpenRC's state `directory`.
+///
+/// OpenRC keeps a link to each service in a subdirectory that is named after the service's state
+/// (`rc_service_state` in librc.c). A service stays `started` after a crash, so its pid file is
+/// checked too, if OpenRC has recorded one.
 pub fn openrc(unit: &str, directory: &Path) -> ProbeFinding {
     let is_in = |state: &&str| directory.join(state).join(unit).is_symlink();
+    // A service can be in `started` and in a transitional state at once. `started` is tested last,
+    // so that the transitional state wins.
     let state = ["stopping", "starting", "inactive", "started"].into_iter().find(is_in);
     if state != Some("started") {
         return Err(ClientError::remote(format!("{unit} is {}", state.unwrap_or("stopped"))));
     }
+
+    // OpenRC stores each option of a service in a file. A missing file reads as an empty string.
     let option = |name| system_file(&directory.join("options").join(unit).join(name));
     let chroot = option("chroot")?;
     let pidfile = option("pidfile")?;
     if !pidfile.is_empty() {
+        // The path of the pid file is relative to the service's chroot, if it has one.
         let path = [chroot.trim_end(), pidfile.trim_end()].concat();
-        process::by_pidfile(Path::new(&path), None).map_err(|error| match error.is_local {
-            true => error,
-            false => ClientError::remote(format!("{unit} has crashed: {}", error.message)),
-        })?;
+        match process::by_pidfile(Path::new(&path), None) {
+            Ok(_) => {}
+            Err(error) if error.is_local => return Err(error),
+            Err(error) => {
+                return Err(ClientError::remote(format!("{unit} has crashed: {}", error.message)));
+            }
+        }
     }
+
     Ok(format!("{unit} is started"))
 }
 
-/// sv(8) prints `run: NAME: (pid 7) 5s`, and after `; ` the same for the log service.
+/// Evaluates the output of `sv status`. sv(8) prints a line such as `run: NAME: (pid 7) 5s`,
+/// followed by `; ` and the state of the log service.
 pub fn runit(unit: &str, output: &str) -> ProbeFinding {
     let down = |state| Err(ClientError::remote(format!("{unit} is {state}")));
     match output.split(':').next() {
@@ -85,7 +101,8 @@ pub fn runit(unit: &str, output: &str) -> ProbeFinding {
     }
 }
 
-/// Runs a program of the init system as the daemon's own user, and returns its output.
+/// Runs the init system's tool `name` as the daemon's own user. Returns its output as text, and
+/// also stores the raw output in `output`.
 fn run(
     name: &str,
     arguments: &[&str],
@@ -93,23 +110,29 @@ fn run(
     deadline: Deadline,
     output: &mut Vec<u8>,
 ) -> Result<String, ClientError> {
-    let paths = PROGRAM_DIRECTORIES.map(|it| Path::new(it).join(name));
+    let paths = PROGRAM_DIRECTORIES.map(|directory| Path::new(directory).join(name));
     let path = paths.iter().find(|path| path.is_file());
     let path = path.ok_or_else(|| ClientError::local(format!("{name} is not installed")))?;
     let path = path.to_string_lossy();
+
     let argv: Vec<_> = [&*path].iter().chain(arguments).map(|word| (*word).to_owned()).collect();
     let mut environment = vec![("PATH".to_owned(), PATH.to_owned())];
-    environment.extend(std::env::var("SVDIR").map(|it| ("SVDIR".to_owned(), it)));
+    // runit's `sv` looks for its services in the directory `SVDIR`.
+    environment.extend(std::env::var("SVDIR").map(|value| ("SVDIR".to_owned(), value)));
     let command =
         ProbeCommand { argv: &argv, environment: &environment, ..ProbeCommand::default() };
+
     let ran = commands.run_until(command, deadline);
     *output = [ran.stdout, ran.stderr].concat();
-    Err(ClientError::local(match ran.end {
+
+    // Any exit code is accepted, because the caller reads the state from the output.
+    let why = match ran.end {
         ExitStatus::Code(_) => return Ok(String::from_utf8_lossy(output).trim().to_owned()),
         ExitStatus::TimedOut => format!("{name} timed out"),
         ExitStatus::Signal(number) => format!("{name} was killed by signal {number}"),
         ExitStatus::NotStarted(why) => why,
-    }))
+    };
+    Err(ClientError::local(why))
 }
 
 fn unexpected(program: &str, output: &str) -> ClientError {

@@ -1,6 +1,23 @@
-//! What would keep a service from running on this machine, found without running its programs.
-//! `service add` and `service test` print it, and the runner holds back a change that has it. The
-//! examiner repeats the part that can change without an event.
+//! Finds the problems that would prevent a service from running on this machine, without running
+//! any of its programs.
+//!
+//! `quorate service add` and `quorate service test` print the results. On a reload, the runner
+//! rejects a changed service file that introduces such a problem. The examiner thread periodically
+//! repeats the checks whose result can change without any notification.
+//!
+//! A program may seem to be missing only because it is on a volume that the service has not mounted
+//! yet. The *first mount* is the first `run` step for which `may_mount_volume` is true. The three
+//! entry points allow for such a volume in different ways:
+//!
+//! - `examine` makes no allowance of its own for the programs that the service file names.
+//! - `hold_back` calls `examine`. Unless the service may be running here, it first cuts off the
+//!   steps after the first mount, and the checks (`up_to_first_mount`). Those are then not examined
+//!   at all, wherever their programs are.
+//! - `defect` examines every step, but excuses a program if `may_be_on_volume` is true for its path
+//!   and it is used in one of these places:
+//!   - in the first mount or a later `run` step, unless it is the first mount's `start` program;
+//!   - in a check of a service that has a first mount;
+//!   - in any `backup` step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,94 +39,161 @@ use crate::runner::unit::Unit;
 use crate::runner::{helper, reserved};
 use crate::storage::config_files;
 
-/// A result, after the word of the file that it is about.
+/// The result of one check, together with the word from the service file that was checked, such as
+/// an address or a program path. The file is searched for that word in order to report a line
+/// number.
 type Examined = (String, TrialResult);
 
-/// What a reload replaces.
+/// The runner's current state, against which reloaded service files are compared.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct InForce {
     pub(super) services: Vec<Arc<Service>>,
-    /// The address of each node.
+    /// The address of each node, keyed by node name.
     pub(super) members: BTreeMap<String, String>,
     pub(super) is_master: bool,
 }
 
-/// Turns each changed file with an error that its predecessor does not have into a mistake.
+impl InForce {
+    /// Returns the loaded definition of the service `name`.
+    fn service(&self, name: &str) -> Option<&Service> {
+        self.services.iter().map(|service| &**service).find(|service| service.name == name)
+    }
+}
+
+/// Rejects each changed service file that introduces a new error, by replacing its entry in
+/// `definitions` with an error message. If the previous version of the file had the same error, the
+/// change is accepted.
+///
+/// Two errors are the same if their word and their message text are equal. Both versions are
+/// examined now, so a change on the machine affects them alike. A message must therefore contain
+/// nothing that varies between two examinations. The line number is added after the comparison.
 pub(super) fn hold_back(definitions: &mut Definitions, in_force: &InForce, directory: &Path) {
-    let old = |name: &str| in_force.services.iter().find(|it| it.name == name).map(|it| &**it);
-    let held: Vec<_> =
-        in_force.services.iter().flat_map(|it| &it.addresses).map(|it| it.ip).collect();
-    let all: Vec<_> =
-        definitions.iter().filter_map(|(name, it)| it.as_ref().ok().or(old(name))).collect();
+    // The runner itself may have added the addresses of the loaded services.
+    let addresses = in_force.services.iter().flat_map(|service| &service.addresses);
+    let held: Vec<_> = addresses.map(|address| address.ip).collect();
+    // A service with an invalid file keeps its previous definition.
+    let all: Vec<&Service> = definitions
+        .iter()
+        .filter_map(|(name, file)| file.as_ref().ok().or(in_force.service(name)))
+        .collect();
     let results_of = |service: &Service| examine(service, &all, &in_force.members, &held);
-    let mut mistakes = Vec::new();
-    for &new in all.iter().filter(|it| old(&it.name) != Some(**it)) {
-        let known = old(&new.name).map(results_of).unwrap_or_default();
-        let mut visible = new.clone();
-        if !in_force.is_master || old(&new.name).is_none() {
-            // Later programs may be on a volume that this step has yet to attach.
-            if let Some(at) = new.run.iter().position(may_attach) {
-                visible.run.truncate(at + 1);
-                visible.checks.clear();
-            }
+
+    let mut rejections = Vec::new();
+    for &new in &all {
+        let old = in_force.service(&new.name);
+        if old == Some(new) {
+            continue;
         }
-        for (word, result) in results_of(&visible).into_iter().filter(|it| !known.contains(it)) {
+        let old_results = old.map(results_of).unwrap_or_default();
+
+        // A service's volumes are mounted only while it runs on this node. The programs of its
+        // later steps may be on such a volume, and would then seem to be missing. So unless the
+        // service may be running here, examine it only up to the first step that may mount a
+        // volume.
+        let may_be_running = in_force.is_master && old.is_some();
+        let examinable = if may_be_running { new.clone() } else { up_to_first_mount(new) };
+        let mut new_results = results_of(&examinable);
+        new_results.retain(|result| !old_results.contains(result));
+
+        // Reject the file at the first error that its previous version did not have.
+        for (word, result) in new_results {
             if let TrialResult::Error(why) = result {
-                let place = place_of(&word, &super::files::path_of(directory, &new.name));
-                mistakes.push((new.name.clone(), format!("{place}: {why}")));
+                let location = location_of(&word, &files::path_of(directory, &new.name));
+                rejections.push((new.name.clone(), format!("{location}: {why}")));
                 break;
             }
         }
     }
-    for (name, mistake) in mistakes {
-        definitions.insert(name, Err(mistake));
+
+    for (name, message) in rejections {
+        definitions.insert(name, Err(message));
     }
 }
 
-/// The first unit, program or user that a start of `service` needs, and this machine lacks (R265).
+/// Returns a copy of `service` that ends with the first `run` step that may mount a volume. The
+/// later steps and all checks are left out, because their programs may be on that volume. If no
+/// step may mount a volume, nothing is left out.
+fn up_to_first_mount(service: &Service) -> Service {
+    let mut shortened = service.clone();
+    if let Some(first_mount) = service.run.iter().position(may_mount_volume) {
+        shortened.run.truncate(first_mount + 1);
+        shortened.checks.clear();
+    }
+    shortened
+}
+
+/// Returns an error message for the first unit, program or user that `service` needs in order to
+/// start, and that this machine lacks (R265).
+///
+/// A missing program is tolerated if it may be on an unmounted volume. The module documentation
+/// lists the cases.
 pub(super) fn defect(service: &Service) -> Option<String> {
-    let attached = service.run.iter().position(may_attach);
-    let is_after_attachment = |index: usize| attached.is_some_and(|at| at <= index);
-    let is_excused = |index: usize, it: &str| is_after_attachment(index) && may_be_on_volume(it);
-    let of_program = |command: &[String], user: &Option<String>| {
-        let TrialResult::Error(why) = examine_program(&command[0], user.as_deref()) else {
-            return None;
-        };
-        Some(why)
-    };
-    let of_step = |step: &Step, is_excused: &dyn Fn(&str) -> bool| match step {
-        Step::Unit { name, .. } => defect_of_unit(name, is_excused),
-        Step::Command { command, user } => {
-            let defect = of_program(command, user)?;
-            if is_excused(&command[0]) { None } else { Some(defect) }
-        }
-        Step::Script(it) => {
-            let mut programs = [&it.start, &it.stop, &it.check].into_iter().flatten();
-            programs.find_map(|argv| {
-                let defect = of_program(argv, &it.user)?;
-                if is_excused(&argv[0]) { None } else { Some(defect) }
-            })
-        }
-    };
-    let of_run = service.run.iter().enumerate().filter_map(|(index, step)| {
-        // The program that attaches the volume is not on it.
-        let first = if attached == Some(index)
-            && let Step::Script(it) = step
+    let first_mount = service.run.iter().position(may_mount_volume);
+
+    for (index, step) in service.run.iter().enumerate() {
+        let is_at_or_after_mount = first_mount.is_some_and(|at| at <= index);
+        // The program that mounts the volume cannot itself be on the volume.
+        let mount_command = if first_mount == Some(index)
+            && let Step::Script(script) = step
         {
-            it.start.as_ref()
+            script.start.as_ref()
         } else {
             None
         };
-        of_step(step, &|it| first.is_none_or(|argv| argv[0] != it) && is_excused(index, it))
-    });
-    let of_backup = service.backup.iter().filter_map(|step| of_step(step, &may_be_on_volume));
-    let checks = service.checks.iter().filter(|it| it.on_fail == OnProbeFailure::Count);
-    let of_checks = checks.filter_map(|probe| {
-        let ServiceTest::Command { command, user, .. } = &probe.test else { return None };
-        let defect = of_program(command, user)?;
-        if is_excused(service.run.len(), &command[0]) { None } else { Some(defect) }
-    });
-    of_run.chain(of_backup).chain(of_checks).next()
+
+        let is_excused = |program: &str| {
+            let mounts_volume = mount_command.is_some_and(|argv| argv[0] == program);
+            is_at_or_after_mount && !mounts_volume && may_be_on_volume(program)
+        };
+        if let Some(defect) = defect_of_step(step, &is_excused) {
+            return Some(defect);
+        }
+    }
+
+    for step in &service.backup {
+        if let Some(defect) = defect_of_step(step, &may_be_on_volume) {
+            return Some(defect);
+        }
+    }
+
+    // Examine the programs of the checks with `on_fail: count`, the only checks that can make the
+    // service fail.
+    //
+    // A missing program is tolerated if it may be on a volume that a step mounts. Checks start
+    // after all steps, so the volume will be mounted by then.
+    for probe in service.checks.iter().filter(|probe| probe.on_fail == OnProbeFailure::Count) {
+        let ServiceTest::Command { command, user, .. } = &probe.test else { continue };
+        let Some(defect) = defect_of_program(command, user.as_deref()) else { continue };
+        let is_excused = first_mount.is_some() && may_be_on_volume(&command[0]);
+        if !is_excused {
+            return Some(defect);
+        }
+    }
+
+    None
+}
+
+/// Returns the first problem with the unit, programs or user of `step`. A problem with a program is
+/// ignored if the callback `is_excused` returns true for the program's path.
+fn defect_of_step(step: &Step, is_excused: &dyn Fn(&str) -> bool) -> Option<String> {
+    match step {
+        Step::Unit { name, .. } => defect_of_unit(name, is_excused),
+        Step::Command { command, user } => {
+            let defect = defect_of_program(command, user.as_deref())?;
+            if is_excused(&command[0]) { None } else { Some(defect) }
+        }
+        Step::Script(script) => {
+            let mut programs = [&script.start, &script.stop, &script.check].into_iter().flatten();
+            programs.find_map(|argv| {
+                let defect = defect_of_program(argv, script.user.as_deref())?;
+                if is_excused(&argv[0]) { None } else { Some(defect) }
+            })
+        }
+    }
+}
+
+fn defect_of_program(command: &[String], user: Option<&str>) -> Option<String> {
+    check_program(&command[0], user).err()
 }
 
 fn defect_of_unit(name: &str, is_excused: &dyn Fn(&str) -> bool) -> Option<String> {
@@ -118,21 +202,33 @@ fn defect_of_unit(name: &str, is_excused: &dyn Fn(&str) -> bool) -> Option<Strin
         Ok(programs) => programs,
         Err(why) => return Some(why),
     };
-    programs.iter().filter(|it| !is_excused(it)).find_map(|program| {
-        let error = io::Error::from(access(program, Access::EXEC_OK).err()?);
-        Some(format!("the unit {name} cannot run {program}: {error}"))
-    })
+
+    for program in programs.iter().filter(|program| !is_excused(program)) {
+        if let Err(errno) = access(program, Access::EXEC_OK) {
+            let error = io::Error::from(errno);
+            return Some(format!("the unit {name} cannot run {program}: {error}"));
+        }
+    }
+    None
 }
 
-/// Whether `program` is missing as it would be on a volume that is not mounted: its directory is
-/// missing or empty, or it is a link to such a place.
+/// Returns whether `program` is missing in a way that suggests an unmounted volume: its directory
+/// is missing or empty, or the program is a dangling symbolic link.
 pub(super) fn may_be_on_volume(program: &str) -> bool {
     let path = Path::new(program);
-    let has_files = |it: &Path| it.read_dir().is_ok_and(|mut files| files.next().is_some());
-    !path.exists() && (path.is_symlink() || !path.parent().is_some_and(has_files))
+    let has_files =
+        |directory: &Path| directory.read_dir().is_ok_and(|mut files| files.next().is_some());
+    if path.exists() {
+        return false;
+    }
+
+    // A symbolic link must be dangling here, because `exists` has followed it and found nothing.
+    path.is_symlink() || !path.parent().is_some_and(has_files)
 }
 
-fn may_attach(step: &Step) -> bool {
+/// Returns whether `step` might mount a volume. This is assumed for every script with a `start`
+/// command, and for every systemd mount unit.
+fn may_mount_volume(step: &Step) -> bool {
     match step {
         Step::Script(script) => script.start.is_some(),
         Step::Unit { name, .. } => name.rsplit('.').next() == Some("mount"),
@@ -140,15 +236,20 @@ fn may_attach(step: &Step) -> bool {
     }
 }
 
-/// `FILE:LINE`, or only the file if it spells `word` differently.
-fn place_of(word: &str, file: &Path) -> String {
+/// Returns `FILE:LINE` for the first line of `file` that contains `word` outside a comment. Returns
+/// only the file name if no line does.
+fn location_of(word: &str, file: &Path) -> String {
     let text = config_files::read_if_there(file).ok().flatten().unwrap_or_default();
-    let has_it = |line: &str| line.split('#').next().is_some_and(|it| it.contains(word));
-    let line = text.lines().position(has_it).map(|at| format!(":{}", at + 1));
+    let contains_word = |line: &str| line.split('#').next().is_some_and(|code| code.contains(word));
+    let line = text.lines().position(contains_word).map(|at| format!(":{}", at + 1));
     format!("{}{}", file.display(), line.unwrap_or_default())
 }
 
-/// `all` are the services of this node, and `held` addresses that the runner may have added.
+/// Runs all checks of `service` that need no program to be run, and returns their results.
+///
+/// `all` lists all services of this node, and `members` the addresses of the nodes. `held` lists
+/// the IP addresses that the runner itself may have added, so finding them on this machine is no
+/// conflict.
 pub(super) fn examine(
     service: &Service,
     all: &[&Service],
@@ -158,40 +259,37 @@ pub(super) fn examine(
     let mut found = Vec::new();
     let mut held = held.to_vec();
     let units = units_of(service.run.iter().chain(&service.backup));
-    for other in all.iter().filter(|it| it.name != service.name) {
+
+    // No two services may share an address, a route or a unit.
+    for other in all.iter().filter(|other| other.name != service.name) {
         let mut note_shared = |word: String| {
             let why = format!("{word} belongs to the service {}: remove it from one", other.name);
             found.push((word, TrialResult::Error(why)));
         };
+
         for address in &service.addresses {
-            if other.addresses.iter().any(|it| it.is_same(address)) {
+            if other.addresses.iter().any(|theirs| theirs.is_same(address)) {
                 note_shared(address.ip.to_string());
+                // The conflict with the other service has just been reported. That service may
+                // already have put the address on this machine, which `examine_addresses` would
+                // report as a second conflict. Listing the address in `held` prevents that.
                 held.push(address.ip);
             }
         }
         for route in &service.routes {
-            if other.routes.iter().any(|it| it.competes_with(route)) {
+            if other.routes.iter().any(|theirs| theirs.competes_with(route)) {
                 note_shared(route.target());
             }
         }
-        // Stopping one service would stop the unit of both.
+        // If two services shared a unit, stopping one service would break the other.
         if !units.is_empty() {
             let others = units_of(other.run.iter().chain(&other.backup));
             units.intersection(&others).cloned().for_each(note_shared);
         }
     }
-    // A follower stops the parts of `run`, unless both lists name the same unit.
-    let is_in_backup = |name: &str| service.backup.iter().any(|it| it.unit() == Some(name));
-    if service.backup.iter().any(|it| it.unit().is_some()) {
-        let of_master =
-            units_of(service.run.iter().filter(|it| !it.unit().is_some_and(is_in_backup)));
-        for name in of_master.into_iter().filter(|it| is_in_backup(it)) {
-            let why = format!(
-                "{name} is in `backup`, and a part of a unit in `run`: name the parts in `run`"
-            );
-            found.push((name, TrialResult::Error(why)));
-        }
-    }
+
+    found.extend(examine_backup_units(service));
+
     match examine_addresses(service, members, &held) {
         Ok(results) => found.extend(results),
         Err(error) => {
@@ -199,36 +297,97 @@ pub(super) fn examine(
             found.push(("address".to_owned(), TrialResult::Error(why)));
         }
     }
-    let mut programs: Vec<(&[String], &Option<String>)> = Vec::new();
+
     for step in service.run.iter().chain(&service.backup) {
-        match step {
-            Step::Unit { name, .. } => {
-                found.extend(examine_unit(name).into_iter().map(|it| (name.clone(), it)));
-            }
-            Step::Command { command, user } => programs.push((command, user)),
-            Step::Script(it) => programs.extend(
-                [&it.start, &it.stop, &it.check]
-                    .into_iter()
-                    .flatten()
-                    .map(|argv| (&argv[..], &it.user)),
-            ),
+        let Step::Unit { name, .. } = step else { continue };
+        for result in examine_unit(name) {
+            found.push((name.clone(), result));
         }
     }
-    for probe in service.health.iter().chain(&service.checks) {
-        if let ServiceTest::Command { command, user, .. } = &probe.test {
-            programs.push((command, user));
+
+    // Several steps may use the same program, so report each distinct result only once.
+    for Program { path, user } in programs_of(service) {
+        let result = match check_program(path, user) {
+            Ok(()) => TrialResult::Fine(path.to_owned()),
+            Err(why) => TrialResult::Error(why),
+        };
+        if found.iter().all(|(_, earlier)| *earlier != result) {
+            found.push((path.to_owned(), result));
         }
     }
-    programs.extend(service.position.iter().map(|it| (&it.command[..], &it.user)));
-    for (command, user) in programs {
-        let result = examine_program(&command[0], user.as_deref());
-        if found.iter().all(|it| it.1 != result) {
-            found.push((command[0].clone(), result));
-        }
+
+    found
+}
+
+/// Returns an error for each unit under `backup` that starts and stops together with a unit under
+/// `run`. A follower must run the first but not the second, which is then impossible. Listing the
+/// very same unit under both keys is allowed.
+fn examine_backup_units(service: &Service) -> Vec<Examined> {
+    if !service.backup.iter().any(|step| step.unit().is_some()) {
+        return Vec::new();
+    }
+
+    let is_in_backup = |name: &str| service.backup.iter().any(|step| step.unit() == Some(name));
+    let master_only_steps =
+        service.run.iter().filter(|step| !step.unit().is_some_and(is_in_backup));
+
+    let mut found = Vec::new();
+    for name in units_of(master_only_steps).into_iter().filter(|unit| is_in_backup(unit)) {
+        let why = format!(
+            "{name} is in `backup`, and a part of a unit in `run`: name the parts in `run`"
+        );
+        found.push((name, TrialResult::Error(why)));
     }
     found
 }
 
+/// A program that a service file names, and the user as which the program runs.
+struct Program<'a> {
+    path: &'a str,
+    user: Option<&'a str>,
+}
+
+/// Returns the programs of all steps and probes of `service`.
+fn programs_of(service: &Service) -> Vec<Program<'_>> {
+    let mut programs = Vec::new();
+
+    for step in service.run.iter().chain(&service.backup) {
+        match step {
+            Step::Unit { .. } => {}
+            Step::Command { command, user } => {
+                programs.push(Program { path: &command[0], user: user.as_deref() });
+            }
+            Step::Script(script) => {
+                for command in [&script.start, &script.stop, &script.check].into_iter().flatten() {
+                    programs.push(Program { path: &command[0], user: script.user.as_deref() });
+                }
+            }
+        }
+    }
+
+    for probe in service.health.iter().chain(&service.checks) {
+        if let ServiceTest::Command { command, user, .. } = &probe.test {
+            programs.push(Program { path: &command[0], user: user.as_deref() });
+        }
+    }
+    if let Some(position) = &service.position {
+        programs.push(Program { path: &position.command[0], user: position.user.as_deref() });
+    }
+
+    programs
+}
+
+/// Checks the addresses, routes and interfaces of `service` against this machine's network
+/// configuration. `Addresses::configure` only changes a model in memory, and not the machine.
+///
+/// All steps share that model, so their order matters:
+///
+/// 1. Each address is examined alone. This must precede `disregard`, which hides the `held`
+///    addresses that this step looks for.
+/// 2. The routes are examined with the whole service configured. The temporary services of step 1
+///    must be removed by then, or they would count as the owners of the addresses.
+///
+/// The check of the interfaces depends on neither step.
 fn examine_addresses(
     service: &Service,
     members: &BTreeMap<String, String>,
@@ -237,47 +396,65 @@ fn examine_addresses(
     let mut addresses = Addresses::open()?;
     addresses.set_reserved(reserved(members, &files::gateways()));
     let mut found = Vec::new();
+
+    // Configure each address as a temporary service of its own, so that each gets a separate
+    // result.
     for address in &service.addresses {
-        let is_there = addresses.interfaces_with(address).next().is_some();
+        let is_on_machine = addresses.interfaces_with(address).next().is_some();
         let name = address.ip.to_string();
         let single = Service { addresses: vec![address.clone()], ..service.clone() };
         addresses.configure(&name, Some(&single));
-        let result = match (addresses.place_of(&name), addresses.address_obstacle(&name)) {
-            _ if is_there && held.contains(&address.ip) => {
-                let absence = address.interface.as_ref().and_then(|it| addresses.absence_of(it));
-                absence.map_or(
-                    TrialResult::Fine(format!("{name} is on this node")),
-                    TrialResult::Error,
-                )
+
+        let result = if is_on_machine && held.contains(&address.ip) {
+            // The address is already present because the runner has added it. Only check that the
+            // interface named by `dev` exists.
+            let interface = address.interface.as_ref();
+            match interface.and_then(|interface| addresses.missing_interface_error(interface)) {
+                Some(why) => TrialResult::Error(why),
+                None => TrialResult::Fine(format!("{name} is on this node")),
             }
-            (Err(why), _) => TrialResult::Error(why),
-            (Ok(place), Some(why)) => TrialResult::Warning(format!("{place}: {why}")),
-            (Ok(place), None) => TrialResult::Fine(place),
+        } else {
+            match (addresses.place_of(&name), addresses.address_obstacle(&name)) {
+                (Err(why), _) => TrialResult::Error(why),
+                (Ok(place), Some(why)) => TrialResult::Warning(format!("{place}: {why}")),
+                (Ok(place), None) => TrialResult::Fine(place),
+            }
         };
+
         addresses.configure(&name, None);
         found.push((name, result));
     }
+
+    // Routes may depend on any address of the service, so examine them with the whole service
+    // configured.
     addresses.configure(&service.name, Some(service));
     addresses.disregard(held);
     found.extend(examine_routes(&addresses, &service.name));
+
+    // A missing interface is an error. An interface that is only down is a warning.
     for name in &service.interfaces {
-        let fault = addresses.interface_fault(name).map(TrialResult::Warning);
-        let result = addresses.absence_of(name).map(TrialResult::Error).or(fault);
-        found.extend(result.map(|it| (name.clone(), it)));
+        if let Some(why) = addresses.missing_interface_error(name) {
+            found.push((name.clone(), TrialResult::Error(why)));
+        } else if let Some(why) = addresses.interface_fault(name) {
+            found.push((name.clone(), TrialResult::Warning(why)));
+        }
     }
+
     Ok(found)
 }
 
 fn examine_routes(addresses: &Addresses, name: &str) -> impl Iterator<Item = Examined> {
     addresses.examine_routes(name).into_iter().map(|(route, outcome)| {
-        let result = match outcome.map(|it| (it.fault, it.cannot_expire)) {
+        let result = match outcome {
             Err(why) => TrialResult::Error(why),
-            Ok((Some(why), _)) => TrialResult::Warning(format!("route {route}: {why}")),
-            Ok((None, true)) => TrialResult::Warning(format!(
-                "route {route} stays on a master whose processes are all killed, until quorate \
-                 starts there again: see \"Routes\" in service-reference.md"
-            )),
-            Ok((None, false)) => TrialResult::Fine(format!("route {route}")),
+            Ok(examined) => match &examined.fault {
+                Some(why) => TrialResult::Warning(format!("route {route}: {why}")),
+                None if examined.cannot_expire => TrialResult::Warning(format!(
+                    "route {route} stays on a master whose processes are all killed, until quorate \
+                     starts there again: see \"Routes\" in service-reference.md"
+                )),
+                None => TrialResult::Fine(format!("route {route}")),
+            },
         };
         (route.target(), result)
     })
@@ -292,25 +469,31 @@ fn examine_unit(name: &str) -> Vec<TrialResult> {
     }
 }
 
-/// The units of these steps, and their parts. `examine_unit` reports an init that does not answer.
+/// Returns the names of the units in `steps`, and of their *parts*: the other units that start and
+/// stop with them. An error from the init system is ignored here, because `examine_unit` reports
+/// it.
 fn units_of<'a>(steps: impl IntoIterator<Item = &'a Step>) -> BTreeSet<String> {
     let mut units = BTreeSet::new();
     for name in steps.into_iter().filter_map(Step::unit) {
         let parts = Init::running().and_then(|init| Unit { init, name }.parts().ok());
-        let parts = parts.iter().flatten().map(|it| it.strip_suffix(".service").unwrap_or(it));
+        // Strip `.service`, as `Step::unit` does, so that the two spellings of a name are equal.
+        let parts =
+            parts.iter().flatten().map(|part| part.strip_suffix(".service").unwrap_or(part));
         units.extend(parts.chain([name]).map(str::to_owned));
     }
     units
 }
 
-fn examine_program(program: &str, user: Option<&str>) -> TrialResult {
-    let account = user.map(|user| helper::account(&users::read("/etc/passwd"), user)).transpose();
-    let outcome = account.and_then(|account| match account {
-        Some(account) if !account.is_available() => {
-            Err(format!("only root can run {} as another user", program_name(program)))
-        }
-        Some(account) => helper::trusted(program, account.uid),
-        None => helper::trusted(program, rustix::process::geteuid().as_raw()),
-    });
-    outcome.map_or_else(TrialResult::Error, |()| TrialResult::Fine(program.to_owned()))
+/// Checks that `user` exists, that this process can switch to that user, and that `program` is safe
+/// to run as that user. Without a `user`, the program runs as this process's user.
+fn check_program(program: &str, user: Option<&str>) -> Result<(), String> {
+    let Some(user) = user else {
+        return helper::trusted(program, rustix::process::geteuid().as_raw());
+    };
+
+    let account = helper::account(&users::read("/etc/passwd"), user)?;
+    if !account.is_available() {
+        return Err(format!("only root can run {} as another user", program_name(program)));
+    }
+    helper::trusted(program, account.uid)
 }

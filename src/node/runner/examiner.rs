@@ -1,14 +1,14 @@
-//! The thread `examiner`: gathers the evidence about services that no event announces, again and
-//! again (R265, R266).
+//! The `examiner` thread, which periodically checks the services for problems that the runner would
+//! not be notified of (R265, R266).
 //!
-//! | question | on |
+//! | question | checked on |
 //! |---|---|
-//! | Are the units, programs and users of each service there? | every node |
-//! | Would the next start of the runner find the files that are in force? | every node |
+//! | Are the units, programs and users of each service installed? | every node |
+//! | Do the service files on disk still match the loaded definitions? | every node |
 //! | Which machines answer for the addresses of each service? | followers |
 //!
-//! A result counts once two examinations in a row have had it, so an upgrade that replaces a
-//! program and a failover in progress are no findings.
+//! A result is reported only after two consecutive examinations have produced it. This avoids false
+//! alarms while a package upgrade replaces a program, or while a failover is in progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,69 +28,93 @@ use quorate_system::thread::{lock, spawn};
 
 use crate::probes::schedule;
 use crate::runner::examination::{self, InForce};
-use crate::runner::files::{self, FilePlaces};
+use crate::runner::files::{self, FileLocations};
 use crate::runner::outside_view;
 
+/// The normal interval between two examinations.
 const EXAMINE_EVERY: Duration = Duration::from_secs(15);
-/// The same while a result is new, or a repair is awaited.
+/// The shorter interval between examinations. It applies while a result still needs a second
+/// examination to confirm it, or while a problem is waiting to be fixed.
 const EXAMINE_SOONER: Duration = Duration::from_secs(3);
-/// An examination that takes this long hangs, as on a dead network file system.
+/// An examination that takes longer than this is reported as stuck, as can happen on a dead network
+/// file system.
 const FINISH_WITHIN: Duration = Duration::from_secs(60);
+/// The maximum length of a message in the results.
 const TEXT_BYTES_MAX: usize = 250;
 
-/// What is examined.
+/// The input of an examination: the loaded services and this node's role.
 #[derive(Clone, PartialEq, Debug, Default)]
 struct Subject {
+    /// The loaded services, which `define` sets, and the members, which `follow` sets. `is_master`
+    /// stays false even on the master, so a changed file is always examined as if the service's
+    /// volumes were not mounted.
     in_force: InForce,
+    /// The names of the services that are stopped on purpose.
     stopped: BTreeSet<String>,
+    /// The current term and the master's name, if this node is a follower.
     follows: Option<(u64, String)>,
-    /// Counts the readings of the files.
-    readings: u64,
+    /// The number of times that the runner has read the service files.
+    load_count: u64,
 }
 
+/// The state that the examiner thread shares with the runner's main thread.
 #[derive(Debug, Default)]
 struct Shared {
     subject: Subject,
+    /// The confirmed results: those that the last two examinations have both produced.
+    /// `examine_again` replaces them, and `Examiner::change` drops the outdated ones.
     confirmed: RunnerExamination,
-    /// Set while an examination runs.
+    /// The time at which the current examination counts as stuck, or `None` if no examination is
+    /// running.
     overdue: Option<Deadline>,
 }
 
-/// The handle of the thread, which ends with it.
+/// The handle of the examiner thread. The thread exits when the handle is dropped.
 #[derive(Debug)]
 pub(super) struct Examiner {
     shared: Arc<Mutex<Shared>>,
+    /// A message on this channel starts an examination at once.
     requests: Sender<()>,
 }
 
 impl Examiner {
-    /// `waker` is woken when the results have changed.
-    pub(super) fn start(places: FilePlaces, waker: Arc<Waker>) -> io::Result<Self> {
+    /// Starts the thread. It triggers `waker` whenever the results change.
+    pub(super) fn start(places: FileLocations, waker: Arc<Waker>) -> io::Result<Self> {
         let shared = Arc::<Mutex<Shared>>::default();
         let (requests, received) = bounded(1);
-        let own = Arc::clone(&shared);
+
+        let thread_state = Arc::clone(&shared);
         spawn("examiner", move || {
             child_limits::restore_priority();
             let mut last = RunnerExamination::default();
-            schedule::repeat(&received, || examine_again(&own, &places, &mut last, &waker));
+            schedule::repeat(&received, || {
+                examine_again(&thread_state, &places, &mut last, &waker)
+            });
         })?;
+
         Ok(Self { shared, requests })
     }
 
-    /// The files have been read.
+    /// Sets the services to examine. Called each time the runner has read the service files.
     pub(super) fn define(&self, services: Vec<Arc<Service>>) {
-        self.change(|it| (it.in_force.services, it.readings) = (services, it.readings + 1));
-    }
-
-    pub(super) fn follow(&self, situation: &Situation) {
-        self.change(|it| {
-            it.in_force.members.clone_from(&situation.members);
-            it.stopped.clone_from(&situation.stopped);
-            it.follows.clone_from(&situation.follows);
+        self.change(|subject| {
+            subject.in_force.services = services;
+            subject.load_count += 1;
         });
     }
 
-    /// Forgets the results that the change outdates.
+    /// Stores what the daemon has last reported: the cluster's members, the stopped services, and
+    /// the master that this node follows.
+    pub(super) fn follow(&self, situation: &Situation) {
+        self.change(|subject| {
+            subject.in_force.members.clone_from(&situation.members);
+            subject.stopped.clone_from(&situation.stopped);
+            subject.follows.clone_from(&situation.follows);
+        });
+    }
+
+    /// Lets `change` modify the input of the examinations (`Subject`). If the input has really
+    /// changed, drops the outdated results and requests a new examination.
     fn change(&self, change: impl FnOnce(&mut Subject)) {
         let Shared { subject, confirmed, .. } = &mut *lock(&self.shared);
         let old = subject.clone();
@@ -98,10 +122,20 @@ impl Examiner {
         if *subject == old {
             return;
         }
+
+        // Drop the results that the change may have made outdated:
+        //
+        // - the problems of the services that have changed;
+        // - after a reload, the list of files that were changed but not yet loaded;
+        // - all replies about who has the services' addresses on the network.
         confirmed.defects.retain(|name, _| subject.running(name) == old.running(name));
-        confirmed.unloaded.retain(|_, _| subject.readings == old.readings);
+        if subject.load_count != old.load_count {
+            confirmed.unloaded.clear();
+        }
         confirmed.answers.clear();
-        // One slot is enough: the next examination begins after all requests so far.
+
+        // If the channel is full, an examination is already pending, and it will see this change
+        // too.
         self.requests.try_send(()).ok();
     }
 
@@ -112,41 +146,52 @@ impl Examiner {
     }
 }
 
-/// Makes each defect an obstacle, so that the election knows of it. This is not for a master: a
-/// service that is running does not need its program again, and is not interrupted for that.
-pub(super) fn object_to_defects(report: &mut RunnerReport) {
+/// Copies each problem that the examination has found (a *defect*), such as a missing program, to
+/// the `obstacle` field of its service. That field makes the election avoid this node.
+///
+/// Do not call this on the master. A running service keeps working without its program files, and
+/// must not be interrupted because one is missing.
+pub(super) fn report_defects_as_obstacles(report: &mut RunnerReport) {
     for (name, why) in &report.examination.defects {
-        let service = report.services.get_mut(name);
-        let waiting =
-            service.filter(|it| matches!(it.state, ServiceState::Idle | ServiceState::Backup));
-        if let Some(service) = waiting {
+        let Some(service) = report.services.get_mut(name) else { continue };
+        let is_standing_by = matches!(service.state, ServiceState::Idle | ServiceState::Backup);
+        if is_standing_by {
             service.obstacle.get_or_insert_with(|| why.clone());
-            // A defect is true now, so it rules the node out, which a failed run does not.
+            // While `has_failed_run` is set, the obstacle counts only as an earlier failure of the
+            // service, and the node can still become master. A node that lacks a program, for
+            // example, must not become master, so clear the flag.
             service.has_failed_run = false;
         }
     }
 }
 
 impl Subject {
-    /// The services that a master runs.
+    /// Returns the services that a master would run, which are all services that are not stopped on
+    /// purpose.
     fn all_running(&self) -> impl Iterator<Item = &Service> {
-        self.in_force.services.iter().map(|it| &**it).filter(|it| !self.stopped.contains(&it.name))
+        self.in_force
+            .services
+            .iter()
+            .map(|service| &**service)
+            .filter(|service| !self.stopped.contains(&service.name))
     }
 
     fn running(&self, name: &str) -> Option<&Service> {
-        self.all_running().find(|it| it.name == name)
+        self.all_running().find(|service| service.name == name)
     }
 
-    fn examine(&self, places: &FilePlaces) -> RunnerExamination {
-        let defect = |it: &Service| {
-            Some((it.name.clone(), one_line(&examination::defect(it)?, TEXT_BYTES_MAX)))
+    fn examine(&self, places: &FileLocations) -> RunnerExamination {
+        let named_defect = |service: &Service| {
+            let why = examination::defect(service)?;
+            Some((service.name.clone(), one_line(&why, TEXT_BYTES_MAX)))
         };
         let (answers, network_error) = match self.ask_network() {
             Ok(answers) => (answers, None),
             Err(error) => (Vec::new(), Some(error.to_string())),
         };
+
         RunnerExamination {
-            defects: self.all_running().filter_map(defect).collect(),
+            defects: self.all_running().filter_map(named_defect).collect(),
             unloaded: self.unloaded_files(places),
             answers,
             network_error,
@@ -154,59 +199,83 @@ impl Subject {
         }
     }
 
+    /// Finds out which machines on the local network are using the addresses of the services.
+    /// Returns an empty list unless this node is a follower.
     fn ask_network(&self) -> io::Result<Vec<AddressAnswers>> {
         let Some((term, master)) = &self.follows else { return Ok(Vec::new()) };
-        let listed = self.in_force.members.get(master).and_then(|it| it.parse().ok());
-        let master: Option<IpAddr> = listed.map(|it: SocketAddr| it.ip());
-        outside_view::ask(self.all_running(), *term, master)
+
+        // The master's IP address is unknown if cluster.yaml lists a host name.
+        let listed = self.in_force.members.get(master);
+        let master_address = listed.and_then(|address| address.parse::<SocketAddr>().ok());
+        let master_ip: Option<IpAddr> = master_address.map(|address| address.ip());
+        outside_view::ask(self.all_running(), *term, master_ip)
     }
 
-    /// The files that are not what is in force, each with the mistake that a reload would find.
-    fn unloaded_files(&self, places: &FilePlaces) -> BTreeMap<String, Option<String>> {
+    /// Returns the services whose file on disk differs from the loaded definition, by name. Each
+    /// value is the error that a reload would report for the file, or `None` if the changed file is
+    /// valid.
+    fn unloaded_files(&self, places: &FileLocations) -> BTreeMap<String, Option<String>> {
         let InForce { services, .. } = &self.in_force;
-        let each = |why: &str| -> BTreeMap<_, _> {
-            services.iter().map(|it| (it.name.clone(), Some(why.to_owned()))).collect()
+        let all_with_error = |why: &str| -> BTreeMap<_, _> {
+            services.iter().map(|service| (service.name.clone(), Some(why.to_owned()))).collect()
         };
+
         let mut files = match files::load(&places.services, places.node_has_position) {
             Ok(files) => files,
-            Err(why) => return each(&why),
+            Err(why) => return all_with_error(&why),
         };
         examination::hold_back(&mut files, &self.in_force, &places.services);
-        let mut unloaded = each("the file is gone");
+
+        // Start with the error "the file is gone" for every loaded service. The loop removes or
+        // replaces that entry for each file that exists.
+        let mut unloaded = all_with_error("the file is gone");
         for (name, file) in files {
-            if file.as_ref().is_ok_and(|new| services.iter().any(|old| **old == *new)) {
+            let is_loaded = file.as_ref().is_ok_and(|new| services.iter().any(|old| **old == *new));
+            if is_loaded {
                 unloaded.remove(&name);
             } else {
                 unloaded.insert(name, file.err().map(|why| one_line(&why, TEXT_BYTES_MAX)));
             }
         }
+
         unloaded
     }
 }
 
-/// Returns the interval until the next examination.
+/// Runs one examination, and returns the interval until the next one. A result is published only if
+/// the previous examination, whose results are in `last`, has produced it too.
 fn examine_again(
     shared: &Mutex<Shared>,
-    places: &FilePlaces,
+    places: &FileLocations,
     last: &mut RunnerExamination,
     waker: &Waker,
 ) -> Duration {
     let mut state = lock(shared);
-    if state.subject.readings == 0 {
+    // There is nothing to examine until the runner has read the service files.
+    if state.subject.load_count == 0 {
         return EXAMINE_EVERY;
     }
+
     state.overdue = Some(Deadline::after(FINISH_WITHIN));
     let subject = state.subject.clone();
     drop(state);
+
     let found = subject.examine(places);
+
     let mut state = lock(shared);
     state.overdue = None;
+    // If the services or this node's role have changed during the examination, the results are
+    // outdated. Examine again at once.
     if state.subject != subject {
         return Duration::ZERO;
     }
-    let confirmed = common(&found, last);
-    let awaits_repair = !found.defects.is_empty() || found.answers.iter().any(|it| it.is_suspect());
-    let pause = if awaits_repair || confirmed != found { EXAMINE_SOONER } else { EXAMINE_EVERY };
+
+    let confirmed = common_results(&found, last);
+    let awaits_repair =
+        !found.defects.is_empty() || found.answers.iter().any(|answers| answers.is_suspect());
+    let has_unconfirmed = confirmed != found;
+    let pause = if awaits_repair || has_unconfirmed { EXAMINE_SOONER } else { EXAMINE_EVERY };
+
     if state.confirmed != confirmed {
         state.confirmed = confirmed;
         waker.wake();
@@ -215,12 +284,15 @@ fn examine_again(
     pause
 }
 
-/// The results of `new` that `old` has too. A text may differ, as by the number of a process.
-fn common(new: &RunnerExamination, old: &RunnerExamination) -> RunnerExamination {
+/// Returns the results in `new` that `old` contains too. Messages are not compared, because they
+/// can contain details that vary, such as a process id.
+fn common_results(new: &RunnerExamination, old: &RunnerExamination) -> RunnerExamination {
     let mut both = new.clone();
     both.defects.retain(|name, _| old.defects.contains_key(name));
     both.unloaded.retain(|name, _| old.unloaded.contains_key(name));
-    both.answers.retain(|it| old.answers.contains(it));
-    both.network_error.take_if(|_| old.network_error.is_none());
+    both.answers.retain(|answers| old.answers.contains(answers));
+    if old.network_error.is_none() {
+        both.network_error = None;
+    }
     both
 }

@@ -1,6 +1,18 @@
-//! `quorate service-step`, the short-lived process between a supervisor and what it runs. It does
-//! what may block or needs a single thread: changing the user, and talking to an init. The shipped
-//! hooks `service` and `vip` call it too.
+//! `quorate service-step`, a short-lived helper process that a supervisor runs for each program of
+//! a service.
+//!
+//! The helper does the work that may block or that needs a single-threaded process: changing the
+//! user, and calling the init system. The `service` and `vip` hooks that ship with quorate use it
+//! too. The first argument selects the task:
+//!
+//! | arguments | task |
+//! |---|---|
+//! | `as USER PROGRAM …` | runs a program as a user, or as the current user if `USER` is empty |
+//! | `unspared PROGRAM …` | runs a program without the runner's protection from the OOM killer |
+//! | `each …` | runs several commands in sequence |
+//! | `unit-step NAME EVENT` | starts or checks a unit of a service |
+//! | `unit …` | implements the `service` hook, and stops a unit of a service |
+//! | `vip …`, `vip-holder …` | implement the `vip` hook |
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -23,50 +35,61 @@ use crate::runner::step::StepHost;
 use crate::runner::unit::{JobOrder, Unit, UnitFault};
 use crate::runner::{each, vip};
 
-/// The name of this process on the command line.
+/// The subcommand that starts this helper.
 pub const NAME: &str = "service-step";
-/// This program, even if its file has been replaced.
+/// A path to the running executable that stays valid even if an upgrade has replaced the file.
 pub(super) const PROGRAM: &str = "/proc/self/exe";
-/// The words in front of a command that is to run with the normal OOM score.
+/// The command prefix that runs a program with the normal OOM score, instead of the runner's
+/// protected score.
 pub(super) const UNSPARED: [&str; 3] = [PROGRAM, NAME, "unspared"];
-/// How long the hook `service` waits before it kills a unit.
+/// How long the `service` hook waits by default for a unit to stop, before it kills the unit.
 const WITHIN_DEFAULT: Duration = Duration::from_millis(300);
 
-/// The exit code of [`for_unit`] after which its last line is the whole reason for the failure.
+/// The exit code with which a [`for_unit`] command reports a fault of the unit. The last line of
+/// its output is then the complete error message.
 pub(super) const UNIT_FAULT: u8 = 3;
 
-/// Why a shipped hook has failed.
+/// The reason why one of the hooks that ship with quorate has failed.
 #[derive(Debug)]
 pub(super) enum HookFailure {
-    /// Its arguments make no sense. Nothing was done.
+    /// The arguments are invalid. Nothing was done.
     Usage(String),
     Failed(String),
 }
 
-/// The command line that runs `command` as `user`, if only root and that user can change the program.
+/// Returns a command line that runs `command` as `user`. When executed, it refuses to run the
+/// program if anyone other than root and `user` can modify the program file.
 pub(super) fn as_user(user: Option<&str>, command: &[String]) -> Vec<String> {
-    let own = [PROGRAM, NAME, "as", user.unwrap_or_default()].map(str::to_owned);
-    [&own, command].concat()
+    let prefix = [PROGRAM, NAME, "as", user.unwrap_or_default()].map(str::to_owned);
+    [&prefix, command].concat()
 }
 
-/// The command line for the `start` or `check` of a unit.
+/// Returns a command line that starts or checks a unit. `event` is `start` or `check`.
 pub(super) fn for_unit(name: &str, event: &str) -> Vec<String> {
     [PROGRAM, NAME, "unit-step", name, event].map(str::to_owned).into()
 }
 
+/// Returns a command line that stops a unit, and kills it if it has not stopped after `within`.
 pub(super) fn to_stop_unit(name: &str, within: Duration, host: &StepHost) -> Vec<String> {
     let within = within.as_millis().to_string();
+    // The command line runs `unit_hook` with the event `backup`, which stops the unit.
+    //
+    // If the runner itself is shutting down, add `unordered`, which makes systemd ignore the order
+    // of units. Otherwise systemd would delay this stop until the runner has exited.
     let order = host.is_terminating.then_some("unordered");
     let argv =
         [PROGRAM, NAME, "unit", name, "within", &within].into_iter().chain(order).chain(["backup"]);
     argv.map(str::to_owned).collect()
 }
 
-/// Returns the exit code.
+/// Runs the helper with the arguments `argv`, and returns its exit code.
 pub fn run(argv: &[OsString]) -> u8 {
     let argv: Vec<_> = argv.iter().map(|word| word.to_string_lossy()).collect();
     let argv: Vec<&str> = argv.iter().map(AsRef::as_ref).collect();
-    let (hook, outcome) = match argv[..] {
+
+    // `prefix` is the program name that is printed before an error message. `execute` and
+    // `execute_unspared` replace this process, so they return only on failure.
+    let (prefix, outcome) = match argv[..] {
         ["as", user, program, ref arguments @ ..] => {
             print("quorate", &execute(user, program, arguments));
             return exec::CANNOT_START;
@@ -82,43 +105,54 @@ pub fn run(argv: &[OsString]) -> u8 {
         ["vip-holder", ref argv @ ..] => ("vip", vip::hold(argv)),
         _ => ("quorate", Err(HookFailure::Usage(format!("{NAME} is started by quorate only")))),
     };
+
     let (code, message) = match outcome {
         Ok(()) => return 0,
         Err(HookFailure::Failed(message)) => (1, message),
         Err(HookFailure::Usage(message)) => (2, message),
     };
-    print(hook, &message);
+    print(prefix, &message);
     code
 }
 
+/// Starts the unit `name` if `event` is `start`, and otherwise checks it. Returns the exit code.
 fn unit_step(name: &str, event: &str) -> u8 {
     let outcome = match Init::running() {
         Some(init) if event == "start" => Unit { init, name }.start(),
         Some(init) => Unit { init, name }.verify(),
         None => Err(UnitFault::Unknown(NO_INIT.to_owned())),
     };
+
     let Err(fault) = outcome else { return 0 };
-    // If standard error is closed, the exit code remains.
+    // If standard error is closed, the exit code still reports the failure.
     let _ = writeln!(io::stderr(), "{}", fault.reason());
     UNIT_FAULT
 }
 
 fn print(program: &str, message: &str) {
-    // If standard error is closed, the exit code remains.
+    // If standard error is closed, the exit code still reports the failure.
     let _ = writeln!(io::stderr(), "{program}: {message}");
 }
 
-/// The event in the last arguments of a hook, which may be those of keepalived.
+/// Returns the event, such as `master` or `check`, from the trailing arguments of a hook. The
+/// arguments are either the event itself, or those of a keepalived notify script, such as `INSTANCE
+/// name MASTER 100`.
 pub(super) fn event<'a>(argv: &[&'a str]) -> Result<&'a str, HookFailure> {
     let event = match argv {
-        // The arguments of keepalived are the same for `check` and `master`.
-        [_, ..] if std::env::var_os(environment::EVENT).is_some_and(|it| it == "check") => "check",
+        // If the environment says that the event is `check`, ignore the arguments. A hook that is
+        // called in keepalived's style gets `INSTANCE name MASTER …` for a check too, so the
+        // arguments would suggest the event `master`.
+        [_, ..] if std::env::var_os(environment::EVENT).is_some_and(|event| event == "check") => {
+            "check"
+        }
         ["INSTANCE" | "GROUP" | "\"INSTANCE\"" | "\"GROUP\"", rest @ ..] => {
+            // `rest` is `NAME STATE PRIORITY`. A missing state counts as `BACKUP`.
             rest.get(1).unwrap_or(&"BACKUP")
         }
         [event, ..] => event,
         [] => "",
     };
+
     match event {
         "" => Err(HookFailure::Usage("no event is given".into())),
         "MASTER" => Ok("master"),
@@ -126,52 +160,73 @@ pub(super) fn event<'a>(argv: &[&'a str]) -> Result<&'a str, HookFailure> {
     }
 }
 
-/// `NAME [within MS] [by INIT] EVENT …`
+/// Runs the `service` hook, which starts, checks or stops a unit. The arguments are `NAME [within
+/// MS] [by INIT] [unordered] EVENT …`.
 fn unit_hook(argv: &[&str]) -> Result<(), HookFailure> {
     let usage = |message: &str| HookFailure::Usage(message.to_owned());
     let named = argv.split_first().filter(|(name, _)| !name.is_empty() && !name.starts_with('-'));
     let (name, mut rest) = named.ok_or_else(|| usage("no name of a service is given"))?;
+
     let mut within = WITHIN_DEFAULT;
     let mut init = None;
     let mut order = JobOrder::Kept;
-    while let Some(option @ (&"within" | &"by" | &"unordered")) = rest.first() {
+
+    // Consume the options. The remaining arguments give the event.
+    loop {
         let value = rest.get(1).copied().unwrap_or_default();
-        match *option {
-            "within" => {
-                within = Duration::from_millis(
-                    value.parse().map_err(|_| usage("within needs milliseconds"))?,
-                )
+        match rest.first().copied() {
+            Some("within") => {
+                let milliseconds = value.parse().map_err(|_| usage("within needs milliseconds"))?;
+                within = Duration::from_millis(milliseconds);
+                rest = &rest[2..];
             }
-            "by" => {
-                init = Some(
-                    Init::named(value).ok_or_else(|| usage("by needs openrc, runit or systemd"))?,
-                )
+            Some("by") => {
+                let chosen = Init::named(value);
+                init = Some(chosen.ok_or_else(|| usage("by needs openrc, runit or systemd"))?);
+                rest = &rest[2..];
             }
-            _ => order = JobOrder::Ignored,
+            Some("unordered") => {
+                order = JobOrder::Ignored;
+                rest = &rest[1..];
+            }
+            Some(_) | None => break,
         }
-        rest = &rest[if *option == "unordered" { 1 } else { 2 }..];
     }
+
     let event = event(rest)?;
     let init = init.or_else(Init::running).ok_or_else(|| usage(NO_INIT))?;
     let unit = Unit { init, name };
     let outcome = match event {
-        "master" => unit.start().map_err(|it| unit.hook_message(it, "was started and is now")),
-        "check" => unit.verify().map_err(|it| unit.hook_message(it, "should run and is")),
+        "master" => {
+            unit.start().map_err(|fault| unit.hook_message(fault, "was started and is now"))
+        }
+        "check" => unit.verify().map_err(|fault| unit.hook_message(fault, "should run and is")),
+        // Every other event means that this node is not master.
         _ => unit.stop(within, order),
     };
     outcome.map_err(HookFailure::Failed)
 }
 
+/// The error message for a machine without a supported init system.
 pub(super) const NO_INIT: &str = "neither systemd nor OpenRC nor runit is running here";
 
-/// Returns only if the program cannot be executed, with the reason.
+/// Replaces this process with `program`, running as `user`. Returns only on failure, with the
+/// reason.
 #[expect(clippy::disallowed_methods, reason = "the programs of services start here only")]
 fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
-    // Outside the runner's session, what it leaves behind is recognized as an orphan. This fails
-    // for a process that has a session already, and for a probe, which is killed by its group.
+    // Start a new session. The runner can then tell by the session id which processes the program
+    // has left behind, and which are the runner's own.
+    //
+    // Errors are ignored, because `setsid` fails only in two harmless cases:
+    //
+    // - This process already leads a session.
+    // - The program is a probe, and leads its own process group. The runner kills a probe through
+    //   that group, so no session is needed.
     let _ = setsid();
+    // The program must not inherit the runner's CPU priority and OOM score.
     child_limits::spare_no_longer();
     umask(Mode::WGRP | Mode::WOTH);
+
     let mut command = Command::new(program);
     command.args(arguments).current_dir("/");
     match become_user(user, &mut command).and_then(|()| trusted(program, geteuid().as_raw())) {
@@ -180,42 +235,53 @@ fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
     }
 }
 
-/// Returns only if the program cannot be executed, with the reason.
+/// Replaces this process with `program`, running with the normal OOM score. Returns only on
+/// failure, with the reason.
 #[expect(clippy::disallowed_methods, reason = "the programs of an init pass through here")]
 fn execute_unspared(program: &str, arguments: &[&str]) -> String {
     child_limits::spare_no_longer();
     format!("cannot run {program}: {}", Command::new(program).args(arguments).exec())
 }
 
+/// Switches this process to `user`, and sets that user's variables in the environment of `command`.
+/// Does nothing if `user` is empty.
 fn become_user(user: &str, command: &mut Command) -> Result<(), String> {
     if user.is_empty() {
         return Ok(());
     }
+
     let passwd = users::read("/etc/passwd");
     let account = account(&passwd, user)?;
     let name = users::name_of(&passwd, account.uid).unwrap_or(user);
     command
         .env("USER", name)
         .env("LOGNAME", name)
-        .envs(users::home_of(&passwd, name).map(|it| ("HOME", it)));
+        .envs(users::home_of(&passwd, name).map(|home| ("HOME", home)));
+
     let parent = getppid();
     let groups = users::groups_of(&users::read("/etc/group"), name);
     account
         .assume_with(&groups)
         .map_err(|error| format!("cannot change to user {user}: {error}"))?;
-    // A change of the user clears the signal (prctl(2), PR_SET_PDEATHSIG).
-    let is_tied =
+
+    // Changing the user clears the parent-death signal (prctl(2), `PR_SET_PDEATHSIG`). Set it
+    // again, and check that the parent has not died in between.
+    let dies_with_parent =
         set_parent_process_death_signal(Some(Signal::KILL)).is_ok() && getppid() == parent;
-    is_tied.then_some(()).ok_or_else(|| "its supervisor has ended".into())
+    if dies_with_parent { Ok(()) } else { Err("its supervisor has ended".into()) }
 }
 
+/// Looks up `user`, a name or a number, in the text `passwd` of /etc/passwd.
 pub(super) fn account(passwd: &str, user: &str) -> Result<Account, String> {
     let ids = users::ids_of(passwd, user);
     ids.map(|(uid, gid)| Account { uid, gid })
         .ok_or_else(|| format!("/etc/passwd has no user {user}: add it, or correct `user`"))
 }
 
+/// Checks that `program` exists, and that only root and the user with the id `user` can modify it.
 pub(super) fn trusted(program: &str, user: u32) -> Result<(), String> {
+    // A missing program with a space in its name is probably a command line that was written as one
+    // string.
     if program.contains(' ') && !Path::new(program).exists() {
         let name = program_name(program);
         return Err(format!("{name} does not exist: put a comma before each of its arguments"));

@@ -1,5 +1,5 @@
-//! The steps, addresses and probes of this machine: executes the orders of the state machine, and
-//! tells it what has become of them.
+//! Carries out the decisions of the runner's state machine on this computer. `Host` executes the
+//! orders for steps, addresses and probes, and reports their current state back as observations.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -18,33 +18,50 @@ use quorate_supervisor::process_tree::{Left, ProcessTree};
 
 use crate::runner::addresses::Addresses;
 use crate::runner::probes::{self, ProbeHost, ProbeThread, RunningChecks};
-use crate::runner::step::{RunnerPlace, StepHost, StepRun};
+use crate::runner::step::{RunnerInfo, StepHost, StepRun};
 
+/// The steps, addresses and probes of all services on this machine.
 pub(super) struct Host {
     pub(super) addresses: Addresses,
     pub(super) steps: StepHost,
     pub(super) probes: ProbeHost,
-    /// Set when a step gets its supervisor.
+    /// Whether a step has got a new supervisor that the daemon has not been notified of yet.
+    /// `execute` sets this flag, and the runner's main loop clears it.
     pub(super) has_new_supervisor: bool,
+    /// The steps that have been started, and whose end the state machine has not seen yet.
     runs: BTreeMap<RunId, StepRun>,
     services: BTreeMap<String, HostedService>,
 }
 
+/// The runtime state of one service on this machine.
 #[derive(Default)]
 struct HostedService {
-    /// None once its file is deleted.
+    /// The service's definition, or `None` once its file has been deleted.
     service: Option<Arc<Service>>,
+    /// Whether the definition has changed since its addresses were last passed to `Addresses`.
+    /// `define` sets this flag for any change, even if the addresses are the same. The order
+    /// `ConfigureAddresses` clears it, so the state machine decides when new addresses take effect.
     has_new_addresses: bool,
+    /// Whether the state machine has ordered the service's addresses to be on this machine
+    /// (`HoldAddresses`, `ReleaseAddresses`). The kernel may not have them yet.
     holds_addresses: bool,
+    /// One thread for each `health` probe.
     health: Vec<ProbeThread<ProbeState>>,
+    /// The `check` probes, or `None` while they are not running. The state machine starts and stops
+    /// them. `define` also stops them if a new definition has different checks.
     checks: Option<RunningChecks>,
+    /// The thread that watches which of the service's units are running. The state machine starts
+    /// and stops it. `define` also stops it on any change, because the list of units may be
+    /// outdated.
     units: Option<ProbeThread<Vec<String>>>,
 }
 
 impl Host {
-    pub(super) fn open(runner: Option<RunnerPlace>, probes: ProbeHost) -> io::Result<Self> {
+    /// Creates a host without services. `runner` is `None` in a trial run (`quorate service test`).
+    pub(super) fn open(runner: Option<RunnerInfo>, probes: ProbeHost) -> io::Result<Self> {
         let orphans = ProcessTree::of_strangers()?;
         let launcher = probes.launcher.clone();
+
         Ok(Self {
             addresses: Addresses::open()?,
             steps: StepHost { runner, orphans, is_terminating: false, launcher },
@@ -55,20 +72,29 @@ impl Host {
         })
     }
 
-    /// The valid content of each service file.
+    /// Returns the loaded definitions of all services.
     pub(super) fn services(&self) -> impl Iterator<Item = &Arc<Service>> + Clone {
-        self.services.values().filter_map(|it| it.service.as_ref())
+        self.services.values().filter_map(|hosted| hosted.service.as_ref())
     }
 
-    /// Takes the content of a service file. Probes that have not changed go on undisturbed.
+    /// Sets the definition of the service `name`, or removes it if `new` is `None`. Unchanged
+    /// probes keep running.
     pub(super) fn define(&mut self, name: &str, new: Option<Service>) {
         let hosted = self.services.entry(name.to_owned()).or_default();
         if hosted.service.as_deref() == new.as_ref() {
             return;
         }
+
         let old = std::mem::replace(&mut hosted.service, new.map(Arc::new));
-        (hosted.has_new_addresses, hosted.units) = (true, None);
-        let Some(new) = &hosted.service else { return hosted.health.clear() };
+        hosted.has_new_addresses = true;
+        hosted.units = None;
+        let Some(new) = &hosted.service else {
+            hosted.health.clear();
+            return;
+        };
+
+        // Restart the `health` probes if they have changed. If the `check` probes have changed,
+        // only stop them, because the state machine decides when they start.
         if old.as_ref().is_none_or(|old| old.health != new.health) {
             hosted.health = start_health(new, &self.probes);
         }
@@ -77,27 +103,31 @@ impl Host {
         }
     }
 
+    /// Returns the current state of all steps and services, as input for the state machine.
     pub(super) fn observe(&self) -> Observations {
         let services = self.services.iter();
         Observations {
             steps: self.runs.iter().map(|(id, run)| (*id, run.progress())).collect(),
             services: services
-                .map(|(name, it)| (name.clone(), self.observe_one(name, it)))
+                .map(|(name, hosted)| (name.clone(), self.observe_one(name, hosted)))
                 .collect(),
             has_addresses: !self.addresses.is_empty(),
             has_permanent_addresses: self.addresses.has_permanent(),
+            // Only the caller knows what the record file on disk contains, so the caller sets this
+            // field.
             is_record_outdated: false,
         }
     }
 
     fn observe_one(&self, name: &str, hosted: &HostedService) -> ServiceObservation {
-        let mut interfaces = hosted.service.iter().flat_map(|it| &it.interfaces);
-        let interface = || interfaces.find_map(|name| self.addresses.interface_fault(name));
+        let mut interfaces = hosted.service.iter().flat_map(|service| &service.interfaces);
+        let first_fault = || interfaces.find_map(|name| self.addresses.interface_fault(name));
+
         ServiceObservation {
             has_new_addresses: hosted.has_new_addresses,
             holds_addresses: hosted.holds_addresses,
             are_addresses_settled: self.addresses.are_settled(name),
-            network_fault: self.addresses.obstacle(name).or_else(interface),
+            network_fault: self.addresses.obstacle(name).or_else(first_fault),
             health: probes::verdict(&hosted.health),
             checks: hosted.checks.as_ref().map(RunningChecks::verdict),
             refusal: hosted.checks.as_ref().and_then(RunningChecks::refusal),
@@ -106,16 +136,18 @@ impl Host {
         }
     }
 
-    /// Executes the orders that the state machine has derived from its last observation, and lets
-    /// each step go on.
+    /// Executes the state machine's orders for `steps` and `services`, and advances every running
+    /// step.
     pub(super) fn execute(
         &mut self,
         steps: Vec<(RunId, StepOrder)>,
         services: Vec<(String, ServiceOrder)>,
         now: Moment,
     ) {
-        // The state machine has seen their end.
+        // Drop the runs that have ended. The last observation has already reported their end to the
+        // state machine.
         self.runs.retain(|_, run| !run.has_ended());
+
         for (id, order) in steps {
             match (order, self.runs.get_mut(&id)) {
                 (StepOrder::Start(step, limits), _) => {
@@ -127,39 +159,67 @@ impl Host {
                 (StepOrder::SetLimits(limits), Some(run)) => run.set_limits(limits),
                 (StepOrder::Stop, Some(run)) => run.stop(),
                 (StepOrder::Abandon, Some(run)) => run.abandon(),
+                // The run has already ended, so the order is obsolete.
                 (StepOrder::SetLimits(_) | StepOrder::Stop | StepOrder::Abandon, None) => {}
             }
         }
+
         for run in self.runs.values_mut() {
-            // A step starts in a later round than its order, by when a lost daemon is known (R250).
-            if run.await_supervisor(now) {
+            // If a step has only just got its supervisor process, start the step in the next
+            // iteration of the runner's loop. Before that iteration, the runner checks whether it
+            // has lost the daemon while the supervisor was being launched (R250).
+            let has_just_got_supervisor = run.await_supervisor(now);
+            if has_just_got_supervisor {
                 self.has_new_supervisor = true;
             } else {
                 run.advance(now, &self.steps);
             }
         }
         self.sweep(now);
-        let configures = services.iter().any(|it| it.1 == ServiceOrder::ConfigureAddresses);
-        services.into_iter().for_each(|(name, order)| self.execute_for(&name, order));
-        if configures {
+
+        // `place_all` chooses the interfaces for all services at once, so call it only once, after
+        // all orders.
+        let has_address_changes =
+            services.iter().any(|(_, order)| *order == ServiceOrder::ConfigureAddresses);
+        for (name, order) in services {
+            self.execute_for(&name, order);
+        }
+        if has_address_changes {
             self.addresses.place_all();
         }
-        self.services
-            .retain(|_, it| it.service.is_some() || it.has_new_addresses || it.holds_addresses);
+
+        // Forget a service whose file was deleted (`service` is `None`). Keep it for as long as it
+        // still holds its addresses, or `self.addresses` has not been told of the deletion
+        // (`has_new_addresses`).
+        self.services.retain(|_, hosted| {
+            hosted.service.is_some() || hosted.has_new_addresses || hosted.holds_addresses
+        });
     }
 
-    /// Kills what closing steps have left. A search of /proc is slow, so all steps share one.
+    /// Kills the processes that are left over from steps that are ending. Scanning /proc is slow,
+    /// so one scan serves all steps.
     fn sweep(&mut self, now: Moment) {
         let mut closing: Vec<_> = self.runs.values_mut().filter(|run| run.is_closing()).collect();
         let abandoned: Vec<_> = closing.iter_mut().filter_map(|run| run.take_abandoned()).collect();
         if !abandoned.is_empty() {
             HookSupervisorHandle::kill_all(&abandoned);
         }
+
+        // The processes that a step's supervisor leaves behind become children of the runner only
+        // when the supervisor exits. So scan for them only once a supervisor has been reaped. Until
+        // then, assume that some are still running (`Left::Something`).
         let mut has_reaped = false;
-        closing.iter_mut().for_each(|run| has_reaped |= run.reap());
+        for run in &mut closing {
+            has_reaped |= run.reap();
+        }
         let orphans = if has_reaped { self.steps.orphans.clear() } else { Left::Something };
+
+        // Look up the names of the orphaned processes lazily, because they are needed only for a
+        // log message.
         let names = LazyCell::new(|| self.steps.orphans.names());
-        closing.into_iter().for_each(|run| run.sweep(now, orphans, || names.clone()));
+        for run in closing {
+            run.sweep(now, orphans, || names.clone());
+        }
     }
 
     fn execute_for(&mut self, name: &str, order: ServiceOrder) {
@@ -173,21 +233,27 @@ impl Host {
             ServiceOrder::ReleaseAddresses => hosted.holds_addresses = false,
             ServiceOrder::StartChecks { grace } => {
                 let mut checks = RunningChecks::default();
-                for probe in hosted.service.iter().flat_map(|it| &it.checks) {
+                for probe in hosted.service.iter().flat_map(|service| &service.checks) {
                     checks.add(name, probe, grace, &self.probes);
                 }
                 hosted.checks = Some(checks);
             }
             ServiceOrder::StopChecks => hosted.checks = None,
             ServiceOrder::RestartHealth => {
-                let services = hosted.service.iter();
-                hosted.health = services.flat_map(|it| start_health(it, &self.probes)).collect();
+                hosted.health = match &hosted.service {
+                    Some(service) => start_health(service, &self.probes),
+                    None => Vec::new(),
+                };
             }
             ServiceOrder::WatchUnits(units) => {
                 hosted.units = Some(ProbeThread::running_units(units, &self.probes));
             }
             ServiceOrder::StopWatchingUnits => hosted.units = None,
         }
+
+        // Tell `self.addresses` after every order whether the service's addresses belong on this
+        // machine. Repeat this even if the answer is unchanged, because the order may have
+        // configured new addresses, which have not been marked either way yet.
         if hosted.holds_addresses {
             self.addresses.hold(name);
         } else {
@@ -195,27 +261,27 @@ impl Host {
         }
     }
 
-    /// Whether each step has been seen to work since its start.
+    /// Returns whether every step has been confirmed to work since it was started.
     pub(super) fn has_verified(&self) -> bool {
         self.runs.values().all(StepRun::is_verified)
     }
 
-    /// The connections to the supervisors of steps.
+    /// Returns the sockets that connect the runner to the supervisors of the steps, for polling.
     pub(super) fn channels(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         self.runs.values().filter_map(StepRun::channel)
     }
 
-    /// When a step has something to do.
+    /// Returns the earliest time at which a step has to be advanced.
     pub(super) fn next_wake(&self) -> Option<Moment> {
         self.runs.values().filter_map(StepRun::next_wake).reduce(Moment::earliest)
     }
 }
 
-/// What the state machine has to know of `service`.
+/// Extracts the parts of `service` that the state machine needs.
 pub(super) fn definition(service: &Service, addresses: &Addresses) -> Definition {
     Definition {
         digest: service.digest.clone(),
-        addresses: service.addresses.iter().map(|it| it.ip.to_string()).collect(),
+        addresses: service.addresses.iter().map(|address| address.ip.to_string()).collect(),
         is_permanent: addresses.would_outlive(service),
         run: service.run.clone(),
         backup: service.backup.clone(),

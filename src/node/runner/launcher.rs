@@ -1,6 +1,8 @@
-//! The thread that starts the runner's supervisors and probes, one after the other. On a starved
-//! machine each start can take a large part of a lease, so the thread that relays the lease starts
-//! nothing itself.
+//! The `launcher` thread, which starts the runner's supervisor processes and probe threads one at a
+//! time.
+//!
+//! On an overloaded machine, a single start can take a large part of the lease. The runner's main
+//! thread must pass lease renewals on promptly, so it never starts anything itself.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -15,23 +17,23 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// The handle of the thread, which ends with the last handle.
+/// A handle of the launcher thread. The thread exits when the last handle is dropped.
 #[derive(Clone, Debug)]
 pub(super) struct Launcher {
-    /// Each step and probe waits for one job at a time. The jobs of those that have ended do
-    /// nothing.
+    /// The job queue. It needs no size limit, because each step or probe has at most one job
+    /// pending. If a step or probe ends while its job is queued, the job does nothing.
     jobs: Sender<Job>,
     waker: Arc<Waker>,
 }
 
-/// A supervisor that has started, and has no order yet.
+/// A supervisor process that has been started, but has not been given anything to run yet.
 #[derive(Debug)]
 pub(super) enum IdleSupervisor {
     Command(ReadySupervisor),
     Hooks(HookSupervisorHandle),
 }
 
-/// The start of one supervisor.
+/// A pending request to start one supervisor.
 #[derive(Debug)]
 pub(super) struct Launch(Arc<Mutex<LaunchState>>);
 
@@ -39,23 +41,24 @@ pub(super) struct Launch(Arc<Mutex<LaunchState>>);
 enum LaunchState {
     Pending,
     Done(io::Result<IdleSupervisor>),
-    /// The result was taken, or is not wanted.
+    /// The result was already taken, or the launch was cancelled.
     Over,
 }
 
 impl Launcher {
-    /// `waker` is woken after each job.
+    /// Starts the thread. It triggers `waker` after each job.
     pub(super) fn start(waker: Arc<Waker>) -> io::Result<Self> {
         let (jobs, queue) = unbounded::<Job>();
         spawn("launcher", move || queue.iter().for_each(|job| job()))?;
         Ok(Self { jobs, waker })
     }
 
-    /// What wakes the runner.
+    /// Returns the waker of the runner's main thread.
     pub(super) fn waker(&self) -> Arc<Waker> {
         Arc::clone(&self.waker)
     }
 
+    /// Queues `job` for the launcher thread.
     pub(super) fn submit(&self, job: impl FnOnce() + Send + 'static) {
         let waker = Arc::clone(&self.waker);
         let job = move || {
@@ -65,37 +68,49 @@ impl Launcher {
         self.jobs.send(Box::new(job)).expect("the thread outlives its handles");
     }
 
+    /// Runs `start` on the launcher thread, and returns a handle from which the started supervisor
+    /// can be taken.
     pub(super) fn launch(
         &self,
         start: impl FnOnce() -> io::Result<IdleSupervisor> + Send + 'static,
     ) -> Launch {
         let state = Arc::new(Mutex::new(LaunchState::Pending));
         let launch = Launch(Arc::clone(&state));
+
         self.submit(move || {
+            // Skip the start if the launch was cancelled while it was queued.
             if matches!(*lock(&state), LaunchState::Over) {
                 return;
             }
+
+            // The lock is not held during the start, so the launch may be cancelled meanwhile.
             let started = start();
             let mut state = lock(&state);
             if matches!(*state, LaunchState::Over) {
                 drop(state);
-                started.into_iter().for_each(IdleSupervisor::dismiss);
+                if let Ok(supervisor) = started {
+                    supervisor.dismiss();
+                }
             } else {
                 *state = LaunchState::Done(started);
             }
         });
+
         launch
     }
 }
 
 impl Launch {
-    /// The result, once there is one.
+    /// Takes the result, or returns `None` if the launch is still pending.
     pub(super) fn result(&self) -> Option<io::Result<IdleSupervisor>> {
         let is_done = matches!(*lock(&self.0), LaunchState::Done(_));
-        is_done.then(|| self.cancel())?
+        // For a launch that has finished, `cancel` has nothing to cancel, and just returns the
+        // result.
+        if is_done { self.cancel() } else { None }
     }
 
-    /// Returns the result if there is one already. A later supervisor is ended by the launcher.
+    /// Cancels the launch, and returns its result if it has already finished. If the supervisor
+    /// starts after this call, the launcher thread shuts it down.
     pub(super) fn cancel(&self) -> Option<io::Result<IdleSupervisor>> {
         match std::mem::replace(&mut *lock(&self.0), LaunchState::Over) {
             LaunchState::Done(started) => Some(started),
@@ -112,7 +127,8 @@ impl IdleSupervisor {
         }
     }
 
-    /// Closes its channel, which ends it, and reaps it.
+    /// Closes the channel to the supervisor, which makes the supervisor exit, and reaps the
+    /// process.
     fn dismiss(self) {
         let Some(pid) = self.pid() else { return };
         drop(self);

@@ -1,5 +1,17 @@
-//! The runner's two connections to the daemon. See
-//! [`quorate_config::wire::services`] and [`quorate_config::wire::run_session`].
+//! The service runner's two connections to the daemon's control socket.
+//!
+//! One connection carries the daemon's orders and the runner's reports; see
+//! [`quorate_config::wire::services`]. The other carries the master's lease; see
+//! [`quorate_config::wire::run_session`]. If either fails, both are closed.
+//!
+//! | state | `orders` | `hold` | `next_attempt` | entered by |
+//! |---|---|---|---|---|
+//! | disconnected | `None` | `None` | `Some` | `new`, `disconnect`, or a failed `connect` |
+//! | connected | `Some` | `None` | `None` | `connect` |
+//! | ready for the lease | `Some` | `Some` | `None` | `DaemonOrder::Hold` |
+//!
+//! A runner that is exiting clears `next_attempt` while it is disconnected, and so never
+//! reconnects. A message for a connection that is not open is dropped silently.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -26,57 +38,74 @@ use serde::Serialize;
 
 use crate::events::logger::repeated;
 
-/// A frame that has begun must be complete within this time. The runner does nothing meanwhile.
+/// The time limit for reading or writing one frame. It is short, because the runner is blocked in
+/// the meantime.
 const FRAME_WITHIN: Duration = Duration::from_millis(100);
+/// The shortest delay between two connection attempts.
 const RETRY_MIN: Duration = Duration::from_millis(10);
+/// The longest delay between two connection attempts.
 const RETRY_MAX: Duration = Duration::from_millis(250);
+/// The minimum time between two resets of the reconnection backoff. Without this limit, a daemon
+/// that keeps dropping the connection would always be retried at the fastest rate.
+const NEW_SERIES_AFTER: Duration = RETRY_MAX.saturating_mul(20);
 
+/// The runner's two connections to the daemon: one for orders and reports, and one for the lease.
 #[derive(Debug)]
 pub(super) struct DaemonLink {
+    /// The path of the daemon's control socket.
     socket: PathBuf,
+    /// The connection for the daemon's orders and the runner's reports.
     pub(super) orders: Option<UnixStream>,
+    /// The connection over which the daemon grants, extends and ends the lease.
     pub(super) hold: Option<UnixStream>,
-    /// Set from the loss of the connections until the state machine is told.
+    /// Whether the connections were lost and the state machine has not been notified yet.
+    /// `disconnect` sets this flag, and `take_loss` clears it. A failed `connect` does not set it.
     is_lost: bool,
+    /// When the current series of connection failures began. The retry delay grows with the time
+    /// since then.
     lost_at: Moment,
-    /// What was last announced on `hold`.
+    /// The last message that told the daemon how long a planned stop may take. It is sent on the
+    /// lease connection, `hold`, and is kept so that `announce` can repeat it. Opening a new lease
+    /// connection clears it.
     announcement: Option<KeptRun>,
-    /// The last report to the present daemon.
+    /// The last report that was sent to the currently connected daemon. It is kept so that
+    /// `set_holdings` can send it again. While it is `None`, new holdings wait for the next report.
     report: Option<RunnerReport>,
+    /// The resources that would have to be cleaned up if the runner died. They are sent as part of
+    /// every report. Unlike `report`, they survive a disconnection, because they describe this
+    /// machine and not what a daemon knows.
     holdings: Option<Holdings>,
+    /// When to try to connect next, or `None` if no attempt is planned.
     pub(super) next_attempt: Option<Moment>,
 }
 
 impl DaemonLink {
     pub(super) fn new(socket: PathBuf) -> Self {
         let now = clock::now();
-        let orders = None;
-        let hold = None;
-        let announcement = None;
-        let next_attempt = Some(now);
-        let report = None;
-        let holdings = None;
-        let is_lost = false;
-        let lost_at = now;
         Self {
             socket,
-            orders,
-            hold,
-            is_lost,
-            lost_at,
-            announcement,
-            report,
-            holdings,
-            next_attempt,
+            orders: None,
+            hold: None,
+            is_lost: false,
+            lost_at: now,
+            announcement: None,
+            report: None,
+            holdings: None,
+            next_attempt: Some(now),
         }
     }
 
-    /// Connects if it is time. The caller waits until the last lease is over: the next daemon takes
-    /// the return of its client as proof of that (R80).
+    /// Connects to the daemon if an attempt is due.
+    ///
+    /// Do not call this while the runner still holds a lease from an earlier daemon. When the
+    /// runner connects, the new daemon assumes that the old lease is over (R80).
     pub(super) fn connect(&mut self, now: Moment) {
-        if self.next_attempt.take_if(|at| now.may_have_reached(*at)).is_none() {
+        let is_due = self.next_attempt.is_some_and(|at| now.may_have_reached(at));
+        if !is_due {
             return;
         }
+        self.next_attempt = None;
+
         match self.open(&Request::Service { request: ServiceRequest::Attach }) {
             Ok(stream) => self.orders = Some(stream),
             Err(error) => {
@@ -89,18 +118,27 @@ impl DaemonLink {
         }
     }
 
-    /// Whether the connections were lost since the last call.
+    /// Returns whether the connections were lost since the last call.
     pub(super) fn take_loss(&mut self) -> bool {
         std::mem::take(&mut self.is_lost)
     }
 
+    /// Executes an order of the state machine that concerns the daemon.
     pub(super) fn execute(&mut self, order: DaemonOrder) {
         match order {
             DaemonOrder::EndLease { term } => self.send_on_hold(&Request::Gone { term }),
+            // `Hold` opens the connection over which the daemon grants the lease. Ignore it until
+            // the main connection to the daemon (`orders`) is open.
             DaemonOrder::Hold if self.orders.is_none() => {}
             DaemonOrder::Hold => {
+                // Open the connection for the lease. `gathers: true` tells the daemon that this
+                // process is a child subreaper, which means that even orphaned processes of the
+                // services remain its descendants.
                 match self.open(&Request::Hold { gathers: true, role: RunWhile::Master }) {
-                    Ok(stream) => (self.hold, self.announcement) = (Some(stream), None),
+                    Ok(stream) => {
+                        self.hold = Some(stream);
+                        self.announcement = None;
+                    }
                     Err(error) => self.disconnect(&error),
                 }
             }
@@ -111,14 +149,19 @@ impl DaemonLink {
                 self.announce();
             }
             DaemonOrder::Report(report) => {
-                self.report = self.orders.is_some().then_some(report);
+                // Drop the report if no daemon is connected. It must not be kept for the next
+                // daemon.
+                self.report = if self.orders.is_some() { Some(report) } else { None };
                 self.send_report();
             }
         }
     }
 
-    /// Sends a change at once. It is part of the report, because a daemon of 0.10 disconnects at any
-    /// other kind of message.
+    /// Sets `holdings`, the resources that would have to be cleaned up if the runner died. Sends a
+    /// report immediately if they have changed.
+    ///
+    /// The holdings are sent inside the report and not as a message of their own, because a daemon
+    /// of release 0.10 disconnects when it receives an unknown kind of message.
     pub(super) fn set_holdings(&mut self, holdings: Holdings) {
         if self.holdings.as_ref() != Some(&holdings) {
             self.holdings = Some(holdings);
@@ -133,13 +176,15 @@ impl DaemonLink {
         }
     }
 
-    /// Sends the announcement, which also makes the daemon look for new supervisors.
+    /// Makes the daemon look for new supervisor processes. The daemon does that whenever it is told
+    /// how long a planned stop may take, so this repeats the last such message (`announcement`).
     pub(super) fn announce(&mut self) {
         if let Some(kept) = self.announcement.clone() {
             self.send_on_hold(&Request::Kept(kept));
         }
     }
 
+    /// Opens a connection to the daemon, and sends `request` as its first frame.
     fn open(&self, request: &Request) -> io::Result<UnixStream> {
         let mut stream = UnixStream::connect(&self.socket)?;
         stream.set_read_timeout(Some(FRAME_WITHIN))?;
@@ -148,24 +193,30 @@ impl DaemonLink {
         Ok(stream)
     }
 
-    /// Reads one message of a connection that is readable.
+    /// Reads one order from the daemon. The `orders` connection must be readable.
     pub(super) fn receive_order(&mut self) -> Option<RunnerOrder> {
         match control_frame::read(self.orders.as_mut()?) {
             Ok(Response::Runner { order }) => return Some(order),
             Ok(Response::Error(refusal)) => self.disconnect(&refusal.message),
+            // Other responses do not concern the runner.
             Ok(_) => {}
             Err(error) => self.disconnect(&error),
         }
         None
     }
 
-    /// Reads one message about the lease, if one has arrived.
+    /// Reads one message about the lease, if one has arrived. Does not wait for a message.
     pub(super) fn receive_lease(&mut self) -> Option<Input> {
         let mut hold = [PollFd::from_borrowed_fd(self.hold.as_ref()?.as_fd(), PollFlags::IN)];
-        // After a failure, mostly EINTR, the next round reads the message.
-        poll(&mut hold, Some(&Timespec::default())).ok().filter(|ready| *ready > 0)?;
+        // If the poll fails, usually with `EINTR`, the message is read in the next round.
+        let ready_count = poll(&mut hold, Some(&Timespec::default())).ok()?;
+        if ready_count == 0 {
+            return None;
+        }
+
         let limits = |span: SpanReport| Limits { until: span.until.into(), kill: span.kill.into() };
         match control_frame::read(self.hold.as_mut()?) {
+            // The deadlines of a lease are meaningless unless both processes read the same clocks.
             Ok(Response::Granted(grant)) if !is_by_our_clocks(&grant) => {
                 self.disconnect(&"it has other clocks than the service runner (a time namespace?)");
             }
@@ -197,22 +248,33 @@ impl DaemonLink {
         }
     }
 
+    /// Closes both connections, and schedules the next connection attempt.
     fn disconnect(&mut self, why: &dyn std::fmt::Display) {
         repeated(Level::Warn, format!("the service runner has lost the daemon: {why}"));
         let now = clock::now();
-        (self.orders, self.hold, self.report, self.is_lost) = (None, None, None, true);
-        if now.waited_since(self.lost_at) > RETRY_MAX * 20 {
+        self.orders = None;
+        self.hold = None;
+        self.report = None;
+        self.is_lost = true;
+
+        // The reconnection delay grows with the time since `lost_at`, so setting that field resets
+        // the delay. Do that at most once per `NEW_SERIES_AFTER`, so that a daemon which keeps
+        // disconnecting is not always retried at the fastest rate.
+        if now.waited_since(self.lost_at) > NEW_SERIES_AFTER {
             self.lost_at = now;
         }
         self.retry(now);
     }
 
+    /// Schedules the next connection attempt. The delay is a tenth of the time since the connection
+    /// was lost, within fixed bounds.
     fn retry(&mut self, now: Moment) {
-        self.next_attempt =
-            Some(now.after((now.waited_since(self.lost_at) / 10).clamp(RETRY_MIN, RETRY_MAX)));
+        let delay = (now.waited_since(self.lost_at) / 10).clamp(RETRY_MIN, RETRY_MAX);
+        self.next_attempt = Some(now.after(delay));
     }
 }
 
+/// Writes `message` to `stream`. Does nothing if the connection is not open.
 fn write(
     stream: &mut Option<UnixStream>,
     message: &impl Serialize,

@@ -1,6 +1,9 @@
-//! The service runner, `quorate service-runner`: the process that reads the service files, and runs
-//! what they describe. It is apart from the daemon because steps need root without a sandbox. It
-//! holds the lease as `quorate run` does, and takes nothing from the daemon that it would execute.
+//! The service runner, `quorate service-runner`, which reads the service files and runs the
+//! services.
+//!
+//! The runner is a separate process because the steps of a service need root privileges without the
+//! daemon's sandbox. It receives the master's lease from the daemon, as `quorate run` does. It
+//! never executes a command that comes from the daemon.
 //!
 //! ```text
 //! daemon ◄── link ──► runner ── host ──┬── addresses ── netlink
@@ -8,9 +11,26 @@
 //!          state machine   files       └── probes
 //! ```
 //!
-//! [`quorate_protocol::runner`] makes every decision. One thread passes it what has happened, and executes
-//! what it returns. That thread relays the lease, so it leaves all that can take long to others: files,
-//! probes, and the start of processes and threads.
+//! The state machine in [`quorate_protocol::runner`] makes every decision. The main thread feeds it
+//! with events and observations, and executes the orders that it returns.
+//!
+//! The main thread also passes lease renewals on to the supervisors, so it must never block for
+//! long. Other threads access files, run probes, and start processes and threads.
+//!
+//! `Runner::run` is the main loop. It alternates between `settle`, which runs the state machine,
+//! and `wait`, which collects events. Three rules about the order keep a crash or a reconnection
+//! safe:
+//!
+//! - The daemon is told what would have to be cleaned up before the orders are executed.
+//! - An address is added only after the record file on disk lists it.
+//! - The runner reconnects to the daemon only while it has no lease.
+//!
+//! Three queries of the state machine recur in this file:
+//!
+//! - `lease()` is `Some` from the daemon's grant until the state machine ends the lease. It stays
+//!   `Some` while the services are stopping, even if the lease has expired or the daemon is gone.
+//! - `has_loaded()` is true once the service files have been read for the first time.
+//! - `is_leaving()` is true once the runner has begun to exit, which it never calls off.
 
 mod link;
 pub mod files;
@@ -35,7 +55,7 @@ use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -44,7 +64,7 @@ use std::time::Duration;
 use addresses::{Lifetime, Reserved};
 use examination::InForce;
 use examiner::Examiner;
-use files::{Definitions, FileJob, FilePlaces, FileResult, FileThread, Texts};
+use files::{Definitions, FileJob, FileLocations, FileResult, FileThread, Texts};
 use host::Host;
 use link::DaemonLink;
 use log::Level;
@@ -73,137 +93,138 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, getppid, setpgid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
-use step::RunnerPlace;
+use step::RunnerInfo;
 
 use crate::events::logger::{self, repeated};
 use crate::reload::read_settings;
 
-/// The name of this process on the command line.
+/// The subcommand that starts the service runner.
 pub const NAME: &str = "service-runner";
+/// How long the runner waits for its log to be written before it exits.
 const FLUSH_WITHIN: Duration = Duration::from_millis(200);
-/// The largest file for `service pull`. It fits into the buffer of the socket, so sending it does not
-/// block the runner.
+/// The maximum size of a service file that is sent for `quorate service pull`. A file of this size
+/// fits into the socket buffer, so sending it cannot block the runner.
 const TEXT_KIB_MAX: usize = 32;
 
-/// Who has started the runner.
+/// Which process has started the runner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StartedBy {
+    /// The init system has started the runner, as a unit of its own.
     Init,
-    /// The runner ends with that daemon.
+    /// The daemon has started the runner. The runner exits when that daemon exits.
     Daemon,
 }
 
-/// Runs until a signal ends it. `paths.state_dir` is the runner's own directory.
+/// Runs the service runner until it is told to exit. `paths.state_dir` is the runner's own state
+/// directory, not the daemon's.
 pub fn run(paths: &Paths, started_by: StartedBy) -> Result<(), String> {
+    // Lease renewals must get through even on an overloaded machine, so raise the CPU priority and
+    // avoid the OOM killer.
     child_limits::run_ahead();
     child_limits::spare_from_oom_killer();
     let parent = if started_by == StartedBy::Daemon { getppid() } else { None };
+
     let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
     let writer =
         logger::start(&settings.id, settings.log.level, settings.log.format == LogFormat::Json);
+
     let _lock = lock(&paths.state_dir.path)?;
-    let runner = writer.map_or(Ok(()), |it| spawn("log", move || it.run()).map(drop));
-    let runner = runner.and_then(|()| Runner::open(paths, &settings, parent));
-    let outcome =
-        runner.map_err(|error| format!("the service runner cannot start: {error}"))?.run();
+    let log_started = match writer {
+        Some(writer) => spawn("log", move || writer.run()).map(drop),
+        None => Ok(()),
+    };
+    let opened = log_started.and_then(|()| Runner::open(paths, &settings, parent));
+    let runner = opened.map_err(|error| format!("the service runner cannot start: {error}"))?;
+
+    let outcome = runner.run();
+
     logger::flush(FLUSH_WITHIN);
     outcome
 }
 
-/// Creates the directory, and waits until no other runner uses it.
+/// Creates the state directory and locks it. Blocks while another runner holds the lock.
 fn lock(directory: &Path) -> Result<File, String> {
     let failed = |error: io::Error| format!("cannot use {}: {error}", directory.display());
     DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
-    // The record in it names programs that are run.
+
+    // The record file in this directory names programs that the runner will execute, so other users
+    // must not be able to modify the directory.
     trusted_path::check_owners(directory).map_err(|why| why.to_string())?;
+
     let file = File::open(directory).map_err(failed)?;
     flock(&file, FlockOperation::LockExclusive).map_err(|error| failed(error.into()))?;
     Ok(file)
 }
 
-/// The environment of all programs of services.
-fn base_environment(node: &str, cluster: &str, socket: &Path) -> Environment {
-    let socket = std::path::absolute(socket).unwrap_or_else(|_| socket.to_owned());
-    let own = [
-        (environment::NODE, node.to_owned()),
-        (environment::CLUSTER, cluster.to_owned()),
-        (environment::SOCKET, socket.display().to_string()),
-        (environment::VERSION, env!("CARGO_PKG_VERSION").to_owned()),
-    ];
-    environment::plain().into_iter().chain(own).map(|(name, value)| (name.into(), value)).collect()
+/// The running `position` command of a service, which measures how recent the node's data is.
+struct PositionProbe {
+    service: String,
+    definition: ServicePosition,
+    thread: ProbeThread<Option<Sample>>,
 }
 
-/// Adds what only steps get.
-fn step_environment(socket: &Path) -> Box<EnvironmentOf> {
-    let socket = socket.to_owned();
-    Box::new(move |situation: &Situation, service: &str, RoleContext { term, master, .. }| {
-        let address = situation.members.get(master).cloned().unwrap_or_default();
-        let own = [
-            (environment::SERVICE, service.to_owned()),
-            (environment::CLUSTER_ID, situation.cluster_id.clone()),
-            (environment::TERM, term.to_string()),
-            (environment::MASTER, master.to_owned()),
-            (environment::MASTER_ADDRESS, address),
-        ];
-        let mut all = base_environment(&situation.node, &situation.cluster, &socket);
-        all.extend(own.map(|(name, value)| (name.to_owned(), value)));
-        all
-    })
+/// The sources of events that are ready to be read after `Runner::await_events`.
+struct ReadySources {
+    has_order: bool,
+    has_signals: bool,
+    /// Whether another thread has woken the main thread, for example with a result.
+    is_woken: bool,
+    has_network_events: bool,
 }
 
-fn wall_ms() -> u64 {
-    clock::read().wall_ns / 1_000_000
-}
-
-fn log_messages(effects: &Effects) {
-    effects.warnings.iter().for_each(|message| log::warn!("{message}"));
-    effects.errors.iter().for_each(|message| repeated(Level::Error, message.clone()));
-}
-
-/// Whether the file of this program has been replaced (proc_pid_exe(5)).
-fn is_replaced() -> bool {
-    std::fs::read_link(helper::PROGRAM)
-        .is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)"))
-}
-
-/// The addresses that no service may take.
-fn reserved(members: &BTreeMap<String, String>, gateways: &[Gateway]) -> Reserved {
-    let member = |(name, address): (&String, &String)| {
-        Some((address.parse::<SocketAddr>().ok()?.ip(), name.clone()))
-    };
-    Reserved { nodes: members.iter().filter_map(member).collect(), gateways: gateways.to_vec() }
-}
-
+/// The state of the runner's main thread.
 struct Runner {
     machine: Machine,
     host: Host,
     link: DaemonLink,
     files: FileThread,
     examiner: Examiner,
-    /// The state machine's last report to the present daemon, with the examination that went with it.
+    /// The last report that was sent to the currently connected daemon, with the results of the
+    /// periodic examination of the services. `report` sets it, and `note_disconnection` clears it.
+    ///
+    /// Unlike the copy in `link`, this one does not have the examiner's defects entered as
+    /// obstacles. `report_examination` can therefore send it again without a defect that has since
+    /// been fixed.
     reported: Option<RunnerReport>,
-    /// The texts of the definitions in force.
+    /// The text of the file from which each loaded service was read.
     texts: Texts,
-    /// What is surely in the record on disk, apart from the steps.
+    /// The last known content of the record file, which lists what to clean up after a crash. Its
+    /// `steps` field is not used here, because the state machine tracks the steps. `applied()`
+    /// returns what the file should contain.
+    ///
+    /// `execute` drops addresses from this copy when a write begins, and `take_result` replaces the
+    /// copy when the write has succeeded. A new address thus appears here only once it is on disk.
     recorded: Applied,
+    /// The path of the daemon's control socket.
     socket: std::path::PathBuf,
-    /// The daemon, if that has started this process.
+    /// The daemon's process id, if the daemon has started this process.
     parent: Option<Pid>,
-    /// Whether the present daemon has sent a situation.
+    /// Whether the currently connected daemon has sent a `Situation`, the message with this node's
+    /// role. Unlike `is_connected`, this shows that the daemon has answered. `handle_order` sets
+    /// this flag, and `note_disconnection` clears it.
     has_situation: bool,
     signals: SignalFlags,
+    /// The timer for the next deadline of the main loop.
     alarm: BootTimer,
+    /// A timer that sends SIGCONT to this process at the deadline of the lease. It resumes the
+    /// process if a signal such as SIGSTOP has suspended it.
     resume: ResumeTimer,
+    /// The gateways that this machine used when the service files were last read.
     gateways: Vec<Gateway>,
-    position: Option<(String, ServicePosition, ProbeThread<Option<Sample>>)>,
+    position: Option<PositionProbe>,
 }
 
 impl Runner {
     fn open(paths: &Paths, settings: &NodeSettings, parent: Option<Pid>) -> io::Result<Self> {
         let signals = SignalFlags::signals(&[SIGCHLD, SIGHUP, SIGINT, SIGTERM])?;
+        // The programs of steps will join the runner's process group. That is impossible if the
+        // group was created outside this PID namespace, in which case `foreground` returns `None`.
+        // The runner then creates a group of its own.
         if exec::foreground().is_none() {
             setpgid(None, None)?;
         }
+
+        // Find out what an earlier runner has left on this machine.
         let directory = std::path::absolute(&paths.state_dir.path)?;
         let (found, recorded) = match Applied::read(&directory) {
             Ok(Some(applied)) => (FoundRecord::Intact(applied.steps.clone()), applied),
@@ -216,17 +237,20 @@ impl Runner {
                 (FoundRecord::Damaged, Applied::empty())
             }
         };
-        let places = FilePlaces {
+
+        let places = FileLocations {
             services: std::path::absolute(service_file::directory(&paths.config.path))?,
             state: directory.clone(),
             node_has_position: settings.position.is_some(),
         };
+
         let probes = ProbeHost::new(settings)?;
         let waker = Arc::clone(&probes.waker);
         let socket = paths.socket.path.clone();
         let started = clock::now();
-        let mut host = Host::open(Some(RunnerPlace { directory, socket, started }), probes)?;
+        let mut host = Host::open(Some(RunnerInfo { directory, socket, started }), probes)?;
         host.addresses.remove_recorded(&recorded.addresses)?;
+
         Ok(Self {
             machine: Machine::new(found, step_environment(&paths.socket.path)),
             host,
@@ -247,72 +271,98 @@ impl Runner {
         })
     }
 
+    /// Runs the main loop, until the state machine allows the runner to exit.
     fn run(mut self) -> Result<(), String> {
         loop {
             self.settle();
             if let Some(outcome) = self.machine.outcome() {
                 return outcome.map_err(|why| format!("a step is not stopped: {why}"));
             }
+
+            // Do not reconnect to the daemon while the runner still has a lease. The daemon takes a
+            // reconnection as proof that the runner's previous lease has ended.
             if self.machine.lease().is_none() {
                 self.link.connect(clock::now());
             }
+
             self.report_position();
             self.report_examination();
-            if !self.note_disconnection() {
+
+            // After a disconnection the state machine has new input, so skip the wait.
+            let has_new_input = self.note_disconnection();
+            if !has_new_input {
                 self.wait();
             }
         }
     }
 
-    /// Runs the state machine until it has nothing more to order.
+    /// Runs the state machine and executes its orders, until it has no more orders and the
+    /// observations stop changing.
     fn settle(&mut self) {
         let mut observed = self.observe();
-        let mut read_again = None;
+        let mut next_lease_read = None;
+
         loop {
-            // Each extension costs a round, so rounds that all read one might never end.
-            if read_again.is_none_or(|at| clock::now().may_have_reached(at)) {
-                read_again = Some(self.read_lease());
+            // Do not read the lease messages in every iteration. Each lease extension causes one
+            // more iteration, so a steady stream of them could keep this loop running forever.
+            if next_lease_read.is_none_or(|at| clock::now().may_have_reached(at)) {
+                next_lease_read = Some(self.read_lease());
             }
             self.note_disconnection();
+
             let now = clock::now();
             let effects = self.machine.advance(&observed, now, wall_ms());
-            let is_quiet = effects.is_empty();
+            let has_no_orders = effects.is_empty();
+            // Tell the daemon what it would have to clean up if the runner died. Do so before
+            // executing the orders, because the runner could die during them.
             self.report_holdings(&observed);
             self.execute(effects, now);
-            if std::mem::replace(&mut observed, self.observe()) == observed && is_quiet {
+
+            let previous = std::mem::replace(&mut observed, self.observe());
+            if has_no_orders && observed == previous {
                 return;
             }
         }
     }
 
-    /// Reads every extension that has arrived, so that no round judges by an outdated one.
-    /// Returns when half of the time that is left will have passed.
+    /// Reads all lease extensions that have arrived, so that the state machine does not act on an
+    /// outdated deadline.
+    ///
+    /// Returns the time at which to call this again: halfway between now and the lease's deadline.
     fn read_lease(&mut self) -> Moment {
         while let Some(input) = self.link.receive_lease() {
             let is_extension = matches!(input, Input::Extended { .. });
             self.handle(input);
+            // A message that is not an extension starts or ends a lease. Stop reading, so that the
+            // state machine acts on that message first.
             if !is_extension {
                 break;
             }
         }
+
         let now = clock::now();
-        now.after(
-            self.machine.lease_deadline(now).map_or(Duration::ZERO, |at| at.held_since(now) / 2),
-        )
+        match self.machine.lease_deadline(now) {
+            Some(deadline) => now.after(deadline.held_since(now) / 2),
+            None => now,
+        }
     }
 
     fn observe(&self) -> Observations {
+        // `covers` compares the addresses and the reserved file size (`room`), but not the steps.
         let is_record_outdated =
             self.machine.has_loaded() && !self.recorded.covers(&self.applied());
         Observations { is_record_outdated, ..self.host.observe() }
     }
 
-    /// What the record has to contain, apart from the steps.
+    /// Returns what the runner's record file should currently contain, with `steps` left empty. The
+    /// next runner uses that file to clean up after a crash.
     fn applied(&self) -> Applied {
-        let is_over = self.machine.is_leaving() && self.host.addresses.is_empty();
+        // If the runner is exiting and has removed all its addresses, nothing is left to clean up,
+        // so list no addresses in the record file.
+        let is_cleaned_up = self.machine.is_leaving() && self.host.addresses.is_empty();
         Applied {
             boot: self.recorded.boot.clone(),
-            addresses: if is_over { Vec::new() } else { self.host.addresses.to_record() },
+            addresses: if is_cleaned_up { Vec::new() } else { self.host.addresses.to_record() },
             room: if self.machine.has_loaded() {
                 Some(record_file::room_for(self.host.services()))
             } else {
@@ -322,8 +372,12 @@ impl Runner {
         }
     }
 
+    /// Tells the daemon what it would have to clean up if the runner died (the *holdings*).
+    ///
+    /// A restarted runner reuses the ids of running steps, so each id is first converted to a
+    /// number that stays unique across restarts.
     fn report_holdings(&mut self, observed: &Observations) {
-        let runner = self.host.steps.runner.as_ref().expect("only a trial has no place");
+        let runner = self.host.steps.runner.as_ref().expect("only a trial has no `RunnerInfo`");
         let mut holdings = self.machine.holdings(observed);
         holdings.runs = holdings.runs.into_iter().map(|run| runner.number(RunId(run))).collect();
         self.link.set_holdings(holdings);
@@ -331,19 +385,25 @@ impl Runner {
 
     fn execute(&mut self, effects: Effects, now: Moment) {
         log_messages(&effects);
+
         self.host.steps.is_terminating = self.machine.is_leaving();
         self.host.execute(effects.steps, effects.services, now);
         self.host.addresses.advance(self.lifetime(), &self.recorded.addresses);
+
         match effects.file {
             Some(FileOrder::Load) => self.files.submit(FileJob::Load(self.in_force())),
             Some(FileOrder::Store(steps)) => {
                 let applied = Applied { steps, ..self.applied() };
-                // What the new record lacks must not be added while that is being written.
-                self.recorded.addresses.retain(|it| applied.addresses.contains(it));
+                // An address may be added to the machine only while the record file lists it, and
+                // `self.recorded` is the in-memory copy of that file. The new file takes a while to
+                // write. Drop the addresses that it omits from `self.recorded` right away, so that
+                // none of them is added during the write.
+                self.recorded.addresses.retain(|address| applied.addresses.contains(address));
                 self.files.submit(FileJob::Store(applied));
             }
             None => {}
         }
+
         for order in effects.daemon {
             if let DaemonOrder::Report(report) = order {
                 self.report(report);
@@ -351,28 +411,42 @@ impl Runner {
                 self.link.execute(order);
             }
         }
+
+        // If a new supervisor process was started for a step, make the daemon search for it. The
+        // daemon has to know all supervisors that run under its lease.
         if std::mem::take(&mut self.host.has_new_supervisor) && self.machine.lease().is_some() {
             self.link.announce();
         }
     }
 
-    /// Sends a report of the state machine, with the results of the examiner.
+    /// Sends a report of the state machine to the daemon, together with the examiner's results.
     fn report(&mut self, report: RunnerReport) {
         let mut report = RunnerReport { examination: Box::new(self.examiner.results()), ..report };
         self.reported = Some(report.clone());
+        // A defect, such as a missing program, is reported as an *obstacle*, which makes this node
+        // unfit to be master. Skip that if this node is master already: it would have to step down,
+        // and interrupt a service that is running fine.
         if self.machine.lease().is_none() {
-            examiner::object_to_defects(&mut report);
+            examiner::report_defects_as_obstacles(&mut report);
         }
         self.link.execute(DaemonOrder::Report(report));
     }
 
+    /// Sends the last report again if the examiner's results have changed since.
     fn report_examination(&mut self) {
         let results = self.examiner.results();
-        if let Some(report) = self.reported.take_if(|it| *it.examination != results) {
+        if let Some(report) = self.reported.take_if(|report| *report.examination != results) {
             self.report(report);
         }
     }
 
+    /// Returns how long the addresses of services may stay on the machine if this process dies.
+    ///
+    /// Normally they may stay until the lease ends. That is `lease_tail_ms` after `latest_kill`,
+    /// the deadline for killing the services.
+    ///
+    /// They get a fixed lifetime instead if there is no lease, or if `lease_tail_ms` is unset. The
+    /// daemon leaves it unset when leases are too short to serve as address lifetimes.
     fn lifetime(&self) -> Lifetime {
         match (self.machine.lease(), self.machine.situation().lease_tail_ms) {
             (Some(lease), Some(tail)) => {
@@ -382,6 +456,8 @@ impl Runner {
         }
     }
 
+    /// Returns the state against which reloaded service files are checked, or `None` before the
+    /// first load.
     fn in_force(&self) -> Option<InForce> {
         self.machine.has_loaded().then(|| InForce {
             services: self.host.services().cloned().collect(),
@@ -390,42 +466,98 @@ impl Runner {
         })
     }
 
-    /// Tells the state machine that the daemon is gone. Returns whether that was news.
+    /// Notifies the state machine if the connection to the daemon was lost. Also makes the runner
+    /// exit if the daemon that started it is gone. Returns whether either has happened.
     fn note_disconnection(&mut self) -> bool {
         let is_lost = self.link.take_loss();
-        let had_situation = is_lost && std::mem::take(&mut self.has_situation);
-        let is_orphan = |parent| had_situation || getppid() != Some(parent);
-        let must_exit = self.link.orders.is_none()
+        // Decide whether to exit before `has_situation` is cleared below.
+        let has_lost_working_daemon = is_lost && self.has_situation;
+        let must_exit = !self.is_connected()
             && !self.machine.is_leaving()
-            && self.parent.is_some_and(is_orphan);
+            && self.is_orphan(has_lost_working_daemon);
+
         if is_lost {
+            self.has_situation = false;
             self.reported = None;
             self.handle(Input::Disconnected);
         }
         if must_exit {
             self.handle(Input::Exit);
         }
-        if self.link.orders.is_none() && self.machine.is_leaving() {
+
+        // A runner that is exiting does not reconnect.
+        if !self.is_connected() && self.machine.is_leaving() {
             self.link.next_attempt = None;
         }
+
         is_lost || must_exit
     }
 
+    /// Returns whether the connection for the daemon's orders is open.
+    fn is_connected(&self) -> bool {
+        self.link.orders.is_some()
+    }
+
+    /// Returns whether the daemon that started this runner is gone. The runner then exits instead
+    /// of waiting for another daemon. Always false if the init system started the runner.
+    ///
+    /// The daemon counts as gone if an established connection to it was lost
+    /// (`has_lost_working_daemon`), or if it is not the parent process any more.
+    fn is_orphan(&self, has_lost_working_daemon: bool) -> bool {
+        let Some(parent) = self.parent else { return false };
+        has_lost_working_daemon || getppid() != Some(parent)
+    }
+
+    /// Starts, replaces or stops the `position` probe to match the loaded services, and sends its
+    /// latest result to the daemon.
     fn report_position(&mut self) {
-        let wanted = self.host.services().find_map(|it| Some((&it.name, it.position.as_ref()?)));
-        if self.position.as_ref().map(|(name, position, _)| (name, position)) != wanted {
-            let start = |(name, it): (&String, &ServicePosition)| {
-                (name.clone(), it.clone(), ProbeThread::position(name, it, &self.host.probes))
+        // At most one service has a `position` command.
+        let wanted = self
+            .host
+            .services()
+            .find_map(|service| Some((&service.name, service.position.as_ref()?)));
+        let running = self.position.as_ref().map(|probe| (&probe.service, &probe.definition));
+        if running != wanted {
+            let start = |(name, definition): (&String, &ServicePosition)| PositionProbe {
+                service: name.clone(),
+                definition: definition.clone(),
+                thread: ProbeThread::position(name, definition, &self.host.probes),
             };
             self.position = wanted.map(start);
         }
-        if let Some((began, value)) = self.position.as_ref().and_then(|it| it.2.take()) {
+
+        if let Some((began, value)) = self.position.as_ref().and_then(|probe| probe.thread.take()) {
             self.link.send(&RunnerMessage::Position { began: began.into(), value });
         }
     }
 
-    /// Waits for the next event or deadline, and reads what has arrived, apart from the lease.
+    /// Waits for the next event or deadline, and handles the events that have arrived. A message
+    /// about the lease only ends the wait; `settle` reads it afterwards.
     fn wait(&mut self) {
+        self.arm_timers();
+        let ready = self.await_events();
+
+        if ready.has_order
+            && let Some(order) = self.link.receive_order()
+        {
+            self.handle_order(order);
+        }
+        if ready.has_signals {
+            self.read_signals();
+        }
+        if ready.is_woken {
+            self.host.probes.waker.clear_wakeups();
+            if let Some(result) = self.files.result() {
+                self.take_result(result);
+            }
+        }
+        if ready.has_network_events {
+            self.host.addresses.read_events();
+        }
+    }
+
+    /// Sets `alarm` to the earliest deadline of any kind, and `resume` to that of the lease.
+    fn arm_timers(&mut self) {
         let now = clock::now();
         let wakes = [
             self.machine.next_wake(now),
@@ -438,32 +570,34 @@ impl Runner {
         if let Some(deadline) = self.machine.lease_deadline(now) {
             self.resume.arm(expiry_for(now, deadline));
         }
-        let streams = [&self.link.hold, &self.link.orders]
-            .map(|it| it.as_ref().map_or(self.alarm.as_fd(), AsFd::as_fd));
-        let own = [
-            self.signals.as_fd(),
-            self.host.probes.waker.as_fd(),
-            self.host.addresses.as_fd(),
-            self.alarm.as_fd(),
-        ];
-        let all = streams.into_iter().chain(own).chain(self.host.channels());
-        let mut all: Vec<_> = all.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
-        // A failure, mostly EINTR, only means that the next round is early.
-        let _ = poll(&mut all, None);
-        let [orders, signals, waker, network] =
-            [1, 2, 3, 4].map(|at| !all[at].revents().is_empty());
-        if orders && let Some(order) = self.link.receive_order() {
-            self.handle_order(order);
-        }
-        if signals {
-            self.read_signals();
-        }
-        if waker {
-            self.host.probes.waker.clear_wakeups();
-            self.files.result().into_iter().for_each(|result| self.take_result(result));
-        }
-        if network {
-            self.host.addresses.read_events();
+    }
+
+    /// Blocks until any source of events is ready. Reads none of them.
+    fn await_events(&self) -> ReadySources {
+        let lease = self.link.hold.as_ref().map(AsFd::as_fd);
+        let orders = self.link.orders.as_ref().map(AsFd::as_fd);
+        let signals = self.signals.as_fd();
+        let waker = self.host.probes.waker.as_fd();
+        let network = self.host.addresses.as_fd();
+
+        let connections = lease.into_iter().chain(orders);
+        let all = connections.chain([signals, waker, network, self.alarm.as_fd()]);
+        let all = all.chain(self.host.channels());
+        let mut polled: Vec<_> =
+            all.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
+
+        // A failed poll, usually `EINTR`, only makes the next round start early.
+        let _ = poll(&mut polled, None);
+
+        let is_ready = |fd: BorrowedFd<'_>| {
+            let entry = polled.iter().find(|entry| entry.as_fd().as_raw_fd() == fd.as_raw_fd());
+            entry.is_some_and(|entry| !entry.revents().is_empty())
+        };
+        ReadySources {
+            has_order: orders.is_some_and(is_ready),
+            has_signals: is_ready(signals),
+            is_woken: is_ready(waker),
+            has_network_events: is_ready(network),
         }
     }
 
@@ -474,21 +608,35 @@ impl Runner {
     fn handle_order(&mut self, order: RunnerOrder) {
         match order {
             RunnerOrder::Situation(new) => {
-                let is_first = !std::mem::replace(&mut self.has_situation, true);
+                // The daemon sends a `Situation` message to describe this node's role. `is_first`
+                // is true for the first such message after the runner has connected to a daemon.
+                let is_first = !self.has_situation;
+                self.has_situation = true;
                 self.host.probes.environment =
                     base_environment(&new.node, &new.cluster, &self.socket);
                 self.host.addresses.set_reserved(reserved(&new.members, &self.gateways));
                 self.examiner.follow(&new);
                 self.handle(Input::Situation(new));
+
+                // The new daemon does not know the result of the `position` command yet, so run the
+                // command at once.
                 if is_first && let Some(position) = &self.position {
-                    position.2.request();
+                    position.thread.request();
                 }
-                // After an upgrade, the init starts the new runner beside the new daemon.
-                if is_first && self.parent.is_none() && is_replaced() {
+
+                // The runner has just connected to a daemon, which may have been restarted for an
+                // upgrade. If the runner's executable has been replaced on disk, exit, so that the
+                // init system starts the new version.
+                let is_started_by_init = self.parent.is_none();
+                if is_first && is_started_by_init && is_replaced() {
                     self.handle(Input::Exit);
                 }
             }
-            RunnerOrder::Sample => self.position.iter().for_each(|it| it.2.request()),
+            RunnerOrder::Sample => {
+                if let Some(position) = &self.position {
+                    position.thread.request();
+                }
+            }
             RunnerOrder::Restart(name) => self.handle(Input::Restart(name)),
             RunnerOrder::Proven { name, digest } => self.handle(Input::Proven { name, digest }),
             RunnerOrder::StopSteps(name) => self.handle(Input::StopSteps(name)),
@@ -508,12 +656,14 @@ impl Runner {
             match signal {
                 SIGHUP => self.handle(Input::Reload),
                 SIGINT | SIGTERM => self.handle(Input::Exit),
-                // A probe may have left a daemon behind.
+                // SIGCHLD: kill and reap orphans, such as a background process that a probe has
+                // left behind.
                 _ => drop(self.host.steps.orphans.clear()),
             }
         }
     }
 
+    /// Handles the result of a job of the file thread.
     fn take_result(&mut self, result: FileResult) {
         match result {
             FileResult::Stored(applied, outcome) => {
@@ -526,33 +676,104 @@ impl Runner {
                 let members = &self.machine.situation().members;
                 self.host.addresses.set_reserved(reserved(members, &gateways));
                 self.gateways = gateways;
-                let definitions = definitions.map(|it| self.define(it, texts));
+
+                let definitions = definitions.map(|files| self.define(files, texts));
                 self.handle(Input::Loaded(definitions));
                 self.examiner.define(self.host.services().cloned().collect());
             }
         }
     }
 
-    /// Puts the valid files into force for probes and addresses, and returns what the state machine
-    /// has to know of each file.
+    /// Applies the valid service files to the probes and addresses, and removes the services whose
+    /// file is gone. Returns the definitions or errors for the state machine.
     fn define(&mut self, files: Definitions, mut texts: Texts) -> ServiceFiles {
+        // Update the stored texts of the service files. If a new file is invalid, keep the text of
+        // its previous version.
         texts.retain(|name, _| files.get(name).is_some_and(Result::is_ok));
         self.texts.retain(|name, _| files.contains_key(name));
         self.texts.append(&mut texts);
-        let known: Vec<_> = self.host.services().map(|it| it.name.clone()).collect();
-        for name in known.iter().filter(|name| !files.contains_key(*name)) {
+
+        let loaded: Vec<_> = self.host.services().map(|service| service.name.clone()).collect();
+        for name in loaded.iter().filter(|name| !files.contains_key(*name)) {
             self.host.define(name, None);
         }
+
         let mut definitions = ServiceFiles::new();
         for (name, file) in files {
-            definitions.insert(
-                name.clone(),
-                file.as_ref()
-                    .map(|it| host::definition(it, &self.host.addresses))
-                    .map_err(Clone::clone),
-            );
-            file.into_iter().for_each(|service| self.host.define(&name, Some(service)));
+            match file {
+                Ok(service) => {
+                    let definition = host::definition(&service, &self.host.addresses);
+                    self.host.define(&name, Some(service));
+                    definitions.insert(name, Ok(definition));
+                }
+                // The new file is invalid. Do not call `host.define`, so that the previous
+                // definition stays in effect.
+                Err(why) => {
+                    definitions.insert(name, Err(why));
+                }
+            }
         }
+
         definitions
     }
+}
+
+/// Returns the environment variables that all programs of services get.
+fn base_environment(node: &str, cluster: &str, socket: &Path) -> Environment {
+    let socket = std::path::absolute(socket).unwrap_or_else(|_| socket.to_owned());
+    let own = [
+        (environment::NODE, node.to_owned()),
+        (environment::CLUSTER, cluster.to_owned()),
+        (environment::SOCKET, socket.display().to_string()),
+        (environment::VERSION, env!("CARGO_PKG_VERSION").to_owned()),
+    ];
+    environment::plain().into_iter().chain(own).map(|(name, value)| (name.into(), value)).collect()
+}
+
+/// Returns a function that builds the environment of a step: the base environment, plus the
+/// service, the term and the master.
+fn step_environment(socket: &Path) -> Box<EnvironmentOf> {
+    let socket = socket.to_owned();
+    Box::new(move |situation: &Situation, service: &str, RoleContext { term, master, .. }| {
+        let address = situation.members.get(master).cloned().unwrap_or_default();
+        let own = [
+            (environment::SERVICE, service.to_owned()),
+            (environment::CLUSTER_ID, situation.cluster_id.clone()),
+            (environment::TERM, term.to_string()),
+            (environment::MASTER, master.to_owned()),
+            (environment::MASTER_ADDRESS, address),
+        ];
+
+        let mut all = base_environment(&situation.node, &situation.cluster, &socket);
+        all.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        all
+    })
+}
+
+fn wall_ms() -> u64 {
+    clock::read().wall_ns / 1_000_000
+}
+
+fn log_messages(effects: &Effects) {
+    effects.warnings.iter().for_each(|message| log::warn!("{message}"));
+    effects.errors.iter().for_each(|message| repeated(Level::Error, message.clone()));
+}
+
+/// Returns whether the executable of this process has been replaced on disk, for example by an
+/// upgrade (proc_pid_exe(5)).
+fn is_replaced() -> bool {
+    std::fs::read_link(helper::PROGRAM)
+        .is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)"))
+}
+
+/// Returns the addresses that no service may use: those of the nodes and those of the gateways.
+fn reserved(members: &BTreeMap<String, String>, gateways: &[Gateway]) -> Reserved {
+    let mut nodes = Vec::new();
+    for (name, address) in members {
+        // Skip a node whose address is a host name, because its IP address is not known here.
+        if let Ok(address) = address.parse::<SocketAddr>() {
+            nodes.push((address.ip(), name.clone()));
+        }
+    }
+    Reserved { nodes, gateways: gateways.to_vec() }
 }

@@ -1,11 +1,16 @@
-//! Which machines answer for the addresses of services, as a follower sees it (R266).
+//! Lets a follower check which machines on the local network answer for the addresses of services
+//! (R266).
 //!
-//! An address is asked for only where a client of that network would do the same: it lies in a
-//! network of its interface, and that has neighbours. A routed address, as in most clouds, is not.
+//! The check uses ARP or neighbour discovery. It covers only the addresses that a client on the
+//! same link would resolve that way: the address must lie in a network of its interface, and that
+//! interface must have neighbours. This excludes the routed addresses that most clouds use.
 //!
-//! The master's own address is asked for too. A repeater or a virtual network may answer in the name
-//! of other machines, and whatever answers for the master's own address stands for the master.
-//! If that address cannot be asked for, a single answer may come from such a proxy.
+//! Only the master should answer, but a repeater or a virtual network may answer on its behalf. To
+//! recognize such a proxy, the follower also queries the master's own IP address. Any machine that
+//! answers this query counts as the master.
+//!
+//! If the master's own address cannot be queried, and only one machine answers for a service
+//! address, that machine is assumed to be the master.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,38 +21,50 @@ use quorate_config::wire::services::AddressAnswers;
 use quorate_system::interfaces::{Interfaces, NetworkView};
 use quorate_system::neighbours::{Announcer, NeighbourQuery, hardware_text};
 
-/// How many machines are reported for one address.
+/// The maximum number of machines that are reported for one address.
 const MACHINES_MAX: usize = 4;
 
-/// The answers for the addresses of `services`. `master` is the address of the master of `term`.
+/// Queries the network for the addresses of `services`, and returns which machines have answered.
+/// `master` is the master's own IP address, if known, and `term` is its election term.
 pub(super) fn ask<'a>(
     services: impl Iterator<Item = &'a Service>,
     term: u64,
     master: Option<IpAddr>,
 ) -> io::Result<Vec<AddressAnswers>> {
-    let services: Vec<_> =
-        services.filter(|it| it.announce.is_some() && !it.addresses.is_empty()).collect();
+    // Skip the services whose announcements are switched off.
+    let services: Vec<_> = services
+        .filter(|service| service.announce.is_some() && !service.addresses.is_empty())
+        .collect();
     if services.is_empty() {
         return Ok(Vec::new());
     }
+
     let view = Interfaces::open()?.view()?;
-    let mut names = Vec::new();
-    let mut queries = Vec::new();
+    let mut service_queries = Vec::new();
     for service in services {
-        queries.extend(service.addresses.iter().filter_map(|it| query_for(&view, it)));
-        names.resize(queries.len(), &service.name);
+        for query in service.addresses.iter().filter_map(|address| query_for(&view, address)) {
+            service_queries.push((&service.name, query));
+        }
     }
-    if queries.is_empty() {
+    if service_queries.is_empty() {
         return Ok(Vec::new());
     }
+
+    // Send all queries together, with the one for the master's own address last. The answers come
+    // in the same order.
+    let mut queries: Vec<_> = service_queries.iter().map(|(_, query)| *query).collect();
     queries.extend(master.and_then(|ip| query_in_own_network(&view, ip, None)));
     let answers = Announcer::open()?.resolve(&queries)?;
-    let of_master = answers.get(names.len());
+    let master_machines = answers.get(service_queries.len());
+
     let mut found: Vec<AddressAnswers> = Vec::new();
-    for ((service, query), machines) in names.into_iter().zip(&queries).zip(&answers) {
-        let others = other_machines(machines, of_master);
-        let is_same = |it: &AddressAnswers| {
-            it.service == *service && it.count == machines.len() && it.others == others
+    for ((service, query), machines) in service_queries.into_iter().zip(&answers) {
+        let others = other_machines(machines, master_machines);
+        // If several addresses of a service have the same result, report only the first.
+        let is_same = |earlier: &AddressAnswers| {
+            earlier.service == *service
+                && earlier.count == machines.len()
+                && earlier.others == others
         };
         if !found.iter().any(is_same) {
             found.push(AddressAnswers {
@@ -60,46 +77,71 @@ pub(super) fn ask<'a>(
             });
         }
     }
+
     Ok(found)
 }
 
-/// Those of `machines` that may be others than the master. `of_master` have answered for the
-/// master's own address, if that was asked for.
+/// Filters `machines`, the hardware addresses that answered an ARP or neighbour query for a service
+/// address. Returns those that may not belong to the master.
+///
+/// `master_machines` are the hardware addresses that answered for the master's own IP address, or
+/// `None` if that address was not queried.
 fn other_machines(
     machines: &BTreeSet<[u8; 6]>,
-    of_master: Option<&BTreeSet<[u8; 6]>>,
+    master_machines: Option<&BTreeSet<[u8; 6]>>,
 ) -> BTreeSet<String> {
-    let others = machines.iter().filter(|machine| match of_master {
-        Some(of_master) => !of_master.contains(*machine),
+    let others = machines.iter().filter(|machine| match master_machines {
+        Some(master_machines) => !master_machines.contains(*machine),
+        // The master's hardware address is unknown. If only one machine has answered, assume that
+        // it is the master. If several have, report all of them.
         None => machines.len() > 1,
     });
     others.take(MACHINES_MAX).copied().map(hardware_text).collect()
 }
 
-/// None if no answer is to be expected. An address that is on this machine, or whose interface has a
-/// fault, is an obstacle already.
+/// Returns the ARP or neighbour discovery query for `address`, or `None` if no meaningful answer
+/// can be expected.
+///
+/// Also returns `None` if the address is on this machine or its interface is down, because those
+/// problems are reported elsewhere.
 fn query_for<'a>(view: &'a NetworkView, address: &ServiceAddress) -> Option<NeighbourQuery<'a>> {
     let ip = address.ip;
-    let named =
-        address.interface.as_ref().map(|name| view.named(name).ok_or(())).transpose().ok()?;
-    let has_network = address.length < if ip.is_ipv4() { 32 } else { 128 };
-    let without_source = if has_network { named } else { None };
-    let query = query_in_own_network(view, ip, named.map(|it| it.index))
-        .or(without_source.map(|interface| NeighbourQuery { interface, ip, source: None }))?;
-    let is_here = view.addresses.iter().any(|it| it.ip == ip && it.index == query.interface.index);
+    let named = match &address.interface {
+        Some(name) => Some(view.named(name)?),
+        None => None,
+    };
+
+    let query = match query_in_own_network(view, ip, named.map(|interface| interface.index)) {
+        Some(query) => query,
+        // This machine has no address in the network of `ip`. It can still send a query without a
+        // source address, if the service names the interface. A /32 or /128 address is skipped,
+        // because it has no local network to query.
+        None => {
+            let single_host_length = if ip.is_ipv4() { 32 } else { 128 };
+            if address.length >= single_host_length {
+                return None;
+            }
+            NeighbourQuery { interface: named?, ip, source: None }
+        }
+    };
+
+    let is_here =
+        view.addresses.iter().any(|own| own.ip == ip && own.index == query.interface.index);
     let is_usable =
         query.interface.fault().is_none() && query.interface.ethernet_address().is_some();
     (is_usable && !is_here).then_some(query)
 }
 
-/// On the interface with that `index`, or else on any.
+/// Returns a query for `ip` if this machine has an address in the same network. Considers only the
+/// interface `index` if that is given, and otherwise all interfaces.
 fn query_in_own_network(
     view: &NetworkView,
     ip: IpAddr,
     index: Option<u32>,
 ) -> Option<NeighbourQuery<'_>> {
-    let own = view.addresses.iter().filter(|it| index.is_none_or(|index| it.index == index));
+    let own =
+        view.addresses.iter().filter(|address| index.is_none_or(|index| address.index == index));
     let own = view.network_of(ip, own.copied())?;
-    let interface = view.numbered(own.index).filter(|it| it.fault().is_none())?;
+    let interface = view.numbered(own.index).filter(|interface| interface.fault().is_none())?;
     Some(NeighbourQuery { interface, ip, source: Some(own.ip) })
 }

@@ -1,5 +1,20 @@
-//! The `health`, `check` and `position` probes of services. Each has a thread, which wakes the
-//! runner only when its result changes, and ends when its handle is dropped.
+//! Runs the probes of services. A `health` probe tests whether this node could run a service, a
+//! `check` probe tests a running service, and `position` measures how recent the node's data is.
+//!
+//! Each probe has its own thread. The thread wakes the runner when it has a new result, and exits
+//! when its handle is dropped.
+//!
+//! The same handle, `ProbeThread<T>`, also serves two threads that watch units:
+//!
+//! | constructor | `T` | meaning of the result |
+//! |---|---|---|
+//! | `health`, `check` | `ProbeState` | the state that `ProbeCounter` derives from the runs |
+//! | `position` | `Option<Sample>` | the latest sample, or `None` if there is no new one |
+//! | `running_units` | `Vec<String>` | which of several units may be running |
+//! | `unit_traces` | `Option<UnitTraces>` | since when one running unit has looked unchanged |
+//!
+//! `ProbeState::Inconclusive` carries the message of a problem, but is treated as passing.
+//! `ProbeState::Unknown` means that the probe has no result yet.
 
 use std::io;
 use std::mem::discriminant;
@@ -31,22 +46,29 @@ use crate::probes::{ProbeFinding, process, schedule, unit};
 use crate::runner::helper;
 use crate::runner::launcher::Launcher;
 use crate::runner::unit::Unit;
-use crate::runner::unit::watch::{Look, UnitWatch};
+use crate::runner::unit::watch::{TraceChange, UnitWatch};
 
-/// The longest interval of a check that has not passed yet.
+/// The maximum interval between the runs of a check while its service is starting, that is, until
+/// the check first passes.
 const STARTING_INTERVAL: Duration = Duration::from_millis(250);
-/// How often the traces of a unit are read.
+/// How often the files and processes that indicate a unit's state are read.
 pub(super) const UNITS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// When a run of the position command began, and its result.
+// The exit codes with which a probe command reports a success and a warning.
+const EXIT_SUCCESS: i32 = 0;
+const EXIT_WARNING: i32 = 1;
+
+/// One run of the `position` command: the time at which it began, and its result.
 pub(super) type Sample = (Moment, Result<u64, String>);
 
-/// What all probes need from the runner.
+/// The resources that all probes share.
 #[derive(Clone, Debug)]
 pub(super) struct ProbeHost {
     pub(super) resources: Arc<ProbeResources>,
+    /// Wakes the runner's main thread.
     pub(super) waker: Arc<Waker>,
     pub(super) launcher: Launcher,
+    /// The environment variables of all probe commands.
     pub(super) environment: Vec<(String, String)>,
 }
 
@@ -62,106 +84,180 @@ impl ProbeHost {
     }
 }
 
-/// The handle of a thread that repeats one probe.
+/// The handle of a thread that repeats one probe. `T` is the type of the probe's latest result.
 #[derive(Debug)]
 pub(super) struct ProbeThread<T> {
     result: Arc<Mutex<T>>,
+    /// A message on this channel starts a run at once. Closing the channel ends the thread.
     requests: Sender<()>,
 }
 
 impl ProbeThread<ProbeState> {
-    /// The first run decides alone.
+    /// Starts a `health` probe. The first run determines the initial state by itself, without
+    /// waiting for several results in a row.
     pub(super) fn health(service: &str, probe: &ServiceProbe, host: &ProbeHost) -> Self {
-        Self::start_counting(ProbeExecutor::new(service, "health", host), probe, None)
-    }
-
-    /// Failures count once it has passed, or after `grace`.
-    fn check(service: &str, probe: &ServiceProbe, grace: Duration, host: &ProbeHost) -> Self {
         Self::start_counting(
-            ProbeExecutor::new(service, "check", host),
-            probe,
-            Some(Deadline::after(grace)),
+            ProbeExecutor::new(service, "health", host),
+            ProbeCounter::health(probe),
         )
     }
 
-    fn start_counting(
-        mut executor: ProbeExecutor,
-        probe: &ServiceProbe,
-        grace: Option<Deadline>,
-    ) -> Self {
-        let probe = probe.clone();
-        let mut tally = RiseFall::new(probe.rises, probe.fails);
-        if grace.is_some() {
-            tally.count(true);
-        }
-        // No start waits for a probe that only alerts.
-        let (first, failed): (_, fn(String) -> ProbeState) = match probe.on_fail {
-            OnProbeFailure::Count | OnProbeFailure::Down => {
-                (ProbeState::Unknown, ProbeState::Fails)
-            }
-            OnProbeFailure::Alert => (ProbeState::Passes, ProbeState::Inconclusive),
-        };
+    /// Starts a `check` probe. Failures are ignored until the probe has passed once, or until
+    /// `grace` has elapsed.
+    fn check(service: &str, probe: &ServiceProbe, grace: Duration, host: &ProbeHost) -> Self {
+        let executor = ProbeExecutor::new(service, "check", host);
+        Self::start_counting(executor, ProbeCounter::check(probe, grace))
+    }
+
+    /// Starts a thread that runs a probe repeatedly, and passes each outcome to `counter`.
+    fn start_counting(mut executor: ProbeExecutor, mut counter: ProbeCounter) -> Self {
         let launcher = executor.host.launcher.clone();
-        Self::start(&launcher, first, failed, move |verdict| {
-            let outcome = match executor.probe(&probe) {
-                Ok(()) => Ok(ProbeState::Passes),
-                Err(why @ ServiceProbeError::Limit(_)) => {
-                    Ok(ProbeState::Inconclusive(format!("{}: {why}", probe.test)))
-                }
-                Err(why) => Err(format!("{}: {why}", probe.test)),
-            };
-            let is_starting =
-                *lock(verdict) == ProbeState::Unknown && grace.is_some_and(|it| !it.has_passed());
+
+        Self::start(&launcher, counter.initial_state(), counter.failed_state(), move |verdict| {
+            let outcome = counter.classify(executor.probe(&counter.probe));
+
+            // While the service is starting, ignore a failure and try again soon.
+            let is_starting = counter.is_starting(&lock(verdict));
             if is_starting && outcome.is_err() {
-                return probe.every.min(STARTING_INTERVAL);
+                return counter.probe.every.min(STARTING_INTERVAL);
             }
-            tally.count(outcome.is_ok());
-            let new = match (tally.health(), outcome) {
-                (Health::Healthy, Ok(state)) => state,
-                (Health::Unhealthy, Err(why)) => failed(why),
-                (Health::Healthy | Health::Unhealthy | Health::Unknown, _) => return probe.every,
-            };
-            // The first reason stays: one that has a time in it would change at every run. A
-            // probe that only alerts may fail for days, so its reason has to be the current one.
-            let mut verdict = lock(verdict);
-            let is_changed = match probe.on_fail {
-                OnProbeFailure::Count | OnProbeFailure::Down => {
-                    discriminant(&*verdict) != discriminant(&new)
+
+            if let Some(new) = counter.count(outcome) {
+                let mut verdict = lock(verdict);
+                if counter.should_replace(&verdict, &new) {
+                    *verdict = new;
+                    executor.host.waker.wake();
                 }
-                OnProbeFailure::Alert => *verdict != new,
-            };
-            if is_changed {
-                *verdict = new;
-                executor.host.waker.wake();
             }
-            probe.every
+            counter.probe.every
         })
     }
 }
 
+/// Derives the state of a `health` or `check` probe from the outcomes of its runs. The state
+/// changes only after `probe.rises` passes or `probe.fails` failures in a row.
+///
+/// A probe with `on_fail: alert` must not affect the service, and is therefore treated differently:
+///
+/// | | `on_fail: alert` | any other probe |
+/// |---|---|---|
+/// | initial state | `Passes`, so that the service's start does not wait | `Unknown` |
+/// | failures during the grace period | count | are ignored until the first pass |
+/// | state while it fails | `Inconclusive` | `Fails` |
+/// | message while it fails | the latest | the first |
+struct ProbeCounter {
+    probe: ServiceProbe,
+    /// Counts the passes and failures in a row, and turns them into a `Health`.
+    rise_fall: RiseFall,
+    /// When the grace period ends. Only a `check` probe has one.
+    grace: Option<Deadline>,
+}
+
+impl ProbeCounter {
+    fn health(probe: &ServiceProbe) -> Self {
+        let rise_fall = RiseFall::new(probe.rises, probe.fails);
+        Self { probe: probe.clone(), rise_fall, grace: None }
+    }
+
+    fn check(probe: &ServiceProbe, grace: Duration) -> Self {
+        // Start the probe as healthy, by counting one pass in advance. Even right after the start,
+        // it then takes `fails` failures in a row for the probe to count as failing.
+        let mut rise_fall = RiseFall::new(probe.rises, probe.fails);
+        rise_fall.count(true);
+        Self { probe: probe.clone(), rise_fall, grace: Some(Deadline::after(grace)) }
+    }
+
+    fn only_alerts(&self) -> bool {
+        self.probe.on_fail == OnProbeFailure::Alert
+    }
+
+    fn initial_state(&self) -> ProbeState {
+        if self.only_alerts() { ProbeState::Passes } else { ProbeState::Unknown }
+    }
+
+    /// Returns the function that turns an error message into the state of the failing probe.
+    fn failed_state(&self) -> fn(String) -> ProbeState {
+        if self.only_alerts() { ProbeState::Inconclusive } else { ProbeState::Fails }
+    }
+
+    /// Returns whether the probe, whose state is `current`, has not passed yet and is still in its
+    /// grace period.
+    fn is_starting(&self, current: &ProbeState) -> bool {
+        *current == ProbeState::Unknown && self.grace.is_some_and(|grace| !grace.has_passed())
+    }
+
+    /// Classifies the result of one run of the probe. Returns the new state if the run counts as a
+    /// pass, or an error message if it counts as a failure.
+    fn classify(&self, result: Result<(), ServiceProbeError>) -> Result<ProbeState, String> {
+        let test = &self.probe.test;
+        match result {
+            Ok(()) => Ok(ProbeState::Passes),
+            // The probe has hit one of quorate's own limits, and cannot tell whether the service
+            // works. That is not the service's fault, so it does not count as a failure.
+            Err(why @ ServiceProbeError::Limit(_)) => {
+                Ok(ProbeState::Inconclusive(format!("{test}: {why}")))
+            }
+            Err(why) => Err(format!("{test}: {why}")),
+        }
+    }
+
+    /// Counts an `outcome` of `classify`, and returns the resulting state. Returns `None` if the
+    /// outcome contradicts the current state, but has not occurred often enough to change it.
+    fn count(&mut self, outcome: Result<ProbeState, String>) -> Option<ProbeState> {
+        let failed_state = self.failed_state();
+        self.rise_fall.count(outcome.is_ok());
+        match (self.rise_fall.health(), outcome) {
+            (Health::Healthy, Ok(state)) => Some(state),
+            (Health::Unhealthy, Err(why)) => Some(failed_state(why)),
+            (Health::Healthy | Health::Unhealthy | Health::Unknown, _) => None,
+        }
+    }
+
+    /// Returns whether the state `new` has to be published in place of `current`.
+    ///
+    /// Normally a new error message alone is no reason to publish, because the message may differ
+    /// in every run, for example if it contains a time. A probe with `on_fail: alert` is the
+    /// exception: it may fail for days, so its message is kept up to date.
+    fn should_replace(&self, current: &ProbeState, new: &ProbeState) -> bool {
+        if self.only_alerts() { current != new } else { discriminant(current) != discriminant(new) }
+    }
+}
+
 impl ProbeThread<Vec<String>> {
-    /// Lists those of `units` that are not known to be stopped.
+    /// Starts a thread that watches `units`. Its result lists the units that are running, or whose
+    /// state is unknown.
     pub(super) fn running_units(units: Vec<String>, host: &ProbeHost) -> Self {
         let waker = Arc::clone(&host.waker);
-        let unwatched = |why| {
+        // If the thread cannot be started, no unit is reported.
+        let without_thread = |why| {
             log::error!("units that run on this node are not noticed: {why}");
             Vec::new()
         };
         let mut watches: Vec<_> = units.into_iter().map(UnitWatch::new).collect();
-        Self::start(&host.launcher, Vec::new(), unwatched, move |running| {
+
+        Self::start(&host.launcher, Vec::new(), without_thread, move |running| {
             let before = lock(running).clone();
             let mut new = Vec::new();
             for watch in &mut watches {
-                let is_unchanged = watch.look() == Look::Unchanged;
+                let is_unchanged = watch.compare_traces() == TraceChange::Unchanged;
                 let name = watch.name();
-                let is_still_stopped = is_unchanged && !before.iter().any(|unit| unit == name);
+                // Do not query the init system if the unit was stopped last time, and its state
+                // files and processes have not changed since.
+                let was_stopped = !before.iter().any(|unit| unit == name);
+                if is_unchanged && was_stopped {
+                    continue;
+                }
+
+                // A unit whose state cannot be determined counts as running.
                 let may_run = |init| Unit { init, name }.is_stopped() != Ok(true);
-                if !is_still_stopped && Init::running().is_some_and(may_run) {
+                if Init::running().is_some_and(may_run) {
                     new.push(name.to_owned());
                 }
             }
 
-            if std::mem::replace(&mut *lock(running), new.clone()) != new {
+            let has_changed = new != before;
+            *lock(running) = new;
+            if has_changed {
                 waker.wake();
             }
             UNITS_INTERVAL
@@ -169,37 +265,42 @@ impl ProbeThread<Vec<String>> {
     }
 }
 
-/// The latest look at the traces of a unit.
+/// The result of watching a unit's *traces*: the files and processes that indicate its state.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct UnitTraces {
-    /// Since when they have been the same.
+    /// The time since which the unit's traces (its state files and processes) have not changed.
     pub(super) unchanged_since: Moment,
+    /// When the unit's traces (its state files and processes) were last read.
     pub(super) read: Moment,
 }
 
 impl ProbeThread<Option<UnitTraces>> {
-    /// Watches a unit that should run. The result is none while its traces are inconclusive.
+    /// Starts a thread that watches a running unit for changes. It reads the unit's state files and
+    /// processes (its *traces*). The thread's result is `None` while the traces are inconclusive.
     pub(super) fn unit_traces(name: &str, launcher: &Launcher) -> Self {
         let waker = launcher.waker();
         let mut watch = UnitWatch::new(name.to_owned());
-        let unwatched = |why| {
+        let without_thread = |why| {
             log::warn!("a unit is checked by the programs of its init instead: {why}");
             None
         };
-        Self::start(launcher, None, unwatched, move |traces| {
-            let look = watch.look();
+
+        Self::start(launcher, None, without_thread, move |traces| {
+            let change = watch.compare_traces();
             let read = clock::now();
             let mut traces = lock(traces);
             let before = *traces;
-            *traces = match (look, before) {
-                (Look::Inconclusive, _) => None,
-                (Look::Unchanged, Some(known)) => Some(UnitTraces { read, ..known }),
-                (Look::Unchanged | Look::Changed, _) => {
+            *traces = match (change, before) {
+                (TraceChange::Inconclusive, _) => None,
+                (TraceChange::Unchanged, Some(previous)) => Some(UnitTraces { read, ..previous }),
+                (TraceChange::Unchanged | TraceChange::Changed, _) => {
                     Some(UnitTraces { unchanged_since: read, read })
                 }
             };
 
-            if look != Look::Unchanged && before.is_some() {
+            // Wake the runner if the unit may have changed. The runner skips the checks of a unit
+            // while it looks unchanged, and has to resume them after a change.
+            if change != TraceChange::Unchanged && before.is_some() {
                 waker.wake();
             }
             UNITS_INTERVAL
@@ -210,8 +311,11 @@ impl ProbeThread<Option<UnitTraces>> {
 /// The running `check` probes of one service.
 #[derive(Default)]
 pub(super) struct RunningChecks {
+    /// The probes with `on_fail: count` or `on_fail: alert`. They can share a list because an
+    /// `alert` probe reports its failure as `Inconclusive`, which causes no restart.
     ordinary: Vec<ProbeThread<ProbeState>>,
-    /// Those with `on_fail: down`. They only decide how the service is reported.
+    /// The probes with `on_fail: down`. They affect only how the service is reported, and cause no
+    /// restart.
     reporting: Vec<ProbeThread<ProbeState>>,
 }
 
@@ -230,6 +334,10 @@ impl RunningChecks {
         }
     }
 
+    /// Returns the combined state of the `check` probes. A result of `Fails` restarts the service.
+    ///
+    /// A probe with `on_fail: down` must not cause a restart, so its failure is ignored here, and
+    /// is reported by `refusal` instead. Only the state `Inconclusive` of those probes is included.
     pub(super) fn verdict(&self) -> ProbeState {
         let ordinary = verdict(&self.ordinary);
         match verdict(&self.reporting) {
@@ -238,23 +346,27 @@ impl RunningChecks {
         }
     }
 
-    /// Whether a probe with `on_fail: down` has neither passed nor failed yet.
+    /// Returns whether some probe with `on_fail: down` is still waiting for its first result, and
+    /// none of those probes is failing.
     pub(super) fn is_unconfirmed(&self) -> bool {
         verdict(&self.reporting) == ProbeState::Unknown
     }
 
-    /// The first failure of a probe with `on_fail: down`.
+    /// Returns the error message of the first failing probe with `on_fail: down`.
     pub(super) fn refusal(&self) -> Option<String> {
         let ProbeState::Fails(why) = verdict(&self.reporting) else { return None };
         Some(format!("check {why}"))
     }
 }
 
-/// The verdict of several probes: the first failure, or else whether all are known.
+/// Returns the combined state of several probes. The first failure takes precedence, then
+/// `Unknown`, then `Inconclusive`. The result is `Passes` only if all probes pass.
 pub(super) fn verdict(threads: &[ProbeThread<ProbeState>]) -> ProbeState {
     threads.iter().map(ProbeThread::latest).fold(ProbeState::Passes, combine)
 }
 
+/// Returns the worse of two states. From worst to best, they are `Fails`, `Unknown`, `Inconclusive`
+/// and `Passes`.
 fn combine(first: ProbeState, second: ProbeState) -> ProbeState {
     match (first, second) {
         (fails @ ProbeState::Fails(_), _) | (_, fails @ ProbeState::Fails(_)) => fails,
@@ -267,29 +379,29 @@ fn combine(first: ProbeState, second: ProbeState) -> ProbeState {
 }
 
 impl ProbeThread<Option<Sample>> {
+    /// Starts a thread that runs the `position` command at its interval.
     pub(super) fn position(service: &str, position: &ServicePosition, host: &ProbeHost) -> Self {
         let executor = ProbeExecutor::new(service, "position", host);
         let position = position.clone();
-        Self::start(
-            &host.launcher,
-            None,
-            |why| Some((clock::now(), Err(why))),
-            move |sample| {
-                let began = clock::now();
-                let value = executor.position(&position);
-                *lock(sample) = Some((began, value));
-                executor.host.waker.wake();
-                position.interval
-            },
-        )
+        let without_thread = |why| Some((clock::now(), Err(why)));
+
+        Self::start(&host.launcher, None, without_thread, move |sample| {
+            let began = clock::now();
+            let value = executor.position(&position);
+            *lock(sample) = Some((began, value));
+            executor.host.waker.wake();
+            position.interval
+        })
     }
 
-    /// Runs it again at once.
+    /// Requests an immediate run of the `position` command.
     pub(super) fn request(&self) {
-        // One slot is enough: the next run begins after all requests so far.
+        // If the channel is full, a run is already pending. That run has not started yet, so it
+        // serves this request too.
         self.requests.try_send(()).ok();
     }
 
+    /// Takes the latest sample, unless it has already been taken.
     pub(super) fn take(&self) -> Option<Sample> {
         lock(&self.result).take()
     }
@@ -300,7 +412,11 @@ impl<T: Clone + Send + 'static> ProbeThread<T> {
         lock(&self.result).clone()
     }
 
-    /// `run` returns the interval until its next call.
+    /// Starts a thread that calls `run` repeatedly. `run` updates the shared result, and returns
+    /// the interval until its next call.
+    ///
+    /// `first` is the initial result. If the thread cannot be started, `failed` turns the error
+    /// message into a result.
     fn start(
         launcher: &Launcher,
         first: T,
@@ -309,9 +425,11 @@ impl<T: Clone + Send + 'static> ProbeThread<T> {
     ) -> Self {
         let result = Arc::new(Mutex::new(first));
         let (requests, received) = bounded(1);
-        let wanted = Arc::downgrade(&result);
+
+        let weak_result = Arc::downgrade(&result);
         launcher.submit(move || {
-            let Some(result) = wanted.upgrade() else { return };
+            // Do not start the thread if the handle was dropped while this job was queued.
+            let Some(result) = weak_result.upgrade() else { return };
             let shared = Arc::clone(&result);
             let repeat = move || {
                 child_limits::restore_priority();
@@ -321,11 +439,12 @@ impl<T: Clone + Send + 'static> ProbeThread<T> {
                 *lock(&result) = failed(format!("cannot start a thread for the probe: {error}"));
             }
         });
+
         Self { result, requests }
     }
 }
 
-/// Runs one probe, each time that it is due.
+/// Performs the individual runs of one probe.
 pub(super) struct ProbeExecutor {
     host: ProbeHost,
     commands: CommandRunner,
@@ -333,6 +452,7 @@ pub(super) struct ProbeExecutor {
 }
 
 impl ProbeExecutor {
+    /// Creates an executor whose commands get `service` and `event` in their environment.
     pub(super) fn new(service: &str, event: &str, host: &ProbeHost) -> Self {
         let mut host = host.clone();
         let own = [(environment::SERVICE, service), (environment::EVENT, event)];
@@ -342,29 +462,32 @@ impl ProbeExecutor {
 
     pub(super) fn probe(&mut self, probe: &ServiceProbe) -> Result<(), ServiceProbeError> {
         let deadline = Deadline::after(probe.timeout);
-        let result = |finding: ProbeFinding| finding.map(drop).map_err(ServiceProbeError::from);
+        let to_outcome = |finding: ProbeFinding| finding.map(drop).map_err(ServiceProbeError::from);
         match &probe.test {
-            ServiceTest::Command { command, user, tolerates_warning } => self
-                .run_command(command, user.as_deref(), probe.timeout, (*tolerates_warning).into())
-                .map(drop)
-                .map_err(ServiceProbeError::Down),
-            ServiceTest::Tcp(target) => result(self.connector.probe(target, deadline)),
-            ServiceTest::Process(wanted) => result(process::probe(wanted, drop)),
+            ServiceTest::Command { command, user, tolerates_warning } => {
+                let code_max = if *tolerates_warning { EXIT_WARNING } else { EXIT_SUCCESS };
+                let ran = self.run_command(command, user.as_deref(), probe.timeout, code_max);
+                ran.map(drop).map_err(ServiceProbeError::Down)
+            }
+            ServiceTest::Tcp(target) => to_outcome(self.connector.probe(target, deadline)),
+            ServiceTest::Process(wanted) => to_outcome(process::probe(wanted, |_count| {})),
             ServiceTest::Unit(name) => {
-                result(unit::probe(name, &self.commands, deadline, &mut Vec::new()))
+                to_outcome(unit::probe(name, &self.commands, deadline, &mut Vec::new()))
             }
             ServiceTest::Extended(extended) => extended.run(probe.timeout, &self.host.resources),
         }
     }
 
+    /// Runs the `position` command once, and returns the number that it has printed.
     pub(super) fn position(&self, position: &ServicePosition) -> Result<u64, String> {
-        let printed =
-            self.run_command(&position.command, position.user.as_deref(), position.timeout, 0)?;
+        let user = position.user.as_deref();
+        let printed = self.run_command(&position.command, user, position.timeout, EXIT_SUCCESS)?;
         freshness::parse_position(&printed)
             .map_err(|why| masks::without_arguments(&why, &position.command))
     }
 
-    /// Exit codes up to `code_max` pass.
+    /// Runs `argv` as `user`, and returns its standard output. Exit codes up to and including
+    /// `code_max` count as success.
     fn run_command(
         &self,
         argv: &[String],
@@ -375,9 +498,12 @@ impl ProbeExecutor {
         let line = &helper::as_user(user, argv);
         let environment = &self.host.environment;
         let command = ProbeCommand { argv: line, environment, ..ProbeCommand::default() };
+
         let ran = self.commands.run_for(command, timeout);
         let ran =
             ran.map_err(|EarlierRunHangs| "an earlier run was killed, and hangs in the kernel")?;
+
+        // The arguments may contain secrets, so mask them in the error output.
         let stderr = masks::without_arguments(&stderr_suffix(&ran), argv);
         match ran.end {
             ExitStatus::Code(code) if code <= code_max => Ok(ran.stdout),

@@ -1,9 +1,11 @@
-//! The file in which the runner records what it may have applied to this machine.
+//! The record file, in which the runner lists everything that it may have applied to this machine.
+//! After a crash, the next runner uses the record to clean up.
 //!
-//! It is replaced as the daemon's state file is, by exchanging it with a spare file. Both are
-//! filled with spaces to the size that all services could need, as soon as the service files are
-//! read. So a full disk does not keep a node from starting its services, and a node that cannot
-//! reserve the room knows that before it is elected (R141).
+//! The runner starts nothing that it cannot record, so a full disk could keep services from
+//! starting. To prevent that, the space is reserved as soon as the service files are read. The
+//! record is written by swapping it with a spare file, and both files are padded with spaces to the
+//! largest size that the services could need. If that fails, the node finds out before it is
+//! elected (R141).
 
 use std::fs;
 use std::io;
@@ -20,25 +22,32 @@ use crate::runner::addresses::RecordedAddress;
 use crate::storage::spare_file::SpareFile;
 use crate::storage::state_dir::{StateDir, UNFINISHED_FILE};
 
-/// The record, in the runner's directory. It exists while the node has services, or lists anything.
+/// The name of the record file, which lists what to clean up after a crash. It is in the runner's
+/// directory, and exists only while the node has services or there is something to clean up.
 pub(crate) const RECORD_FILE: &str = "applied.json";
-/// The room for the environment of a step, which is stored with each one.
+/// The space that is reserved for each step's environment, which is stored with the step.
 const CONTEXT_BYTES: usize = 1536;
-/// The room for the failed run of a service.
+/// The space that is reserved for recording a failed run of a service.
 const FAILED_RUN_BYTES: usize = 640;
-/// The room for a service, and for each of its addresses and routes.
+/// The space that is reserved in the record file for one entry. Each service needs one entry for
+/// itself, and one for each of its addresses and routes.
 const ENTRY_BYTES: usize = 256;
 
-/// Entries are written before they are applied.
+/// The content of the record file. Each address, route or step is recorded before it is applied to
+/// the machine.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Applied {
-    /// Addresses do not survive a reboot; what a step has done may.
+    /// The kernel's boot id at the time of writing, which is used to detect a reboot. A reboot
+    /// removes the recorded addresses, but the effects of the recorded steps may survive it.
     pub(super) boot: String,
+    /// The addresses and routes that the runner may have added.
     pub(super) addresses: Vec<RecordedAddress>,
+    /// The steps that the runner may have started.
     #[serde(flatten)]
     pub(super) steps: StepRecord,
-    /// The size that is reserved for it; none until the service files are read.
+    /// The number of bytes to reserve for the record, or `None` until the service files have been
+    /// read.
     #[serde(skip)]
     pub(super) room: Option<usize>,
 }
@@ -48,11 +57,14 @@ impl Applied {
         Self { boot: clock::boot_id().unwrap_or_default(), ..Self::default() }
     }
 
+    /// Reads the record in `directory`, or returns `None` if there is none. The addresses are
+    /// dropped if the machine has rebooted since.
     pub(super) fn read(directory: &Path) -> io::Result<Option<Self>> {
         let found: Self = match fs::read(directory.join(RECORD_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             bytes => serde_json::from_slice(&bytes?)?,
         };
+
         let empty = Self::empty();
         Ok(Some(if found.boot == empty.boot {
             found
@@ -61,30 +73,34 @@ impl Applied {
         }))
     }
 
-    /// Whether it has the addresses and the room of `wanted`.
+    /// Returns whether this record has the same addresses and reserved size as `wanted`.
     pub(super) fn covers(&self, wanted: &Self) -> bool {
         self.addresses == wanted.addresses && self.room == wanted.room
     }
 }
 
-/// The size of a record in which every step of `services` is started.
+/// Returns the number of bytes that the record needs when all steps of `services` are started.
 pub(super) fn room_for<'a>(services: impl Iterator<Item = &'a Arc<Service>>) -> usize {
     let room = |service: &Arc<Service>| {
-        let steps = service.run.iter().chain(&service.backup).filter(|it| it.has_stop());
+        let steps = service.run.iter().chain(&service.backup).filter(|step| step.has_stop());
         let entries = 1 + service.addresses.len() + service.routes.len();
-        let of_steps: usize = steps.map(|it| CONTEXT_BYTES + it.text_bytes()).sum();
-        FAILED_RUN_BYTES + entries * ENTRY_BYTES + of_steps
+        let step_bytes: usize = steps.map(|step| CONTEXT_BYTES + step.text_bytes()).sum();
+        FAILED_RUN_BYTES + entries * ENTRY_BYTES + step_bytes
     };
     services.map(room).sum()
 }
 
+/// The writer of the record file, which lists what to clean up after a crash.
 #[derive(Debug)]
 pub(super) struct RecordFile {
+    /// The path of the runner's directory.
     path: PathBuf,
-    /// Opened at the first write: on a read-only disk the runner still has to clean up.
+    /// The runner's directory. It is opened only at the first write, because the runner must be
+    /// able to start and clean up even on a read-only disk.
     directory: Option<StateDir>,
     spare: SpareFile,
-    /// The size that both files are known to have.
+    /// The number of bytes that are known to be reserved on disk, both in the record file and in
+    /// the spare file that replaces it at the next write.
     reserved: usize,
 }
 
@@ -95,6 +111,8 @@ impl RecordFile {
 
     pub(super) fn write(&mut self, applied: &Applied) -> Result<(), String> {
         self.replace(applied).map_err(|failure| {
+            // The write has failed, so it is unknown how much space the files take up. Make the
+            // next write reserve the space again.
             self.reserved = 0;
             format!("the service runner cannot write its record: {}", failure.message)
         })
@@ -105,20 +123,31 @@ impl RecordFile {
             Some(directory) => directory,
             closed => closed.insert(StateDir::open(&self.path)?),
         };
-        if applied.room == Some(0) && applied.addresses.is_empty() && applied.steps.steps.is_empty()
-        {
+
+        // Delete the record file if there are no services and nothing to clean up. Every service
+        // reserves some space in the file, so a `room` of 0 means that there are no services.
+        let has_no_services = applied.room == Some(0);
+        let has_no_entries = applied.addresses.is_empty() && applied.steps.steps.is_empty();
+        if has_no_services && has_no_entries {
             self.reserved = 0;
             return directory.remove(RECORD_FILE).and_then(|()| directory.remove(UNFINISHED_FILE));
         }
+
         let mut content = serde_json::to_vec(applied).expect("the record has only text as keys");
         let room = content.len().max(applied.room.unwrap_or(0));
-        // The second write reserves the room in the other file.
-        for _ in 0..if room > self.reserved { 2 } else { 1 } {
-            self.spare.replace(directory, RECORD_FILE, |length| {
-                content.resize(room.max(length), b' ');
+
+        // The record is written to a spare file, which then swaps places with the record file. Both
+        // files need the disk space. So if more space is needed, write twice, which enlarges each
+        // file once.
+        let writes = if room > self.reserved { 2 } else { 1 };
+        for _ in 0..writes {
+            self.spare.replace(directory, RECORD_FILE, |spare_length| {
+                // Pad the JSON with spaces, so that the file never shrinks.
+                content.resize(room.max(spare_length), b' ');
                 content.clone()
             })?;
         }
+
         self.reserved = self.reserved.max(room);
         Ok(())
     }

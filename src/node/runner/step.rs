@@ -1,23 +1,61 @@
-//! One step of a service under its supervisor. A `command` has the supervisor of `quorate run`. The
-//! other steps have that of hooks, which knows their `stop`, and runs it by its own clocks if the
-//! lease ends or the runner dies.
+//! Runs one step of a service under a supervisor process.
+//!
+//! There are two kinds of supervisor. A `command` step, which is a long-running program, uses the
+//! same supervisor as `quorate run`. Script and unit steps use the hook supervisor, which runs
+//! their `start`, `check` and `stop` programs. The hook supervisor gets the `stop` program in
+//! advance, and runs it on its own if the lease expires or the runner dies. The code calls this
+//! forced stop *undo*.
+//!
+//! The lease gives each step two deadlines, its `Limits`. At `until`, the supervisor begins a
+//! forced stop. At `kill`, it kills all remaining processes. Each renewal of the lease moves both.
+//!
+//! A `StepRun` passes through the following stages, which are described at `Stage`:
 //!
 //! ```text
-//! preparing ──► starting ──► started ──► stopping ──► closing ──► ended
-//!                  │            │           │           ▲
-//!                  └────────────┴───────────┴─► undoing ┘     the lease is lost, or `stop` takes too long
+//! preparing ──► starting ──► started ──► stopping ──► disarmed ──► closing ──► ended
+//!                  │            │           │                        ▲
+//!                  └────────────┴───────────┴───────► undoing ───────┘
 //! ```
+//!
+//! A step takes the lower path if the lease is lost, or if it has to stop while `start` is still
+//! running. A `command` step skips `starting`, `disarmed` and `undoing`. A *cleanup* is a run that
+//! only executes `stop`, for a step whose original supervisor is gone.
+//!
+//! The stage determines which `Supervisor` the run has. It is `Launching` only while preparing, and
+//! `Closed` exactly in the last two stages.
+//!
+//! `stop` and `set_limits` only record a request. In each round, `Host` then calls
+//! `await_supervisor` and `advance`, which act on it. For a closing step, `Host` also calls
+//! `take_abandoned`, `reap` and `sweep`, in this order, because a supervisor's children become
+//! orphans only when it has exited.
+//!
+//! These flags are independent of the stage:
+//!
+//! | flag | is set when | is cleared when |
+//! |---|---|---|
+//! | `is_ready` | the hook supervisor accepts commands | the step is cancelled while preparing |
+//! | `wants_stop` | `stop` is called, or a `command` step loses the lease | never |
+//! | `needs_undo` | the supervisor is armed with a `stop` program, or the run is a cleanup | that program succeeds |
+//! | `has_run_stop` | the `stop` program has ended | never |
+//! | `is_verified` | a check passes, or a step without a check has started | a check fails |
+//!
+//! A run keeps only its first `failure`, with two exceptions for scripts and units:
+//!
+//! - A failure that comes from failed checks (`FailureCause::WentDown`) is cleared by a check that
+//!   passes, and is replaced by a failure of any other kind.
+//! - A failure of the `stop` program replaces any earlier failure.
+//!
+//! The child module `hook_driver` drives script and unit steps. `programs` builds the command
+//! lines.
 
-use std::ffi::OsString;
+mod hook_driver;
+mod programs;
+
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_config::settings::duration;
-use quorate_config::settings::masks;
-use quorate_config::wire::environment;
-use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::run_session::SpanReport;
 use quorate_protocol::runner::definition::{Role, START_TIMEOUT, Step};
 use quorate_protocol::runner::effects::{FailureCause, RunId, StepFailure, StepProgress};
@@ -29,122 +67,167 @@ use quorate_supervisor::child_limits::ChildLimits;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{ReadySupervisor, RunSpec, RunSupervisorHandle, SupervisorEvent};
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
-use quorate_supervisor::hooks::messages::{
-    HookCommand, HookExit, HookReport, HookSpec, StopNotice,
-};
+use quorate_supervisor::hooks::messages::{HookCommand, StopNotice};
 use quorate_supervisor::kill_backoff::KillBackoff;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
 use rustix::process::{Pid, WaitOptions, waitpid};
 
-use crate::runner::helper;
+use self::programs::command_line;
 use crate::runner::launcher::{IdleSupervisor, Launch, Launcher};
 use crate::runner::unit_check::UnitCheck;
 
-const CHECK_EVERY: Duration = Duration::from_secs(2);
-const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-const CHECK_FAILURES_MAX: u32 = 2;
-/// How long after the kill deadline a supervisor is killed itself.
+/// How long after the kill deadline the runner kills a supervisor that is still alive.
 const OVERDUE: Duration = Duration::from_millis(15);
-/// How long a unit may take to stop before it is killed, if the next master may already run it.
-const LATE_UNIT_STOP_MAX: Duration = Duration::from_secs(1);
-/// How long an init may take to kill a unit that did not stop in time.
-const UNIT_KILL_TIME: Duration = Duration::from_secs(3);
 
-/// What all steps need from the runner.
+/// The failure message for a step that its supervisor has stopped because the lease expired.
+const LEASE_EXPIRED: &str = "it was stopped because the lease was not renewed in time";
+
+/// The state of the runner that all steps share.
 #[derive(Debug)]
 pub(super) struct StepHost {
-    /// A trial has none.
-    pub(super) runner: Option<RunnerPlace>,
-    /// Processes that a killed supervisor has left to the runner.
+    /// The runner's paths and start time, or `None` in a trial run (`quorate service test`).
+    pub(super) runner: Option<RunnerInfo>,
+    /// The processes that the runner has inherited because their supervisor was killed.
     pub(super) orphans: ProcessTree,
+    /// Whether the runner is shutting down.
     pub(super) is_terminating: bool,
     pub(super) launcher: Launcher,
 }
 
-/// What supervisors need to outlast their runner.
+/// The information that a supervisor needs to finish its work if the runner dies.
 #[derive(Debug)]
-pub(super) struct RunnerPlace {
-    /// The runner's directory, with the lock files.
+pub(super) struct RunnerInfo {
+    /// The runner's directory, which contains the supervisors' lock files.
     pub(super) directory: PathBuf,
     /// The daemon's control socket.
     pub(super) socket: PathBuf,
+    /// When this runner was started.
     pub(super) started: Moment,
 }
 
-impl RunnerPlace {
-    /// The number by which the daemon knows a run. No runner begins a run in each nanosecond, so
-    /// the numbers of a later runner are higher.
+impl RunnerInfo {
+    /// Returns the number by which the daemon identifies one run of a step: the runner's start time
+    /// in nanoseconds, plus the id of the run.
+    ///
+    /// The numbers stay unique across restarts of the runner. Ids grow far more slowly than the
+    /// clock's nanoseconds, so the next runner's start time is larger than any number used so far.
     pub(super) fn number(&self, RunId(run): RunId) -> u64 {
         self.started.boot_ns + run
     }
 }
 
+/// The stages of one run of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
+    /// The supervisor is being launched, or is not ready yet.
     Preparing,
+    /// The `start` program is running.
     Starting,
+    /// The step is running, and is checked periodically.
     Started,
+    /// A planned stop or a cleanup is in progress.
     Stopping,
+    /// The supervisor is stopping the step by force, and runs `stop` within the deadline of the
+    /// lease.
     Undoing,
-    /// The supervisor kills what the step has left, and does not run `stop` again.
+    /// The planned stop has finished. The supervisor has been told to kill any remaining processes,
+    /// without running `stop` a second time.
     Disarmed,
+    /// The channel to the supervisor is closed. The runner waits for the supervisor and its orphans
+    /// to exit.
     Closing,
+    /// No process of the step is left.
     Ended,
 }
 
-/// The programs of a step. Each is also the id of its runs.
+/// The programs that a step can run. The discriminant is also the id by which the supervisor's
+/// reports refer to the program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Task {
     Start,
     Check,
+    /// The `stop` program in a planned stop.
     Stop,
-    /// `stop`, after the loss of the lease.
+    /// The `stop` program in a forced stop or a cleanup, for example after the lease was lost.
     Undo,
+}
+
+impl Task {
+    /// Returns the name of the program, as it appears in messages and in the environment.
+    fn event(self) -> &'static str {
+        match self {
+            Self::Start => "start",
+            Self::Check => "check",
+            Self::Stop | Self::Undo => "stop",
+        }
+    }
 }
 
 #[derive(Debug)]
 enum Supervisor {
-    /// It has to be there by that time.
+    /// The supervisor is being started, and must be running by the given time.
     Launching(Launch, Moment),
     Command(RunSupervisorHandle),
     Hooks(HookSupervisorHandle),
     Closed,
 }
 
+/// One run of a step, from the launch of its supervisor until all its processes have exited.
 #[derive(Debug)]
 pub(super) struct StepRun {
     applied: AppliedStep,
     supervisor: Supervisor,
-    /// What its supervisor is given when it is armed.
+    /// The data with which the supervisor can report a successful stop directly to the daemon. The
+    /// supervisor uses it only if the runner has died.
     notice: Option<StopNotice>,
-    /// The supervisor's process, until it is reaped.
+    /// The supervisor's process id, until the process has been reaped.
     pid: Option<Pid>,
-    /// A supervisor that was given up, until the host kills it.
+    /// A supervisor that the runner has given up on. It is kept here until `Host` kills it.
     abandoned: Option<HookSupervisorHandle>,
     stage: Stage,
+    /// Whether the hook supervisor has reported that it accepts commands.
     is_ready: bool,
-    /// The limits that the supervisor has; none if it only undoes an earlier run.
+    /// The lease deadlines that the supervisor currently has. `None` if this run only executes
+    /// `stop`, to clean up after an earlier run of the step.
+    ///
+    /// `await_supervisor`, `drive_command` and `drive_hooks` copy `new_limits` to this field. A
+    /// difference between the two fields therefore means that the supervisor needs an update.
     limits: Option<Limits>,
-    /// The limits that it has to be given.
+    /// The newest deadlines from the lease, which `set_limits` stores. `None` in a cleanup.
     new_limits: Option<Limits>,
+    /// The program that the runner has asked the hook supervisor to run, and whose end has not been
+    /// reported yet. `run` sets it, and `on_report` clears it. It does not show a forced stop,
+    /// which the supervisor starts by itself. Always `None` for a `command` step.
     task: Option<Task>,
+    /// Whether the step has to stop. Once set, this is never cleared.
     wants_stop: bool,
-    /// Whether its `stop` has to succeed yet.
+    /// Whether the step's `stop` program still has to succeed, in a planned or a forced stop.
+    /// Starting a step that has no such program, such as a `command` step, leaves this false.
     needs_undo: bool,
+    /// Whether the `stop` program has been run, successfully or not.
     has_run_stop: bool,
-    /// Why it does not run, or why it is not undone.
+    /// The reason why the step has failed to run or to stop.
     failure: Option<StepFailure>,
+    /// When the next check is due. `None` until the step has started, while a check is running, or
+    /// if the step has no check. `begin_checks` sets it. `check_if_due` clears it, or postpones it
+    /// if the check is skipped.
     next_check: Option<Moment>,
+    /// The number of consecutive failed checks.
     failed_checks: u32,
-    /// Set for a unit, once that has started.
+    /// Decides whether the check of a unit can be skipped. Set only for a unit step, once it has
+    /// started.
     unit_check: Option<UnitCheck>,
-    /// Whether its check has passed, or it has none.
+    /// Whether the step's last check has passed. A started step without a check counts as verified.
     is_verified: bool,
+    /// Paces the attempts to kill leftover processes while the step is closing.
     backoff: KillBackoff,
+    /// When to look for leftover processes again, while the step is closing.
     next_sweep: Option<Moment>,
 }
 
 impl StepRun {
+    /// Begins a run of a step by launching its supervisor. The step starts when the supervisor is
+    /// ready.
     pub(super) fn start(
         id: RunId,
         applied: AppliedStep,
@@ -160,6 +243,7 @@ impl StepRun {
             }
             None => launch_hooks(&applied, host),
         };
+
         let notice = host.runner.as_ref().map(|runner| StopNotice {
             socket: runner.socket.clone(),
             run: runner.number(id),
@@ -168,7 +252,7 @@ impl StepRun {
         Self { notice, ..Self::new(applied, Some(limits), launch, now) }
     }
 
-    /// Runs `stop` of a step that has no supervisor any more.
+    /// Begins a run that only executes `stop`, for a step whose original supervisor is gone.
     pub(super) fn clean_up(applied: AppliedStep, host: &StepHost, now: Moment) -> Self {
         let launch = launch_hooks(&applied, host);
         Self { needs_undo: true, ..Self::new(applied, None, launch, now) }
@@ -199,38 +283,61 @@ impl StepRun {
         }
     }
 
-    /// Takes its supervisor from the launcher, unless the step is no longer wanted. Returns whether
-    /// it has just got one.
+    /// Checks whether the background thread that launches this step's supervisor process has
+    /// finished, and if so, takes the process over. Cancels the launch if the step should stop or
+    /// the lease has expired. Returns whether the step has just got its supervisor.
     pub(super) fn await_supervisor(&mut self, now: Moment) -> bool {
-        let Supervisor::Launching(launch, by) = &self.supervisor else { return false };
+        let Supervisor::Launching(launch, deadline) = &self.supervisor else { return false };
+
+        // Adopt the new deadlines directly, because there is no supervisor to send them to yet.
         self.limits = self.new_limits;
-        if self.wants_stop || self.limits.is_some_and(|it| now.may_have_reached(it.until)) {
-            self.close("");
+        if self.wants_stop || self.is_lease_lost(now) {
+            self.close_without_failure();
             return false;
         }
-        let is_late = now.may_have_reached(*by);
-        let result =
-            launch.result().or_else(|| is_late.then(|| Err(io::ErrorKind::TimedOut.into())));
-        match result.map(|started| self.begin(started?)) {
-            Some(Ok(())) => return true,
-            Some(Err(error)) => self.close(&format!("cannot start its supervisor: {error}")),
-            None => {}
+
+        let launched = match launch.result() {
+            Some(launched) => launched,
+            None if now.may_have_reached(*deadline) => Err(io::ErrorKind::TimedOut.into()),
+            None => return false,
+        };
+        if let Err(error) = launched.and_then(|idle| self.begin(idle)) {
+            self.close(&format!("cannot start its supervisor: {error}"));
+            return false;
         }
-        false
+        true
     }
 
+    /// Returns whether the lease has run out. Always false for a run that only cleans up, because
+    /// such a run has no lease.
+    fn is_lease_lost(&self, now: Moment) -> bool {
+        self.limits.is_some_and(|limits| now.may_have_reached(limits.until))
+    }
+
+    /// Returns when the runner gives up on the supervisor, which is shortly after the kill
+    /// deadline. Returns `None` for a run that only cleans up, because it has no deadlines.
+    fn abandon_at(&self) -> Option<Moment> {
+        self.limits.map(|limits| limits.kill.after(OVERDUE))
+    }
+
+    /// Takes over a newly started supervisor. A `command` step starts its program immediately.
     fn begin(&mut self, idle: IdleSupervisor) -> io::Result<()> {
         self.pid = idle.pid();
         self.supervisor = match idle {
             IdleSupervisor::Hooks(handle) => Supervisor::Hooks(handle),
             IdleSupervisor::Command(ready) => {
                 let started = command_line(&self.applied.step).zip(self.limits);
-                let (cmd, limits) = started.expect("only `start` of a command has this supervisor");
-                // It joins our process group, since the leader of one cannot begin a session.
+                let (cmd, limits) = started
+                    .expect("this supervisor is launched only for a `command` step with a lease");
+
+                // Start the program in the runner's process group, not in a new one. The program
+                // will call `setsid`, which would fail if it were the leader of its own group.
                 let environment = self.environment(Task::Start);
                 let group = exec::foreground();
                 let spec = RunSpec { cmd, environment, grace: None, group, needs_cgroup: false };
-                (self.stage, self.is_verified) = (Stage::Started, true);
+
+                self.stage = Stage::Started;
+                self.is_verified = true;
                 Supervisor::Command(ready.begin(&spec, &self.span(limits))?)
             }
         };
@@ -252,6 +359,8 @@ impl StepRun {
         self.stage == Stage::Ended
     }
 
+    /// Returns whether the step is known to work. Unlike the field `is_verified`, this also
+    /// requires that no failure is recorded.
     pub(super) fn is_verified(&self) -> bool {
         self.is_verified && self.failure.is_none()
     }
@@ -273,36 +382,50 @@ impl StepRun {
         }
     }
 
+    /// Returns the earliest time at which this step has to be advanced.
     pub(super) fn next_wake(&self) -> Option<Moment> {
-        let overdue = match self.limits {
-            Some(limits) if self.channel().is_some() => Some(limits.kill.after(OVERDUE)),
-            Some(_) | None => None,
-        };
+        let is_connected = self.channel().is_some();
+        let overdue = if is_connected { self.abandon_at() } else { None };
         let may_check = self.stage == Stage::Started && self.task.is_none();
         let check = if may_check { self.next_check } else { None };
-        let launch =
-            if let Supervisor::Launching(_, by) = self.supervisor { Some(by) } else { None };
+        let launch = if let Supervisor::Launching(_, deadline) = self.supervisor {
+            Some(deadline)
+        } else {
+            None
+        };
+
         [overdue, check, launch, self.next_sweep].into_iter().flatten().reduce(Moment::earliest)
     }
 
-    /// Reads the supervisor's reports, and sends it what is due.
+    /// Handles the supervisor's reports, and sends it any commands that are due. Gives up on a
+    /// supervisor that has missed its kill deadline.
     pub(super) fn advance(&mut self, now: Moment, host: &StepHost) {
         self.receive(now);
+
         match (&self.supervisor, self.new_limits) {
             (Supervisor::Command(_), Some(limits)) => self.drive_command(now, limits),
             (Supervisor::Hooks(_), Some(limits)) => self.drive_hooks(now, limits, host),
-            (Supervisor::Hooks(_), None) if self.is_ready && self.stage == Stage::Preparing => {
-                self.stage = Stage::Stopping;
-                self.run(Task::Undo, self.applied.context.stop_time(), host);
-            }
-            (Supervisor::Command(_) | Supervisor::Hooks(_), None)
+            // A run without lease deadlines only runs `stop`, to clean up after an earlier run of
+            // the step. It always has a `Hooks` supervisor.
+            (Supervisor::Hooks(_), None) => self.drive_cleanup(host),
+            (Supervisor::Command(_), None)
             | (Supervisor::Launching(..) | Supervisor::Closed, _) => {}
         }
-        if self.limits.is_some_and(|it| now.may_have_reached(it.kill.after(OVERDUE))) {
+
+        if self.abandon_at().is_some_and(|at| now.may_have_reached(at)) {
             self.abandon();
         }
     }
 
+    /// Runs the `stop` program of a cleanup, as soon as the supervisor accepts commands.
+    fn drive_cleanup(&mut self, host: &StepHost) {
+        if self.is_ready && self.stage == Stage::Preparing {
+            self.stage = Stage::Stopping;
+            self.run(Task::Undo, self.applied.context.stop_time(), host);
+        }
+    }
+
+    /// Handles all reports that the supervisor has sent, without blocking.
     fn receive(&mut self, now: Moment) {
         loop {
             match &self.supervisor {
@@ -320,258 +443,61 @@ impl StepRun {
         }
     }
 
+    /// Handles a report from the supervisor of a `command` step.
     fn on_command_event(&mut self, event: SupervisorEvent) {
         match event {
+            // The end of the program is expected if a stop was requested.
             SupervisorEvent::Ended { .. } | SupervisorEvent::Ending if self.wants_stop => {}
+            // The program has exited successfully but left processes behind, as a forking daemon
+            // does.
             SupervisorEvent::Ended { code: 0, leaves: true } => {
                 self.fail("it went into the background: make it stay in the foreground");
             }
             SupervisorEvent::Ended { code, .. } => {
                 self.fail_by(FailureCause::WentDown, &format!("it exited with code {code}"));
             }
-            SupervisorEvent::Ending | SupervisorEvent::TooLate => self.fail(LATE),
+            // The supervisor is stopping its program although the runner has not asked it to. It
+            // does that only when the lease has expired, so report that as the failure.
+            SupervisorEvent::Ending | SupervisorEvent::TooLate => self.fail(LEASE_EXPIRED),
             SupervisorEvent::Failed(why) => self.fail(&why),
             SupervisorEvent::Uncontained(why) => log::debug!("no control group: {why}"),
             SupervisorEvent::Closed => self.close("its supervisor was killed"),
         }
     }
 
-    fn on_report(&mut self, report: HookReport, now: Moment) {
-        let service = &self.applied.context.service;
-        let shown = |line: &str| without_secrets(line, &self.applied.step);
-        match report {
-            HookReport::Ready { .. } => self.is_ready = true,
-            HookReport::Waits { words } => log::warn!("service {service}: {words}"),
-            HookReport::Line { id, text } if id == Task::Check as u64 => {
-                log::debug!("service {service}: {}", shown(&text))
-            }
-            HookReport::Line { text, .. } => log::info!("service {service}: {}", shown(&text)),
-            HookReport::Ended { id, end, last, .. } => {
-                let last = last.as_deref().map(shown);
-                let task = self.task.take_if(|task| *task as u64 == id).unwrap_or(Task::Undo);
-                self.on_end(task, end, last, now);
-            }
-            HookReport::Gone => self.close(LATE),
-            HookReport::Beat => self.send(&HookCommand::Beat),
-            HookReport::Failed { words } => self.close(&words),
+    /// Clears the recorded failure if its cause is `FailureCause::WentDown`, for example after
+    /// failed checks.
+    fn clear_went_down(&mut self) {
+        if self.failure.as_ref().is_some_and(|failure| failure.cause == FailureCause::WentDown) {
+            self.failure = None;
         }
     }
 
-    fn on_end(&mut self, task: Task, end: HookExit, last_line: Option<String>, now: Moment) {
-        let outcome = match end {
-            HookExit::Code(0) => None,
-            HookExit::Code(code) => Some(format!("exited with code {code}")),
-            HookExit::Signal(number) => Some(format!("was killed by signal {number}")),
-            HookExit::TimedOut => Some("timed out".to_owned()),
-            HookExit::NotStarted => Some("could not be run".to_owned()),
-            HookExit::Stopped if task == Task::Undo => Some("did not finish in time".to_owned()),
-            // The supervisor goes on to undo the step.
-            HookExit::Stopped => return,
-        };
-        let is_unit_fault =
-            self.applied.step.unit().is_some() && end == HookExit::Code(helper::UNIT_FAULT);
-        let failure = outcome.map(|outcome| match last_line {
-            Some(reason) if is_unit_fault => reason,
-            Some(line) => format!("{} {outcome}: {line}", task.event()),
-            None => format!("{} {outcome}", task.event()),
-        });
-        match task {
-            Task::Start => {
-                failure.iter().for_each(|why| self.fail(why));
-                self.begin_checks(now);
-            }
-            Task::Check => {
-                self.count_check(failure);
-                self.begin_checks(now);
-            }
-            Task::Stop | Task::Undo => {
-                (self.needs_undo, self.has_run_stop) = (failure.is_some(), true);
-                if let Some(why) = failure {
-                    self.failure = None;
-                    self.fail_by(cause_of(end), &why);
-                }
-                if task == Task::Stop {
-                    self.disarm(now);
-                } else if self.limits.is_none() {
-                    self.close("");
-                }
-            }
-        }
-    }
-
-    /// A step that has gone down works again as soon as its check passes.
-    fn count_check(&mut self, failure: Option<String>) {
-        self.is_verified = failure.is_none();
-        self.failed_checks = if failure.is_some() { self.failed_checks + 1 } else { 0 };
-        match failure {
-            Some(why) if self.failed_checks >= CHECK_FAILURES_MAX => {
-                self.fail_by(FailureCause::WentDown, &why);
-            }
-            Some(_) => {}
-            None => drop(self.failure.take_if(|it| it.cause == FailureCause::WentDown)),
-        }
-    }
-
-    fn begin_checks(&mut self, now: Moment) {
-        if self.stage == Stage::Starting {
-            self.stage = Stage::Started;
-        }
-        let has_check = match &self.applied.step {
-            Step::Script(script) => script.check.is_some(),
-            Step::Unit { .. } => true,
-            Step::Command { .. } => false,
-        };
-        self.is_verified |= !has_check;
-        self.next_check = has_check.then(|| now.after(CHECK_EVERY));
-    }
-
+    /// Passes new deadlines or a stop request on to the supervisor of a `command` step.
     fn drive_command(&mut self, now: Moment, limits: Limits) {
         let span = self.span(limits);
-        let is_changed = self.limits.replace(limits) != Some(limits);
+        let has_new_limits = self.limits.replace(limits) != Some(limits);
+        let is_lease_lost = self.is_lease_lost(now);
         let Supervisor::Command(handle) = &mut self.supervisor else { return };
-        self.wants_stop |= now.may_have_reached(limits.until);
+
+        if is_lease_lost {
+            self.wants_stop = true;
+        }
+
         if self.wants_stop && self.stage == Stage::Started {
             self.stage = Stage::Stopping;
+            // Set the kill deadline to `limits.kill`. `stop` can only make the deadline earlier,
+            // and `postpone` can only make it later, so call both.
             handle.stop(limits.kill);
             handle.postpone(limits.kill);
-        } else if is_changed && self.stage == Stage::Stopping {
+        } else if has_new_limits && self.stage == Stage::Stopping {
             handle.postpone(limits.kill);
-        } else if is_changed {
+        } else if has_new_limits {
             handle.extend(&span);
         }
     }
 
-    fn drive_hooks(&mut self, now: Moment, limits: Limits, host: &StepHost) {
-        let is_changed = self.limits.replace(limits) != Some(limits);
-        let is_lost = now.may_have_reached(limits.until);
-        let stop_time = limits.stop_time();
-        let is_unit = matches!(self.applied.step, Step::Unit { .. });
-        // The runner stops scripts in their order during the first half of the time.
-        let until = if is_unit { limits.until } else { limits.until.after(stop_time / 2) };
-        let until = until.into();
-        let kill = limits.kill.into();
-        match self.stage {
-            Stage::Preparing if self.wants_stop || is_lost => {
-                self.is_ready = false;
-                self.close("");
-            }
-            Stage::Preparing if self.is_ready => {
-                let undo = self.spec(Task::Undo, stop_time, host);
-                (self.needs_undo, self.stage) = (undo.is_some(), Stage::Starting);
-                self.send(&HookCommand::Notice(self.notice.clone()));
-                self.send(&HookCommand::Arm { until, kill, undo });
-                if !self.run(Task::Start, self.applied.step.timeout(), host) {
-                    self.begin_checks(now);
-                }
-            }
-            Stage::Undoing if is_changed => self.send(&HookCommand::Postpone { kill }),
-            Stage::Preparing | Stage::Undoing | Stage::Disarmed | Stage::Closing | Stage::Ended => {
-            }
-            Stage::Starting | Stage::Started | Stage::Stopping => {
-                if is_changed {
-                    self.send(&HookCommand::Extend { until, kill });
-                }
-                if self.wants_stop && (is_lost || self.stage == Stage::Starting) {
-                    self.stage = Stage::Undoing;
-                    self.send(&HookCommand::Stop { kill, undo: None });
-                } else if self.stage == Stage::Started && self.task.is_none() && !is_lost {
-                    self.stop_or_check(now, host);
-                }
-            }
-        }
-    }
-
-    fn stop_or_check(&mut self, now: Moment, host: &StepHost) {
-        if self.wants_stop {
-            self.stage = Stage::Stopping;
-            if !self.run(Task::Stop, duration::LONGEST, host) {
-                self.disarm(now);
-            }
-        } else {
-            self.check_if_due(now, host);
-        }
-    }
-
-    fn check_if_due(&mut self, now: Moment, host: &StepHost) {
-        if let Step::Unit { name, .. } = &self.applied.step {
-            self.unit_check.get_or_insert_with(|| UnitCheck::start(name, &host.launcher));
-        }
-        let is_urgent = self.unit_check.as_ref().is_some_and(|unit| unit.is_check_urgent(now));
-        if self.next_check.take_if(|at| is_urgent || now.may_have_reached(*at)).is_none() {
-            return;
-        }
-
-        let has_passed = self.is_verified;
-        if self.unit_check.as_mut().is_some_and(|unit| unit.spares_check(has_passed, now)) {
-            self.next_check = Some(now.after(CHECK_EVERY));
-        } else {
-            self.run(Task::Check, CHECK_TIMEOUT, host);
-        }
-    }
-
-    fn disarm(&mut self, now: Moment) {
-        self.stage = Stage::Disarmed;
-        self.send(&HookCommand::Stop { kill: now.into(), undo: None });
-    }
-
-    /// Returns whether the step has such a program.
-    fn run(&mut self, task: Task, time: Duration, host: &StepHost) -> bool {
-        let Some(spec) = self.spec(task, time, host) else { return false };
-        self.task = Some(task);
-        self.send(&HookCommand::Run(spec));
-        true
-    }
-
-    fn spec(&self, task: Task, time: Duration, host: &StepHost) -> Option<HookSpec> {
-        let (cmd, timeout) = match (&self.applied.step, task) {
-            (Step::Command { .. }, _) => return None,
-            (Step::Script(script), _) => {
-                let command = match task {
-                    Task::Start => &script.start,
-                    Task::Check => &script.check,
-                    Task::Stop | Task::Undo => &script.stop,
-                };
-                (helper::as_user(script.user.as_deref(), command.as_ref()?), time)
-            }
-            (Step::Unit { name, .. }, Task::Start | Task::Check) => {
-                (helper::for_unit(name, task.event()), time)
-            }
-            (Step::Unit { name, .. }, Task::Stop | Task::Undo) => {
-                // Without a term, the runner has only just read the service, and nothing has moved.
-                let is_late = self.limits.is_none() && self.applied.context.term != 0;
-                let within = if is_late { LATE_UNIT_STOP_MAX.min(time / 2) } else { time / 2 };
-                let argv = helper::to_stop_unit(name, within, host);
-                (argv, time.saturating_add(UNIT_KILL_TIME))
-            }
-        };
-        // Under a lease, the supervisor's deadline ends `stop`.
-        let is_limited = task == Task::Undo && self.limits.is_some();
-        Some(HookSpec {
-            id: task as u64,
-            cmd,
-            environment: self.environment(task),
-            stdin: String::new(),
-            timeout_ms: milliseconds(if is_limited { duration::LONGEST } else { timeout }),
-            spares_others: task == Task::Check,
-        })
-    }
-
-    fn environment(&self, task: Task) -> Vec<(String, String)> {
-        let context = &self.applied.context;
-        let acts = context.role == Role::Master && matches!(task, Task::Start | Task::Check);
-        let stop = match task {
-            Task::Start | Task::Check => None,
-            Task::Stop => Some((environment::STOP, "planned")),
-            Task::Undo => Some((environment::STOP, "lost")),
-        };
-        let own = [
-            (environment::EVENT, task.event()),
-            (environment::ROLE, if acts { "master" } else { "backup" }),
-        ];
-        let own = own.into_iter().chain(stop).map(|(name, value)| (name.into(), value.into()));
-        context.environment.iter().cloned().chain(own).collect()
-    }
-
+    /// Converts `limits` to the form in which the supervisor of a `command` step takes them.
     fn span(&self, limits: Limits) -> SpanReport {
         SpanReport {
             term: self.applied.context.term,
@@ -584,14 +510,20 @@ impl StepRun {
         if let Supervisor::Hooks(handle) = &self.supervisor
             && !handle.send(command)
         {
-            // It goes by the deadlines that it has, and is killed if it does not.
+            // A failed send needs no further handling. The supervisor enforces the deadlines that
+            // it already has, and the runner kills the supervisor if it misses them.
             log::debug!("a supervisor does not accept commands");
         }
     }
 
-    /// Has the supervisor killed, with all that it has started.
+    /// Gives up on the supervisor, so that it is killed together with all processes that it has
+    /// started.
+    ///
+    /// `close` alone would rely on the supervisor to stop the step and to exit.
     pub(super) fn abandon(&mut self) {
         match std::mem::replace(&mut self.supervisor, Supervisor::Closed) {
+            // The supervisor is still being launched, so there is nothing to kill yet. Put the
+            // launch back into `self.supervisor`, where `close` finds and cancels it.
             launching @ Supervisor::Launching(..) => self.supervisor = launching,
             Supervisor::Command(handle) => handle.give_up(),
             Supervisor::Hooks(handle) => self.abandoned = Some(handle),
@@ -600,42 +532,69 @@ impl StepRun {
         self.close("its supervisor did not stop it in time");
     }
 
-    /// The supervisor that the caller has to kill before it calls [`Self::reap`].
+    /// Takes the abandoned supervisor, if any. The caller must kill it before calling
+    /// [`Self::reap`].
     pub(super) fn take_abandoned(&mut self) -> Option<HookSupervisorHandle> {
         self.abandoned.take()
     }
 
-    /// Closes the channel, which ends the supervisor. `why` counts if that was not asked for.
+    /// Closes the channel to the supervisor, which makes the supervisor exit. Records `why` as the
+    /// step's failure, unless `why` is empty or the step has stopped as requested.
     fn close(&mut self, why: &str) {
-        if (!self.wants_stop || self.needs_undo) && !why.is_empty() {
+        let has_stopped_as_requested = self.wants_stop && !self.needs_undo;
+        if !has_stopped_as_requested && !why.is_empty() {
             self.fail(why);
         }
+        self.close_without_failure();
+    }
+
+    /// Closes the channel, which makes the supervisor exit, or cancels the supervisor's launch.
+    fn close_without_failure(&mut self) {
+        // The supervisor takes a closed channel to mean that the runner has died, and would then
+        // report the step's stop directly to the daemon. The runner is closing the channel on
+        // purpose, so cancel that report first.
         self.send(&HookCommand::Notice(None));
+
+        // Cancel a pending launch. If the supervisor has started already, note its pid, so that it
+        // is reaped later.
         if let Supervisor::Launching(launch, _) = &self.supervisor
             && let Some(Ok(idle)) = launch.cancel()
         {
             self.pid = idle.pid();
         }
-        (self.supervisor, self.stage) = (Supervisor::Closed, Stage::Closing);
+
+        self.supervisor = Supervisor::Closed;
+        self.stage = Stage::Closing;
     }
 
     pub(super) fn is_closing(&self) -> bool {
         self.stage == Stage::Closing
     }
 
-    /// Returns whether the supervisor of this closing step has ended.
+    /// Reaps the supervisor of this closing step if it has exited. Returns whether the supervisor
+    /// is gone.
     pub(super) fn reap(&mut self) -> bool {
-        self.pid.take_if(|pid| !matches!(waitpid(Some(*pid), WaitOptions::NOHANG), Ok(None)));
+        if let Some(pid) = self.pid {
+            // An error means that there is no such child any more.
+            let is_running = matches!(waitpid(Some(pid), WaitOptions::NOHANG), Ok(None));
+            if !is_running {
+                self.pid = None;
+            }
+        }
         self.pid.is_none()
     }
 
-    /// Ends this closing step once its supervisor is reaped, and no `orphans` were left after that.
-    /// `names` lists those.
+    /// Marks this step as ended if its supervisor has been reaped, and `orphans` says that no
+    /// leftover processes remain. Otherwise schedules another attempt.
+    ///
+    /// `names` describes the leftover processes, for the log.
     pub(super) fn sweep(&mut self, now: Moment, orphans: Left, names: impl FnOnce() -> String) {
         if self.pid.is_none() && orphans == Left::Nothing {
-            (self.stage, self.next_sweep) = (Stage::Ended, None);
+            self.stage = Stage::Ended;
+            self.next_sweep = None;
             return;
         }
+
         self.next_sweep = Some(now.after(self.backoff.pause(now)));
         if self.backoff.is_report_due(now) {
             let supervisor = self.pid.map(|pid| format!("its supervisor, process {pid}"));
@@ -647,15 +606,20 @@ impl StepRun {
         }
     }
 
+    /// Records a failure that has no specific cause.
     fn fail(&mut self, why: &str) {
-        // Unlike a command, a step that has gone down still has its supervisor, which can fail too.
+        // A script or unit step keeps running after its checks have failed, so a `WentDown` failure
+        // may already be recorded. The new failure should replace it. `fail_by` never overwrites a
+        // failure, so clear the old one first.
+        //
+        // A `command` step ends with its first failure, so that one is kept.
         if !matches!(self.applied.step, Step::Command { .. }) {
-            self.failure.take_if(|it| it.cause == FailureCause::WentDown);
+            self.clear_went_down();
         }
         self.fail_by(FailureCause::Other, why);
     }
 
-    /// The first failure stays.
+    /// Records a failure, unless one is recorded already.
     fn fail_by(&mut self, cause: FailureCause, why: &str) {
         let step = &self.applied.step;
         self.failure
@@ -663,47 +627,16 @@ impl StepRun {
     }
 }
 
-/// A `line` of output without the secrets in the arguments of `step` (N16).
-fn without_secrets(line: &str, step: &Step) -> String {
-    let Step::Script(script) = step else { return line.to_owned() };
-    let commands = [&script.start, &script.stop, &script.check].into_iter().flatten();
-    commands.fold(line.to_owned(), |line, argv| masks::without_arguments(&line, argv))
-}
-
-/// What the supervisor of a `command` runs; none for other steps.
-fn command_line(step: &Step) -> Option<Vec<OsString>> {
-    let Step::Command { command, user } = step else { return None };
-    Some(helper::as_user(user.as_deref(), command).into_iter().map(OsString::from).collect())
-}
-
-/// The lock makes it wait for the supervisor that a dead runner has left for this step.
+/// Launches a hook supervisor for the step. If a dead runner has left a supervisor for the same
+/// step, a lock file makes the new supervisor wait until the old one has exited.
 fn launch_hooks(AppliedStep { context, index, .. }: &AppliedStep, host: &StepHost) -> Launch {
     let list = if context.role == Role::Master { "run" } else { "backup" };
     let service = context.service.clone();
     let name = format!("{service}.{list}.{index}.lock");
-    let lock = host.runner.as_ref().map(|it| it.directory.join(name));
+    let lock = host.runner.as_ref().map(|runner| runner.directory.join(name));
+
     host.launcher.launch(move || {
         HookSupervisorHandle::start(lock.as_deref(), ChildLimits::default(), Some(&service))
             .map(IdleSupervisor::Hooks)
     })
-}
-
-/// Shells use the same two exit codes for a command that they cannot execute (POSIX, Shell Command
-/// Language, 2.8.2).
-fn cause_of(end: HookExit) -> FailureCause {
-    let codes = [exec::CANNOT_START, exec::NOT_FOUND].map(HookExit::Code);
-    let has_no_program = end == HookExit::NotStarted || codes.contains(&end);
-    if has_no_program { FailureCause::NoProgram } else { FailureCause::Other }
-}
-
-const LATE: &str = "it was stopped because the lease was not renewed in time";
-
-impl Task {
-    fn event(self) -> &'static str {
-        match self {
-            Self::Start => "start",
-            Self::Check => "check",
-            Self::Stop | Self::Undo => "stop",
-        }
-    }
 }

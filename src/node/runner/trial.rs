@@ -1,5 +1,6 @@
-//! `quorate service test`: what would keep a service from running on this node, and a trial of its
-//! steps under the same supervisors and with the same environment as in the runner.
+//! The checks behind `quorate service test`. They find what would prevent a service from running on
+//! this node. They can also start and stop the service's steps as a trial, with the same
+//! supervisors and environment that the service runner uses.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,6 +20,7 @@ use quorate_protocol::runner::effects::{DaemonOrder, FileOrder, Input};
 use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::runner::machine::Machine;
 use quorate_protocol::runner::record::FoundRecord;
+use quorate_protocol::types::Moment;
 use quorate_supervisor::signals::SignalFlags;
 use quorate_system::clock;
 use quorate_system::poll::{Deadline, Interest, wait_for_any};
@@ -35,38 +37,44 @@ use crate::runner::{
     targets, wall_ms,
 };
 
-/// The lease of a trial: it ends only with this process.
+/// The duration of a trial's lease. It is so long that in practice the lease ends only when this
+/// process exits.
 const TRIAL_MAX: Duration = Duration::from_secs(7 * 86_400);
+/// The longest time for which the loop in `Trial::run_steps` sleeps.
 const ROUND_MAX: Duration = Duration::from_millis(250);
+/// The remedy for a `health` probe that tests the master instead of its own node.
 const HEALTH_ADVICE: &str = "let the probe ask 127.0.0.1, or move it from `health` to `check`";
 
+/// The result of one check or step of a trial, with a message for the user.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TrialResult {
     Fine(String),
-    /// It can pass, as a missing carrier does.
+    /// A problem that may be temporary, such as a missing carrier.
     Warning(String),
-    /// The file has to be corrected, or the machine.
+    /// A problem that must be corrected in the service file or on the machine.
     Error(String),
 }
 
-/// What has become of the steps of a trial.
+/// The results of starting and of stopping a service's steps in a trial.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StepResults {
     pub start: TrialResult,
     pub stop: TrialResult,
 }
 
-/// This node, as far as a trial needs to know it.
+/// The facts about this node that are needed to test a service on it.
 #[derive(Debug)]
 pub struct Trial {
     settings: NodeSettings,
+    /// The path of the daemon's control socket.
     socket: PathBuf,
+    /// The description of the cluster that the daemon would normally send to the service runner.
     situation: Situation,
     probes: ProbeHost,
 }
 
 impl Trial {
-    /// `members` has the address of each node.
+    /// Reads node.yaml and prepares a trial. `members` maps each node's name to its address.
     pub fn new(
         paths: &Paths,
         cluster: &str,
@@ -75,9 +83,11 @@ impl Trial {
         let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
         let node = settings.id.to_string();
         let cluster = cluster.to_owned();
+
         let mut probes =
             ProbeHost::new(&settings).map_err(|error| format!("cannot prepare probes: {error}"))?;
         probes.environment = base_environment(&node, &cluster, &paths.socket.path);
+
         Ok(Self {
             settings,
             socket: paths.socket.path.clone(),
@@ -86,34 +96,46 @@ impl Trial {
         })
     }
 
-    /// Examines `service` without running any of its programs. `held` are addresses that the runner
-    /// may have added for it.
+    /// Examines `service` without running any of its programs. `directory` contains the node's
+    /// service files. `held` lists the addresses that the service runner may already have added for
+    /// this service.
     pub fn examine(
         &self,
         service: &Service,
         directory: &Path,
         held: &[IpAddr],
     ) -> Vec<TrialResult> {
+        // Load the other service files. Pass `false` for "node.yaml has a `position` command", so
+        // that a file which defines one too is still loaded. That conflict is checked separately
+        // below.
         let others = files::load(directory, false).unwrap_or_default();
         let all: Vec<_> = others.values().flatten().collect();
         let found = examination::examine(service, &all, &self.situation.members, held);
         let mut found: Vec<_> = found.into_iter().map(|(_, result)| result).collect();
-        if !found.iter().any(|it| matches!(it, TrialResult::Error(_))) {
+
+        // Look for missing programs only if there is no error yet. `examine` checks programs too,
+        // so the same problem could otherwise be reported twice.
+        if !found.iter().any(|result| matches!(result, TrialResult::Error(_))) {
             found.extend(examination::defect(service).map(TrialResult::Error));
         }
-        let rival =
-            others.values().flatten().find(|it| it.name != service.name && it.position.is_some());
-        let rival = rival.map(|it| format!("{}.yaml", it.name)).or(self
-            .settings
-            .position
-            .as_ref()
-            .map(|_| "node.yaml".into()));
+
+        // A node can have only one `position` command, in node.yaml or in one service file.
+        let other_with_position =
+            all.iter().find(|other| other.name != service.name && other.position.is_some());
+        let rival = match other_with_position {
+            Some(other) => Some(format!("{}.yaml", other.name)),
+            None if self.settings.position.is_some() => Some("node.yaml".to_owned()),
+            None => None,
+        };
         if service.position.is_some()
             && let Some(rival) = rival
         {
             let message = format!("{rival} has a `position` too, and a node has only one");
             found.push(TrialResult::Error(message));
         }
+
+        // Warn about each `health` probe that tests something started by the service's own `run`
+        // steps. Those steps run only on the master, so the probe would fail on every other node.
         found.extend(service.health_of_own_steps().map(|test| {
             TrialResult::Warning(format!(
                 "`health` probes {test} on every node, but `run` starts it only on the master, so \
@@ -123,47 +145,61 @@ impl Trial {
         for why in targets::misdirected_health(service) {
             found.push(TrialResult::Warning(format!("{why}: {HEALTH_ADVICE}")));
         }
+
         found
     }
 
-    /// Those of these addresses that another machine has, each with words for that machine.
+    /// Returns the `wanted` addresses that another machine already uses. Each comes with a
+    /// description of that machine: its MAC address, and the local interface on which it answered.
     pub fn held_elsewhere(&self, wanted: Vec<ServiceAddress>) -> io::Result<Vec<(IpAddr, String)>> {
         let mut addresses = Addresses::open()?;
-        // A gateway is asked too: only the answer tells a router from the master of this cluster.
+        // `held_elsewhere` does not query reserved addresses. Reserve the addresses of the nodes,
+        // but pass no gateways (`&[]`), so that a gateway's address is queried. Only the answer
+        // shows whether it belongs to a router or to this cluster's master.
         addresses.set_reserved(reserved(&self.situation.members, &[]));
+
+        // The addresses form a temporary service with an empty name.
         addresses.configure("", Some(&Service::of_addresses(wanted)));
         addresses.held_elsewhere("")
     }
 
     /// Runs the `health` probes and `position` once.
     pub fn probe(&self, service: &Service) -> Vec<TrialResult> {
-        let health = service.health.iter().map(|it| self.probe_once(service, "health", it));
-        let position = service.position.iter().map(|it| {
-            match ProbeExecutor::new(&service.name, "position", &self.probes).position(it) {
+        let mut results: Vec<_> =
+            service.health.iter().map(|probe| self.probe_once(service, "health", probe)).collect();
+
+        if let Some(position) = &service.position {
+            let executor = ProbeExecutor::new(&service.name, "position", &self.probes);
+            results.push(match executor.position(position) {
                 Ok(value) => TrialResult::Fine(format!("position {value}")),
                 Err(why) => TrialResult::Error(format!("position: {why}")),
-            }
-        });
-        health.chain(position).collect()
+            });
+        }
+        results
     }
 
     /// Runs the `check` probes once.
     pub fn check(&self, service: &Service) -> Vec<TrialResult> {
-        service.checks.iter().map(|it| self.probe_once(service, "check", it)).collect()
+        service.checks.iter().map(|probe| self.probe_once(service, "check", probe)).collect()
     }
 
+    /// Runs `probe` once. `key` is the key under which the service file lists it: `health` or
+    /// `check`.
     fn probe_once(&self, service: &Service, key: &str, probe: &ServiceProbe) -> TrialResult {
         match ProbeExecutor::new(&service.name, key, &self.probes).probe(probe) {
             Ok(()) => TrialResult::Fine(format!("{key} {}", probe.test)),
-            Err(why) if probe.on_fail == OnProbeFailure::Alert => {
-                TrialResult::Warning(format!("{key} {}: {why}", probe.test))
+            Err(error) if probe.on_fail == OnProbeFailure::Alert => {
+                TrialResult::Warning(format!("{key} {}: {error}", probe.test))
             }
-            Err(why) => TrialResult::Error(format!("{key} {}: {why}", probe.test)),
+            Err(error) => TrialResult::Error(format!("{key} {}: {error}", probe.test)),
         }
     }
 
-    /// Names each check of `service` that another node may answer: it asks an address that this
-    /// machine does not have, and that is `reported` for a service, or in a service file.
+    /// Warns about each check of `service` that connects to a floating address which this machine
+    /// does not have. Such a check may test another node instead of this one.
+    ///
+    /// The floating addresses are those in `reported`, and those in the service files in
+    /// `directory`.
     pub fn foreign_checks(
         &self,
         service: &Service,
@@ -171,85 +207,130 @@ impl Trial {
         reported: &[IpAddr],
     ) -> io::Result<Vec<String>> {
         let others = files::load(directory, false).map_err(io::Error::other)?;
-        let listed = others.values().flatten().chain([service]).flat_map(|it| &it.addresses);
-        let mut foreign: Vec<_> = listed.map(|it| it.ip).chain(reported.iter().copied()).collect();
+        let services = others.values().flatten().chain([service]);
+        let listed = services.flat_map(|service| &service.addresses).map(|address| address.ip);
+        let mut foreign: Vec<_> = listed.chain(reported.iter().copied()).collect();
+
+        // Keep only the addresses that this machine does not have. A connection to one of its own
+        // addresses cannot reach another node.
         let addresses = Addresses::open()?;
-        foreign.retain(|ip| addresses.view().addresses.iter().all(|it| it.ip != *ip));
+        foreign.retain(|ip| addresses.view().addresses.iter().all(|local| local.ip != *ip));
         Ok(targets::foreign_checks(service, &foreign))
     }
 
-    /// Starts the steps of `run`, waits until the service has worked for `span`, and stops the steps.
-    /// It adds no address and no route.
+    /// Starts the service's `run` steps, waits until the service has worked for `span`, and then
+    /// stops the steps. The service's addresses and routes are not added.
     pub fn run_steps(&self, service: &Service, span: Duration) -> io::Result<StepResults> {
         let signals = SignalFlags::signals(&[SIGCHLD, SIGINT, SIGTERM])?;
-        logger::start(&self.settings.id, log::LevelFilter::Info, false)
-            .map(|it| spawn("log", move || it.run()))
-            .transpose()?;
-        let bare = Service {
+        if let Some(writer) = logger::start(&self.settings.id, log::LevelFilter::Info, false) {
+            spawn("log", move || writer.run())?;
+        }
+
+        let steps_only = Service {
             addresses: Vec::new(),
             routes: Vec::new(),
             interfaces: Vec::new(),
             health: Vec::new(),
             ..service.clone()
         };
-        let (mut machine, mut host) = self.begin(bare)?;
-        let mut start = None;
+        let (mut machine, mut host) = self.begin(steps_only)?;
+
+        // The loop has two phases. It runs the steps until `start_result` is set, and then stops
+        // them.
+        let mut start_result: Option<TrialResult> = None;
+        let mut start_watch = StartWatch::default();
         let mut observed = host.observe();
-        let mut reported = None;
-        let mut end = None;
         loop {
             let now = clock::now();
+
             let effects = machine.advance(&observed, now, wall_ms());
             log_messages(&effects);
-            let mut is_quiet = effects.is_empty();
+            let has_no_orders = effects.is_empty();
             host.execute(effects.steps, effects.services, now);
-            is_quiet &= std::mem::replace(&mut observed, host.observe()) == observed;
-            // A trial keeps no record, and stands in for the daemon.
-            effects.file.iter().for_each(|_| machine.handle(Input::Stored(Ok(())), now));
+            let previous = std::mem::replace(&mut observed, host.observe());
+            let is_idle = has_no_orders && observed == previous;
+
+            // The state machine expects to write a file and to talk to the daemon. A trial run has
+            // neither, so simulate the replies.
+            if effects.file.is_some() {
+                machine.handle(Input::Stored(Ok(())), now);
+            }
             for order in effects.daemon {
                 let DaemonOrder::Report(report) = order else { continue };
+                // The state machine reports whether a cleanup is pending (`undo`), and then waits
+                // until the daemon echoes that value in a `Situation` message. A trial has no
+                // daemon, so simulate the echo.
                 let situation = Situation { undo: report.undo, ..self.situation.clone() };
                 machine.handle(Input::Situation(Box::new(situation)), now);
-                reported = report.services.into_values().find_map(result_of_start);
+                start_watch.reported = report.services.into_values().find_map(result_of_start);
             }
-            let is_early = matches!(reported, Some(TrialResult::Fine(_)))
-                && !(now.has_surely_reached(*end.get_or_insert(now.after(span)))
-                    && host.has_verified());
-            let result = if is_early { None } else { reported.clone() };
-            let is_interrupted = signals.take().iter().any(|it| *it != SIGCHLD);
-            let result =
-                result.or(is_interrupted.then(|| TrialResult::Error("interrupted".into())));
-            if start.is_none() && result.is_some() {
-                start = result;
-                machine.handle(Input::Exit, now);
-            } else if let Some((start, outcome)) = start.clone().zip(machine.outcome()) {
-                let stopped = |()| TrialResult::Fine("all steps stop".into());
-                logger::flush(FLUSH_WITHIN);
-                return Ok(StepResults {
-                    start,
-                    stop: outcome.map_or_else(TrialResult::Error, stopped),
-                });
-            } else if is_quiet {
-                let wakes = [machine.next_wake(now), host.next_wake()].into_iter().flatten();
-                let pause = wakes.map(|at| at.held_since(now)).fold(ROUND_MAX, Duration::min);
-                let sources: Vec<_> = host.channels().chain([signals.as_fd()]).collect();
-                let deadline = Some(Deadline::after(pause));
-                wait_for_any(&sources, Interest::Reading, &self.probes.waker, deadline)?;
+
+            // Take the pending signals in every iteration, even when the steps are already being
+            // stopped and an interruption changes nothing. An unread signal would make every later
+            // sleep return at once.
+            let result = start_watch.result(now, span, &host);
+            let is_interrupted = signals.take().iter().any(|signal| *signal != SIGCHLD);
+            let interruption = is_interrupted.then(|| TrialResult::Error("interrupted".into()));
+
+            match &start_result {
+                None => {
+                    start_result = result.or(interruption);
+                    if start_result.is_some() {
+                        // The start has succeeded or failed, so go on to stop the steps.
+                        machine.handle(Input::Exit, now);
+                        continue;
+                    }
+                }
+                Some(start) => {
+                    if let Some(outcome) = machine.outcome() {
+                        let stop = match outcome {
+                            Ok(()) => TrialResult::Fine("all steps stop".into()),
+                            Err(why) => TrialResult::Error(why),
+                        };
+                        logger::flush(FLUSH_WITHIN);
+                        return Ok(StepResults { start: start.clone(), stop });
+                    }
+                }
+            }
+
+            if is_idle {
+                self.sleep(&machine, &host, &signals, now)?;
             }
         }
     }
 
-    /// A runner that has read the file of `service`, and has a lease in term 0.
+    /// Sleeps until the next deadline, report of a supervisor, probe result or signal.
+    fn sleep(
+        &self,
+        machine: &Machine,
+        host: &Host,
+        signals: &SignalFlags,
+        now: Moment,
+    ) -> io::Result<()> {
+        let wakes = [machine.next_wake(now), host.next_wake()].into_iter().flatten();
+        let pause = wakes.map(|at| at.held_since(now)).fold(ROUND_MAX, Duration::min);
+        let sources: Vec<_> = host.channels().chain([signals.as_fd()]).collect();
+        let deadline = Some(Deadline::after(pause));
+        wait_for_any(&sources, Interest::Reading, &self.probes.waker, deadline)?;
+        Ok(())
+    }
+
+    /// Creates the state machine and the host of a service runner that has loaded `service` and
+    /// holds a lease in term 0.
     fn begin(&self, service: Service) -> io::Result<(Machine, Host)> {
         let mut host = Host::open(None, self.probes.clone())?;
         let mut machine = Machine::new(FoundRecord::Missing, step_environment(&self.socket));
+
         let now = clock::now();
         let until = now.after(TRIAL_MAX);
         let limits = Limits { until, kill: until.after(Duration::from_secs(1)) };
         let name = service.name.clone();
+
+        // Feed the state machine the inputs that a real runner gets at its start.
         machine.handle(Input::Situation(Box::new(self.situation.clone())), now);
         let load = machine.advance(&host.observe(), now, wall_ms()).file;
         assert_eq!(load, Some(FileOrder::Load), "a runner reads its files first");
+
         machine.handle(Input::Granted { term: 0, limits }, now);
         let files = [(name.clone(), Ok(host::definition(&service, &host.addresses)))];
         machine.handle(Input::Loaded(Ok(files.into())), now);
@@ -258,8 +339,33 @@ impl Trial {
     }
 }
 
-/// For `quorate doctor`: the misdirected `health` probes of the services in `directory`. The runner
-/// reports the files that cannot be loaded.
+/// Decides when the start of a trial has succeeded or failed.
+#[derive(Default)]
+struct StartWatch {
+    /// The outcome of the start according to the state machine's latest report.
+    reported: Option<TrialResult>,
+    /// The time until which the service has to keep working. It is set at the first success.
+    must_work_until: Option<Moment>,
+}
+
+impl StartWatch {
+    /// Returns the result of starting the service, or `None` if it is too early to tell. A failure
+    /// is returned at once. A success is returned only after the service has worked for `span` and
+    /// every step has been verified.
+    fn result(&mut self, now: Moment, span: Duration, host: &Host) -> Option<TrialResult> {
+        if matches!(self.reported, Some(TrialResult::Fine(_))) {
+            let must_work_until = *self.must_work_until.get_or_insert(now.after(span));
+            if !now.has_surely_reached(must_work_until) || !host.has_verified() {
+                return None;
+            }
+        }
+        self.reported.clone()
+    }
+}
+
+/// Returns a finding for `quorate doctor` about each `health` probe in `directory` that may test
+/// the master instead of its own node. Files that cannot be loaded are skipped, because the service
+/// runner reports them.
 pub fn health_findings(directory: &Path) -> Vec<Finding> {
     let mut found = Vec::new();
     for service in files::load(directory, false).unwrap_or_default().values().flatten() {
@@ -276,10 +382,19 @@ pub fn health_findings(directory: &Path) -> Vec<Finding> {
     found
 }
 
+/// Returns the outcome of starting `service`, or `None` if the service has neither failed nor
+/// reached the running state.
 fn result_of_start(service: LocalService) -> Option<TrialResult> {
+    // `probe_limit` describes a probe that was inconclusive, or a failed probe with `on_fail:
+    // alert`. In normal operation neither stops the service, but a trial should point them out, so
+    // report an error.
     if let Some(why) = service.probe_limit {
         return Some(TrialResult::Error(why));
     }
-    let fine = || TrialResult::Fine("all steps start, and all checks pass".into());
-    service.failure.map(TrialResult::Error).or((service.state == ServiceState::Running).then(fine))
+    if let Some(why) = service.failure {
+        return Some(TrialResult::Error(why));
+    }
+
+    let is_running = service.state == ServiceState::Running;
+    is_running.then(|| TrialResult::Fine("all steps start, and all checks pass".into()))
 }

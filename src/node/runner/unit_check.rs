@@ -1,4 +1,5 @@
-//! Spares a running unit its checks, for as long as its traces show no change.
+//! Skips the periodic checks of a running unit for as long as its traces (the files and processes
+//! that determine its state) are unchanged.
 
 use std::time::Duration;
 
@@ -7,42 +8,52 @@ use quorate_protocol::types::Moment;
 use crate::runner::launcher::Launcher;
 use crate::runner::probes::{ProbeThread, UNITS_INTERVAL, UnitTraces};
 
-/// Older traces show nothing: their thread may hang on a disk.
+/// The maximum age of a unit's traces (the files and processes that show its state). An older
+/// reading is ignored, because the thread that reads the traces may be blocked on a disk.
 const TRACES_VALID_FOR: Duration = UNITS_INTERVAL.saturating_add(Duration::from_secs(1));
 
-/// What is known of a unit step between its checks.
+/// The state that decides whether the next periodic check of a unit can be skipped.
 #[derive(Debug)]
 pub(super) struct UnitCheck {
+    /// The thread that watches the unit's *traces*, the files and processes that indicate its
+    /// state.
     traces: ProbeThread<Option<UnitTraces>>,
     /// When the last check began.
     began: Option<Moment>,
-    /// Whether a check has been left out since then.
-    is_spared: bool,
+    /// Whether the most recent check that was due has been skipped.
+    has_skipped: bool,
 }
 
 impl UnitCheck {
     pub(super) fn start(name: &str, launcher: &Launcher) -> Self {
-        Self { traces: ProbeThread::unit_traces(name, launcher), began: None, is_spared: false }
+        Self { traces: ProbeThread::unit_traces(name, launcher), began: None, has_skipped: false }
     }
 
-    /// A check is due. Returns whether it may be left out, because the last one `has_passed` and
-    /// nothing has changed since it began.
-    pub(super) fn spares_check(&mut self, has_passed: bool, now: Moment) -> bool {
-        self.is_spared = has_passed && self.is_unchanged(now);
-        if !self.is_spared {
+    /// Returns whether a check that is due can be skipped. It can if the last check has passed
+    /// (`has_passed`), and the unit has not changed since that check began. If this returns false,
+    /// the caller must run the check, which is recorded as beginning at `now`.
+    pub(super) fn skip_due_check(&mut self, has_passed: bool, now: Moment) -> bool {
+        self.has_skipped = has_passed && self.is_unchanged(now);
+        if !self.has_skipped {
             self.began = Some(now);
         }
-        self.is_spared
+        self.has_skipped
     }
 
-    /// Whether the unit has changed after a check was left out, so that the next one must not wait.
+    /// Returns whether the next check must run at once. That is the case if the last check was
+    /// skipped because the unit looked unchanged, and the unit has changed since.
     pub(super) fn is_check_urgent(&self, now: Moment) -> bool {
-        self.is_spared && !self.is_unchanged(now)
+        self.has_skipped && !self.is_unchanged(now)
     }
 
+    /// Returns whether the unit has stayed unchanged since the last check began, judging by its
+    /// state files and processes. Returns false if those have not been read recently.
     fn is_unchanged(&self, now: Moment) -> bool {
-        let Some((traces, began)) = self.traces.latest().zip(self.began) else { return false };
-        began.may_have_reached(traces.unchanged_since)
-            && !now.may_have_reached(traces.read.after(TRACES_VALID_FOR))
+        let Some(traces) = self.traces.latest() else { return false };
+        let Some(began) = self.began else { return false };
+
+        let was_checked_after_last_change = began.may_have_reached(traces.unchanged_since);
+        let are_traces_stale = now.may_have_reached(traces.read.after(TRACES_VALID_FOR));
+        was_checked_after_last_change && !are_traces_stale
     }
 }

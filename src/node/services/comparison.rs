@@ -1,6 +1,23 @@
-//! The thread `services`: keeps this node's entry in the replicated record up to date, and objects
-//! to this node as master while it lacks a service that a master has had, or has an outdated one.
+//! The daemon's `services` thread, which compares this node's services with the cluster's
+//! replicated service record.
+//!
+//! The thread keeps this node's entry in the record up to date. It also marks this node as unfit to
+//! be master if a service that the cluster requires is missing here, or has an outdated definition.
+//! A service is required once a master has had it.
+//!
+//! Each round works with three values:
+//!
+//! | name | meaning |
+//! |---|---|
+//! | `own` | this node's services, in the form in which they are reported to the master |
+//! | `recorded` | the service record as the cluster has committed it |
+//! | `expected` | the record as it will be once the master has merged `own` into `recorded` |
+//!
+//! This node's fitness is judged by `expected`, so that a change takes effect without waiting for a
+//! commit. If `recorded` differs from `expected`, `Reporter` sends `own` to the master. There, the
+//! function `record` commits it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use log::Level;
@@ -21,134 +38,279 @@ use super::{Services, older_nodes};
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::events::logger::repeated;
 
-/// How long the record lags behind a change. A commit in the middle of a handover would delay that.
+/// The delay before a change of this node's services is written to the replicated record. Services
+/// often change their state during a handover, and an immediate commit would slow that handover
+/// down.
 const SETTLE: Duration = Duration::from_millis(300);
+/// The growing pauses between repeated reports to the master.
 const RETRIES: Backoff = Backoff { first: SETTLE, max: Duration::from_secs(5) };
+/// How long the thread sleeps if it has no deadline and is not woken.
 const IDLE: Duration = Duration::from_secs(3600);
-/// What the record keeps of one service on one node.
+/// The maximum length of each text that the replicated record stores about a service on a node.
 const TEXT_BYTES_MAX: usize = 200;
+/// The value of `NodeServices::term` in the report of a node that does not act as master.
+const NOT_MASTER: u64 = 0;
 
+/// The main function of the thread. Each round compares this node's services with the record, and
+/// then sleeps until something changes or a deadline is reached.
 pub(super) fn run(services: &Services, mut child: RunnerChild) {
     let mut cache = CachedRecord::<ServiceRecord>::default();
-    let mut due = None;
-    let mut pause = SETTLE;
-    let mut last = NodeServices::default();
-    let mut next_takeover = Deadline::now();
+    let mut reporter = Reporter { due: None, pause: SETTLE, previous: NodeServices::default() };
+    let mut next_takeover_request = Deadline::now();
     let mut was_position_removed = false;
+
     loop {
         let committed = services.driver.committed();
         let name = services.driver.name();
-        let known = cache.read(&committed, SERVICE_RECORD);
-        let is_position_removed = known.position.as_ref().is_some_and(|it| it.is_removed);
+        let recorded = cache.read(&committed, SERVICE_RECORD);
+
+        // A service's `position` command measures how recent a node's data is. Tell the election
+        // whether the service with that command has been removed.
+        let is_position_removed = recorded.position.as_ref().is_some_and(|it| it.is_removed);
         if is_position_removed != was_position_removed {
             was_position_removed = is_position_removed;
             services.driver.set_position_removed(is_position_removed);
         }
+
         let own = bounded(services.own_services());
         let members = &committed.config.members;
-        let wanted = merged(known.clone(), name.as_str(), &own, members);
-        let may_lead = members.find(name).is_some_and(|it| it.role == MemberRole::Voter);
-        let lacking = wanted.required.iter().filter(|it| may_lead && !own.has(it));
+        let expected = merged(recorded.clone(), name.as_str(), &own, members);
         let stopped = services.stopped_or_removed(&committed);
-        let is_wanted = |name: &String| !stopped.contains(name);
-        services
-            .lock()
-            .missing
-            .set(lacking.filter(|it| is_wanted(it)).cloned().collect(), own.term);
-        let next_missing = services.lock().missing.next_due();
-        let outdated = own.services.iter().filter(|(name, it)| wanted.is_outdated(name, it));
-        services.lock().outdated = outdated.map(|(name, _)| name.clone()).collect();
+        let comparison = Comparison { own: &own, recorded, expected: &expected, stopped: &stopped };
+
+        // Update the lists of services whose file is missing or outdated on this node, because they
+        // make it unfit to be master. A node that can never become master needs no service files.
+        let may_lead = members.find(name).is_some_and(|it| it.role == MemberRole::Voter);
+        let missing = if may_lead { comparison.missing() } else { BTreeSet::new() };
+        services.lock().missing.set(missing, own.term);
+        let missing_fails_at = services.lock().missing.next_due();
+        services.lock().outdated = comparison.outdated();
         services.apply_confirmation();
-        services.object();
-        let has_work = own.services.iter().any(|(name, it)| it.digest.is_some() && is_wanted(name));
+        services.update_objections();
+
+        // Some peers may run a release that is too old to run services. If there are services to
+        // run, make the network code treat those peers as unhealthy. If such a peer is master, and
+        // this node has a service to run, also ask that master to hand over.
+        let has_own_work = comparison.has_own_service_to_run();
         if let Some(network) = services.driver.network() {
-            network.require_services(has_work || wanted.required.iter().any(is_wanted));
+            network.require_services(has_own_work || comparison.has_required_service_to_run());
         }
-        let takeover = if has_work {
-            older_nodes::take_over(&services.driver, &mut next_takeover)
+        let takeover_check_at = if has_own_work {
+            older_nodes::take_over(&services.driver, &mut next_takeover_request)
         } else {
             None
         };
-        let has_services = !wanted.nodes.is_empty() || !own.services.is_empty();
-        let report =
+
+        // Pass the status of the services to the extensions, such as monitoring.
+        let has_services = !expected.nodes.is_empty() || !own.services.is_empty();
+        let status =
             if has_services { services.report(&services.driver.view()) } else { Vec::new() };
-        services.extensions.iter().for_each(|it| it.observe_services(&report, &committed.config));
-        let is_order_current = wanted.wanted == known.wanted;
-        let is_current = if own.term == 0 {
-            is_order_current && wanted.nodes.get(name.as_str()) == known.nodes.get(name.as_str())
-        } else {
-            wanted == *known
-        };
-        if std::mem::replace(&mut last, own.clone()) != own && pause > SETTLE || is_current {
-            (due, pause) = (None, SETTLE);
-        }
-        // Until the other nodes know of a change, they take themselves for up to date.
-        if !is_order_current && pause == SETTLE {
-            due = Some(Deadline::now());
-        }
-        if !is_current && due.get_or_insert_with(|| Deadline::after(pause)).has_passed() {
-            if let Err(why) = send_report(services, None) {
-                log::debug!("the services of this node are recorded later: {why}");
-            }
-            pause = RETRIES.after(pause);
-            due = Some(Deadline::after(pause));
-        }
+        services.extensions.iter().for_each(|it| it.observe_services(&status, &committed.config));
+
+        reporter.send_if_due(services, &comparison);
+
+        // Restart the service runner if necessary.
         let state = services.lock();
-        let lenient = state.lenient_until;
+        let runner_grace_until = state.runner_grace_until;
         let is_attached = state.is_attached;
-        let is_needed = !state.files.is_empty() || state.abandoned.is_some();
+        let is_needed = !state.files.is_empty() || state.abandoned_steps.is_some();
         drop(state);
-        let respawn = if is_attached { None } else { child.keep_running(is_needed) };
-        let wake = [due, respawn, takeover, next_missing, lenient.filter(|it| !it.has_passed())]
-            .into_iter()
-            .flatten()
-            .min();
-        if let Err(error) = wait_for_waker(
-            &services.comparison_waker,
-            wake.unwrap_or_else(|| Deadline::after(IDLE)),
-        ) {
-            repeated(Level::Error, format!("cannot wait for changes of services: {error}"));
+        let runner_check_at = if is_attached { None } else { child.keep_running(is_needed) };
+
+        // Sleep until the earliest of these deadlines, and then run another round. Each is `None`
+        // if its task has nothing to wait for.
+        let grace_ends_at = runner_grace_until.filter(|it| !it.has_passed());
+        let deadlines =
+            [reporter.due, runner_check_at, takeover_check_at, missing_fails_at, grace_ends_at];
+        sleep(services, &deadlines);
+    }
+}
+
+/// The input of one comparison of this node's services with the replicated service record. `own`
+/// holds this node's services, and `recorded` is the committed record. `expected` is the record as
+/// it will be once the master has merged `own` into it.
+struct Comparison<'a> {
+    own: &'a NodeServices,
+    recorded: &'a ServiceRecord,
+    expected: &'a ServiceRecord,
+    /// The services that must not start on any node, because they were stopped or removed.
+    stopped: &'a BTreeSet<String>,
+}
+
+impl Comparison<'_> {
+    fn should_run(&self, service: &str) -> bool {
+        !self.stopped.contains(service)
+    }
+
+    /// Returns the required services that should run, but that this node does not have.
+    fn missing(&self) -> BTreeSet<String> {
+        let absent = self.expected.required.iter().filter(|name| !self.own.has(name));
+        absent.filter(|name| self.should_run(name)).cloned().collect()
+    }
+
+    /// Returns this node's services whose definition is not the one that the cluster wants.
+    fn outdated(&self) -> BTreeSet<String> {
+        let own = self.own.services.iter();
+        let outdated = own.filter(|(name, it)| self.expected.is_outdated(name, it));
+        outdated.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns whether this node has the definition of a service that should run.
+    fn has_own_service_to_run(&self) -> bool {
+        self.own.services.iter().any(|(name, it)| it.digest.is_some() && self.should_run(name))
+    }
+
+    /// Returns whether the cluster requires a service that should run.
+    fn has_required_service_to_run(&self) -> bool {
+        self.expected.required.iter().any(|name| self.should_run(name))
+    }
+
+    /// Returns whether this node's report would change the definitions that all nodes should have.
+    fn changes_definitions(&self) -> bool {
+        self.expected.wanted != self.recorded.wanted
+    }
+
+    /// Returns whether the replicated service record already reflects the services of this node,
+    /// whose name is `node`. A follower checks only its own entry, and the versions that all nodes
+    /// should have. The master checks the whole record.
+    fn is_record_current(&self, node: &str) -> bool {
+        if self.own.term == NOT_MASTER {
+            !self.changes_definitions()
+                && self.expected.nodes.get(node) == self.recorded.nodes.get(node)
+        } else {
+            self.expected == self.recorded
         }
     }
 }
 
-/// Has the master commit the services of this node, with the one that an operator has `chosen`.
+/// Sleeps until the thread is woken, or until the earliest of `deadlines`.
+fn sleep(services: &Services, deadlines: &[Option<Deadline>]) {
+    let earliest = deadlines.iter().flatten().copied().min();
+    let wake = earliest.unwrap_or_else(|| Deadline::after(IDLE));
+    if let Err(error) = wait_for_waker(&services.comparison_waker, wake) {
+        repeated(Level::Error, format!("cannot wait for changes of services: {error}"));
+    }
+}
+
+/// Sends this node's services to the master, and repeats that until the record contains them.
+///
+/// | situation | the next report is sent |
+/// |---|---|
+/// | the record is current | never |
+/// | first attempt, and a definition has changed | at once |
+/// | any other first attempt | after `SETTLE` |
+/// | a report was sent, but the record is not current yet | after a pause that grows (`RETRIES`) |
+///
+/// If this node's services change during the retries, the next report is a first attempt again.
+struct Reporter {
+    /// When the next report is sent. `None` while the record is up to date.
+    due: Option<Deadline>,
+    /// The delay before a report. It starts at `SETTLE`, and grows with each report that is sent.
+    pause: Duration,
+    /// This node's services in the previous round.
+    previous: NodeServices,
+}
+
+impl Reporter {
+    /// Schedules a report to the master if the record is out of date, and sends it once it is due.
+    fn send_if_due(&mut self, services: &Services, comparison: &Comparison<'_>) {
+        let have_services_changed = self.previous != *comparison.own;
+        self.previous = comparison.own.clone();
+
+        if comparison.is_record_current(services.driver.name().as_str()) {
+            self.reset();
+            return;
+        }
+        if have_services_changed && self.is_retrying() {
+            self.reset();
+        }
+
+        // Report a changed service file at once. Until the master has recorded the change, the
+        // other nodes do not know that their copies of the file are outdated.
+        let due = if comparison.changes_definitions() && !self.is_retrying() {
+            Deadline::now()
+        } else {
+            self.due.unwrap_or_else(|| Deadline::after(self.pause))
+        };
+        self.due = Some(due);
+
+        if due.has_passed() {
+            self.send_and_schedule_retry(services);
+        }
+    }
+
+    /// Sends a report, and schedules a retry even if the sending has succeeded. The retry is
+    /// cancelled once the replicated record shows the reported services.
+    fn send_and_schedule_retry(&mut self, services: &Services) {
+        if let Err(why) = send_report(services, None) {
+            log::debug!("the services of this node are recorded later: {why}");
+        }
+        self.pause = RETRIES.after(self.pause);
+        self.due = Some(Deadline::after(self.pause));
+    }
+
+    /// Returns whether a report has been sent since the last `reset`.
+    fn is_retrying(&self) -> bool {
+        self.pause > SETTLE
+    }
+
+    /// Cancels the scheduled report, and makes the next one a first attempt.
+    fn reset(&mut self) {
+        self.due = None;
+        self.pause = SETTLE;
+    }
+}
+
+/// Reports this node's services to the master, which commits them to the replicated service record.
+/// If `chosen` names a service, an operator has asked that all nodes adopt this node's version of
+/// its file.
 pub(super) fn send_report(services: &Services, chosen: Option<String>) -> Result<(), String> {
-    // A report that is overtaken by a later one would look like a change.
+    // Send one report at a time. If an older report overtook a newer one, the master would think
+    // that the files had been changed back.
     let _in_order = lock(&services.reporting);
     let own = NodeServices { chosen, ..bounded(services.own_services()) };
     services.ask_master(&PeerServiceRequest::Services(own))
 }
 
-/// On the master: commits what `node` has reported.
+/// Commits the report of `node` to the replicated service record. This runs on the master.
 pub(super) fn record(
     driver: &Driver,
     node: &str,
     mut theirs: NodeServices,
 ) -> Result<(), RecordUpdateError> {
+    // Refuse the update if any voter's release is too old to store the replicated service record.
     if !driver.voters_keep_records() {
         return Err(RecordUpdateError::Unknown);
     }
+
+    // A nonzero `term` marks a report as the master's. This node is the master, so no other node's
+    // report may carry that mark.
     if node != driver.name().as_str() {
-        theirs.term = 0;
+        theirs.term = NOT_MASTER;
     }
     let theirs = bounded(theirs);
     let config = driver.committed().config;
+
     driver.update_record(SERVICE_RECORD, |old: Option<ServiceRecord>| {
         let old = old.unwrap_or_default();
-        Some(merged(old.clone(), node, &theirs, &config.members)).filter(|new| *new != old)
+        let new = merged(old.clone(), node, &theirs, &config.members);
+        if new == old { None } else { Some(new) }
     })
 }
 
-/// Without what would make the record large, or change it often.
+/// Removes or truncates the details of a report that would make the replicated record large, or
+/// change it too often.
 fn bounded(mut node: NodeServices) -> NodeServices {
     node.services =
         node.services.into_iter().filter(|(name, _)| is_name(name)).take(SERVICES_MAX).collect();
     node.position = node.position.filter(|name| is_name(name));
+
     for service in node.services.values_mut() {
-        // Only the election needs this, and each restart would cost two commits.
+        // Keep `is_starting` out of the replicated record. Only the election needs it, and it would
+        // cause two commits for each restart of a service.
         service.is_starting = false;
         service.addresses.truncate(RECORDED_ADDRESSES_MAX);
+
         let texts = [
             &mut service.digest,
             &mut service.failure,
@@ -162,7 +324,10 @@ fn bounded(mut node: NodeServices) -> NodeServices {
         for text in texts.into_iter().flatten().chain(&mut service.addresses) {
             *text = one_line(text, TEXT_BYTES_MAX);
         }
-        if node.term == 0 {
+
+        // Clear the time of the last state change in a follower's report, because only the master's
+        // time is ever shown.
+        if node.term == NOT_MASTER {
             service.since_ms = 0;
         }
     }

@@ -1,4 +1,9 @@
-//! The findings that follow from the runner's repeated examination of the services (R265, R266).
+//! Turns the results of the service runner's periodic examination of the services into findings for
+//! `quorate status` and `quorate doctor` (R265, R266).
+//!
+//! The examination checks whether this node could start each service, and whether a service file
+//! has changed since it was loaded. It also asks on the local network which machines reply for the
+//! services' IP addresses.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -13,27 +18,37 @@ use quorate_system::poll::Deadline;
 
 use super::Services;
 
-/// How long a service has to be running before the answers for its addresses are no older than that.
+/// How long a service must have been running before this node evaluates which machines reply for
+/// its IP addresses. Earlier replies may date from before the service started.
 const ANSWERS_CURRENT_AFTER: Duration = Duration::from_secs(8);
 
-/// By the name and digest of a running service and the master's term: from when answers count.
+/// For each running service, the time from which this node trusts the ARP or neighbour discovery
+/// replies for its IP addresses. The key is the service's name, the digest of its file, and the
+/// master's term.
 pub(super) type AnswersCurrent = BTreeMap<(String, String, u64), Deadline>;
 
 impl Services {
+    /// Returns findings about problems that would prevent this node from running the services, and
+    /// about service addresses for which no machine or the wrong machine replies.
     pub(crate) fn examination_findings(&self, status: &StatusReport) -> Vec<Finding> {
         if !status.may_lead() {
             return Vec::new();
         }
+
         let node = &status.node;
         let mut state = self.lock();
-        let Some(runner) = &state.runner else { return Vec::new() };
+        let Some(runner) = &state.last_report else { return Vec::new() };
         let mut examination = (*runner.examination).clone();
-        // A reload has found that mistake too, so it is a finding already.
-        let is_known =
+        // Skip each file whose error the runner has already found during a reload. That error is
+        // reported as a separate finding.
+        let is_reported =
             |name: &String| runner.services.get(name).is_some_and(|it| it.mistake.is_some());
-        examination.unloaded.retain(|name, _| !is_known(name));
-        let current = note_running(&mut state.answers_current, status);
+        examination.unloaded.retain(|name, _| !is_reported(name));
+        let settled_services = note_running(&mut state.answers_current, status);
         drop(state);
+
+        // Report the services that would not start, and the files that were changed but not
+        // reloaded.
         let when = if status.is_master(node) { "again" } else { "in a failover" };
         let defects = examination.defects.iter().map(|(name, why)| {
             let message = format!("{node} could not start {name} {when}");
@@ -44,17 +59,25 @@ impl Services {
         });
         let unloaded = examination.unloaded.iter();
         let mut found: Vec<_> = defects
-            .chain(unloaded.map(|(name, why)| of_file(node, name, why.as_deref())))
+            .chain(unloaded.map(|(name, why)| file_finding(node, name, why.as_deref())))
             .collect();
+
+        // Report each address for which no machine replies, or possibly the wrong machine. The
+        // nodes' own reports, which list their MAC addresses, are fetched only if they are needed.
         let reports =
             LazyCell::new(|| self.driver.network().map(|it| it.self_reports()).unwrap_or_default());
-        for answers in
-            examination.answers.iter().filter(|it| it.count == 0 || !it.others.is_empty())
-        {
-            let service = current.iter().find(|it| it.name == answers.service);
-            let finding = service.and_then(|it| of_answers(answers, it, status, &reports));
-            found.extend(finding.filter(|new| found.iter().all(|it| it.id != new.id)));
+        let suspicious =
+            examination.answers.iter().filter(|it| it.count == 0 || !it.others.is_empty());
+        for answers in suspicious {
+            if let Some(service) = settled_services.iter().find(|it| it.name == answers.service)
+                && let Some(finding) = address_finding(answers, service, status, &reports)
+                && found.iter().all(|it| it.id != finding.id)
+            {
+                found.push(finding);
+            }
         }
+
+        // Add a finding if the periodic examination of the services hangs or has a network error.
         let hanging = examination.is_overdue.then(|| "the examination does not finish".to_owned());
         found.extend(hanging.or(examination.network_error).map(|why| {
             let message = format!("{node} cannot tell whether it could take over");
@@ -67,36 +90,46 @@ impl Services {
     }
 }
 
-/// Returns the services that have been running on the master for long enough, as this node has them.
+/// Returns the services that have been running on the master for at least `ANSWERS_CURRENT_AFTER`,
+/// and whose service file is the same there as on this node. `deadlines` remembers between calls
+/// when each service will have run that long.
 fn note_running<'a>(
-    known: &mut AnswersCurrent,
+    deadlines: &mut AnswersCurrent,
     status: &'a StatusReport,
 ) -> Vec<&'a ServiceReport> {
-    let before = std::mem::take(known);
-    let is_heard = |id: &str| status.peers.iter().any(|it| it.id == id && it.heard);
-    let master = status.master.as_ref().filter(|it| is_heard(&it.id) && status.stopping.is_none());
-    let Some(master) = master else { return Vec::new() };
-    let is_current = |service: &&ServiceReport| {
+    // Empty `deadlines`. The loop below reinserts the entries of the services that are still
+    // running.
+    let before = std::mem::take(deadlines);
+
+    let Some(master) = &status.master else { return Vec::new() };
+    let is_reachable = |id: &str| status.peers.iter().any(|it| it.id == id && it.heard);
+    if !is_reachable(&master.id) || status.stopping.is_some() {
+        return Vec::new();
+    }
+
+    let mut settled = Vec::new();
+    for service in status.services.iter().filter(|it| it.state == ServiceState::Running) {
         let digest_on = |id: &str| service.on(id).and_then(|it| it.digest.clone());
-        let digest =
-            digest_on(&master.id).filter(|it| digest_on(&status.node).as_ref() == Some(it));
-        let Some(digest) = digest else { return false };
+        let Some(digest) = digest_on(&master.id) else { continue };
+        if digest_on(&status.node).as_ref() != Some(&digest) {
+            continue;
+        }
+
         let key = (service.name.clone(), digest, master.term);
         let from =
             before.get(&key).copied().unwrap_or_else(|| Deadline::after(ANSWERS_CURRENT_AFTER));
-        known.insert(key, from);
-        from.has_passed()
-    };
-    status
-        .services
-        .iter()
-        .filter(|it| it.state == ServiceState::Running)
-        .filter(is_current)
-        .collect()
+        deadlines.insert(key, from);
+        if from.has_passed() {
+            settled.push(service);
+        }
+    }
+    settled
 }
 
-/// The finding has no service: the definition in force works as before.
-fn of_file(node: &str, name: &str, mistake: Option<&str>) -> Finding {
+/// Returns the finding about a service file that was changed but not reloaded. It is reported as a
+/// problem of the node rather than of the service, because the loaded definition still works as
+/// before.
+fn file_finding(node: &str, name: &str, mistake: Option<&str>) -> Finding {
     let finding = match mistake {
         Some(why) => Finding::risk(
             Code::NotReloaded,
@@ -113,15 +146,19 @@ fn of_file(node: &str, name: &str, mistake: Option<&str>) -> Finding {
     finding.about(&format!("services/{name}"))
 }
 
-fn of_answers(
+/// Returns a finding if no machine replies for a service address, or if a machine other than the
+/// master replies.
+fn address_finding(
     answers: &AddressAnswers,
     service: &ServiceReport,
     status: &StatusReport,
     reports: &SelfReports,
 ) -> Option<Finding> {
     let AddressAnswers { service: name, address, interface, .. } = answers;
+    // Ignore replies that were collected under an earlier master.
     let master = &status.master.as_ref().filter(|it| it.term == answers.term)?.id;
     let node = &status.node;
+
     if answers.count == 0 {
         let message = format!("clients may not reach {name} at {address}");
         let detail = format!(
@@ -134,15 +171,26 @@ fn of_answers(
         let finding = Finding::fault(Code::AddressUnanswered, message, advice);
         return Some(finding.with_detail(&detail).of(name));
     }
-    // A master of 0.10 does not report its interfaces.
-    reports.get(master).filter(|it| !it.hardware.is_empty())?;
-    // A follower with a stray copy of the address reports that itself.
+
+    // A master of release 0.10 does not report its MAC addresses, so its replies cannot be
+    // distinguished from those of another machine.
+    if reports.get(master).is_none_or(|it| it.hardware.is_empty()) {
+        return None;
+    }
+
+    // Look for an unexpected MAC address among those that have replied for the service's IP
+    // address. Replies are expected from two kinds of node:
+    //
+    // - the master;
+    // - a follower that has already reported a problem with this service, because it may have
+    //   failed to remove the IP address.
     let is_explained =
         |id: &str| id == master || service.on(id).is_some_and(|it| it.problem.is_some());
     let is_foreign = |hardware: &&String| {
         !reports.iter().any(|(id, it)| it.hardware.contains(*hardware) && is_explained(id))
     };
     let other = answers.others.iter().find(is_foreign)?;
+
     let message = format!("clients of {name} may reach the wrong machine");
     let detail = format!(": {other} answers for {address}, which belongs to {master}");
     let advice = format!(

@@ -1,5 +1,8 @@
-//! What this node knows about its services beyond their entries in the record. A failure stays a
-//! finding after mastership has moved on, because the next failover would meet it again.
+//! Reports problems (*findings*) with this node's service runner and services. Problems that the
+//! cluster-wide status of a service already shows are left out.
+//!
+//! If a service has failed on this node, that is still reported after another node has become
+//! master. The service would fail again as soon as this node took over.
 
 use std::time::Duration;
 
@@ -7,88 +10,120 @@ use quorate_config::assessment::older;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::{Finding, Weight};
 use quorate_config::wire::service_failure::ServiceFailure;
-use quorate_config::wire::services::{RunnerPhase, ServiceState};
+use quorate_config::wire::services::{LocalService, RunnerPhase, ServiceState};
+use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 
 use super::{NO_RUNNER, Services, State};
 use crate::core::objections::ObjectionSource;
 
-/// How long the runner may take for a sign of life, and the least time between two requests.
+/// How long the service runner may take to answer a ping. This is also the minimum time between two
+/// pings.
 const PING_WITHIN: Duration = Duration::from_secs(5);
 
 impl State {
+    /// Returns whether the service runner has yet to answer the latest ping.
     fn awaits_ping(&self) -> bool {
-        self.runner.as_ref().and_then(|it| it.ping).is_some_and(|it| it != self.ping.0)
+        let echoed = self.last_report.as_ref().and_then(|it| it.ping);
+        echoed.is_some_and(|echoed| echoed != self.ping_number)
+    }
+
+    /// Returns whether the service runner has missed the deadline for answering the latest ping.
+    fn is_ping_overdue(&self) -> bool {
+        self.awaits_ping() && self.ping_deadline.is_some_and(Deadline::has_passed)
     }
 }
 
 impl Services {
-    /// Asks the runner for a sign of life. A follower would otherwise not notice that it hangs.
+    /// Pings the service runner. Without pings, a follower would not notice that its runner hangs.
     pub(crate) fn ping(&self) {
         let mut state = self.lock();
         if state.is_attached
             && !state.awaits_ping()
-            && state.ping.1.is_none_or(Deadline::has_passed)
+            && state.ping_deadline.is_none_or(Deadline::has_passed)
         {
-            state.ping = (state.ping.0 + 1, Some(Deadline::after(PING_WITHIN)));
+            state.ping_number += 1;
+            state.ping_deadline = Some(Deadline::after(PING_WITHIN));
             self.session_waker.wake();
         }
     }
 
-    /// `disk` is what may keep the runner from writing its record.
+    /// Returns the findings about the service runner and about services whose last run on this node
+    /// failed. `disk` is a finding about the disk, which may explain why the runner cannot write
+    /// its record file.
     pub(crate) fn findings(&self, disk: Option<&Finding>) -> Vec<Finding> {
         let node = self.driver.name();
         let objections = self.health.objections().by_source();
-        let objection = objections.into_iter().find(|it| it.0 == ObjectionSource::ServiceRunner);
+        let objection =
+            objections.into_iter().find(|(source, _)| *source == ObjectionSource::ServiceRunner);
         let state = self.lock();
-        let runner = objection.and_then(|(_, why)| {
-            let advice = format!("read the log of quorate-services on {node}");
-            let message = format!("on {node}, {why}");
-            let title = older::first_clause(&message);
-            let risk = Finding { title, ..Finding::risk(Code::RunnerDown, message, advice) };
-            match &state.runner {
-                None if state.abandoned.is_none() => {
-                    let message = format!("on {node}, {NO_RUNNER}");
-                    let advice =
-                        format!("start the service quorate-services on {node}, or read its log");
-                    Some(Finding::fault(Code::RunnerDown, message, advice))
-                }
-                Some(it) if it.services.values().any(|it| it.has_failed_stop) => None,
-                Some(it) if it.phase == RunnerPhase::Ready => Some(risk.because(disk)),
-                Some(_) | None => Some(risk),
-            }
-        });
-        let hangs = state.awaits_ping() && state.ping.1.is_some_and(Deadline::has_passed);
-        let hanging = hangs.then(|| {
+
+        // There is at most one finding about the runner itself.
+        let mut findings = Vec::new();
+        if state.is_ping_overdue() {
             let message = format!("on {node}, the service runner does not answer");
-            Finding::fault(
-                Code::RunnerDown,
-                message,
-                format!("restart the service quorate-services on {node}"),
-            )
-        });
-        let services = state.runner.iter().flat_map(|it| &it.services);
-        let failed = services.filter_map(|(name, service)| {
-            let is_past = matches!(service.state, ServiceState::Idle | ServiceState::Backup);
-            if !is_past {
-                return None;
+            let advice = format!("restart the service quorate-services on {node}");
+            findings.push(Finding::fault(Code::RunnerDown, message, advice));
+        } else if let Some((_, why)) = objection {
+            findings.extend(runner_finding(node, &why, &state, disk));
+        }
+
+        if let Some(report) = &state.last_report {
+            for (name, service) in &report.services {
+                findings.extend(failed_run_finding(node, name, service));
             }
-            let failure = ServiceFailure::of_last_run(node.as_str(), name, service)?;
-            let message = format!("service {name} failed when {node} last ran it");
-            let detail = format!(": {}", failure.detail());
-            if service.is_failure_shared {
-                let advice = format!(
-                    "no repair is needed: {name} then failed on the master too, and works again"
-                );
-                let notice = Finding::new(Weight::Notice, Code::StartFailed, message, advice);
-                return Some(notice.with_detail(&detail).of(name));
-            }
-            let advice = format!(
-                "repair what quorate service test {name} on {node} shows, then run quorate \
-                 transfer {node}"
-            );
-            Some(Finding::risk(Code::StartFailed, message, advice).with_detail(&detail).of(name))
-        });
-        hanging.or(runner).into_iter().chain(failed).collect()
+        }
+        findings
     }
+}
+
+/// Returns the finding for a service runner that makes this node unfit for the reason `why`.
+fn runner_finding(
+    node: &NodeId,
+    why: &str,
+    state: &State,
+    disk: Option<&Finding>,
+) -> Option<Finding> {
+    let advice = format!("read the log of quorate-services on {node}");
+    let message = format!("on {node}, {why}");
+    let title = older::first_clause(&message);
+    let risk = Finding { title, ..Finding::risk(Code::RunnerDown, message, advice) };
+
+    match &state.last_report {
+        None if state.abandoned_steps.is_none() => {
+            let message = format!("on {node}, {NO_RUNNER}");
+            let advice = format!("start the service quorate-services on {node}, or read its log");
+            Some(Finding::fault(Code::RunnerDown, message, advice))
+        }
+        // A service that has failed to stop gets a finding of its own, so do not add one for the
+        // runner.
+        Some(report) if report.services.values().any(|it| it.has_failed_stop) => None,
+        // The runner has finished starting, but still makes this node unfit to be master. The
+        // likely reason is that it cannot write to the disk. So if a disk problem is known
+        // (`disk`), name that as the cause.
+        Some(report) if report.phase == RunnerPhase::Ready => Some(risk.because(disk)),
+        Some(_) | None => Some(risk),
+    }
+}
+
+/// Returns a finding if the service is not running on this node, and failed when it last ran here.
+fn failed_run_finding(node: &NodeId, name: &str, service: &LocalService) -> Option<Finding> {
+    if !matches!(service.state, ServiceState::Idle | ServiceState::Backup) {
+        return None;
+    }
+
+    let failure = ServiceFailure::of_last_run(node.as_str(), name, service)?;
+    let message = format!("service {name} failed when {node} last ran it");
+    let detail = format!(": {}", failure.detail());
+    if service.is_failure_shared {
+        let advice =
+            format!("no repair is needed: {name} then failed on the master too, and works again");
+        let notice = Finding::new(Weight::Notice, Code::StartFailed, message, advice);
+        return Some(notice.with_detail(&detail).of(name));
+    }
+
+    let advice = format!(
+        "repair what quorate service test {name} on {node} shows, then run quorate transfer {node}"
+    );
+    Some(Finding::risk(Code::StartFailed, message, advice).with_detail(&detail).of(name))
 }

@@ -1,4 +1,13 @@
-//! Passes what the reports of the service runner mean on to the election (R175).
+//! Derives this node's fitness to be master from the state of its services (R175).
+//!
+//! The election gets the fitness of each service, and up to three *objections*. An objection is a
+//! reason why this node should not be master:
+//!
+//! | source | objects when |
+//! |---|---|
+//! | `ServiceRunner` | the service runner is needed, but is absent, starting, exiting or broken |
+//! | `Services` | the runner reports that some services would not work on this node |
+//! | `MissingServices` | the cluster has services for which this node has no service file |
 
 use std::collections::BTreeMap;
 
@@ -12,30 +21,42 @@ use super::{NO_RUNNER, Services, State};
 use crate::core::objections::{Objection, ObjectionSource};
 
 impl Services {
-    /// Passes the obstacles of this node on to the election.
-    pub(super) fn object(&self) {
+    /// Recomputes the objections (the reasons why this node should not be master) and the fitness
+    /// of each service, and passes them to the election as a single change.
+    pub(super) fn update_objections(&self) {
         let state = self.lock();
         let objections = self.health.objections();
-        let before = objections.unfitness_by(ObjectionSource::ServiceRunner);
-        let of_runner = if state.abandoned.is_some() {
-            Some(self.objection_to_abandoned())
+
+        let previous = objections.unfitness_by(ObjectionSource::ServiceRunner);
+        let about_runner = if state.abandoned_steps.is_some() {
+            Some(self.abandoned_steps_objection())
         } else {
-            of_runner(&state, before)
+            runner_objection(&state, previous)
         };
+        let about_failing = state.last_report.as_ref().and_then(failing_services_objection);
         let missing = state.missing.failing();
-        let all = [
-            (ObjectionSource::ServiceRunner, of_runner),
-            (ObjectionSource::Services, state.runner.as_ref().and_then(of_services)),
-            (ObjectionSource::MissingServices, of_missing(&missing)),
-        ];
-        let mut services = services(&state);
+        let about_missing = missing_services_objection(&missing);
+
+        // `fitness_by_service` covers only the services that have a file on this node. Add the
+        // required services that lack one.
+        let mut services = fitness_by_service(&state);
         for name in missing {
             services.entry(name.into()).or_default().is_down = state.missing.are_down;
         }
-        objections.set_services(services, all);
+
+        objections.set_services(
+            services,
+            [
+                (ObjectionSource::ServiceRunner, about_runner),
+                (ObjectionSource::Services, about_failing),
+                (ObjectionSource::MissingServices, about_missing),
+            ],
+        );
     }
 
-    fn objection_to_abandoned(&self) -> Objection {
+    /// Returns the objection for a node whose service files were deleted, while the steps of those
+    /// services may still be running.
+    fn abandoned_steps_objection(&self) -> Objection {
         let reason = format!(
             "the service files are gone, and no service runner has reported that their steps are \
              stopped: start the service quorate-services, or run quorate fence-confirm {}",
@@ -45,48 +66,78 @@ impl Services {
     }
 }
 
-/// `before` is what the last objection of the runner meant.
-fn of_runner(state: &State, before: Option<Unfitness>) -> Option<Objection> {
-    let has_files = !state.files.is_empty();
-    let (is_needed, reason) = match &state.runner {
-        Some(runner) => (
-            !runner.services.is_empty() || runner.reloads.is_none() && has_files,
-            runner.obstacle.as_deref()?,
-        ),
-        None => (has_files, NO_RUNNER),
+/// Returns a reason why this node should not be master, if it needs the service runner and the
+/// runner is not ready.
+///
+/// `previous` is the kind of reason that this function last returned. After the runner has
+/// disconnected, `previous` shows whether that was an announced exit or a crash.
+fn runner_objection(state: &State, previous: Option<Unfitness>) -> Option<Objection> {
+    let reason = match &state.last_report {
+        Some(report) => report.obstacle.as_deref()?,
+        None => NO_RUNNER,
     };
-    let unfitness = knowledge::runner_unfitness(state.runner.as_ref(), before)?;
-    let is_lenient = state.lenient_until.is_some_and(|until| !until.has_passed())
-        && unfitness != Unfitness::Leaving;
-    (is_needed && !is_lenient).then(|| Objection { unfitness, reason: reason.to_owned() })
+    let unfitness = knowledge::runner_unfitness(state.last_report.as_ref(), previous)?;
+
+    // When the first service is added, the runner gets some time to start, so that adding the
+    // service does not move mastership. This grace period does not cover a runner that is exiting.
+    let is_in_grace_period = state.runner_grace_until.is_some_and(|until| !until.has_passed());
+    if is_in_grace_period && unfitness != Unfitness::Leaving {
+        return None;
+    }
+
+    needs_runner(state).then(|| Objection { unfitness, reason: reason.to_owned() })
 }
 
-fn of_services(runner: &RunnerReport) -> Option<Objection> {
-    let services = runner.services.iter();
-    let reasons =
-        services.filter_map(|(name, it)| Some(format!("{name}: {}", it.obstacle.as_ref()?)));
-    let reason = reasons.collect::<Vec<_>>().join("; ");
-    Some(Objection { unfitness: knowledge::failing_services(runner)?, reason })
+/// Returns whether this node has any services, and therefore needs the service runner. Until a
+/// runner has read the service files, the answer comes from the daemon's own list of those files.
+fn needs_runner(state: &State) -> bool {
+    let has_files = !state.files.is_empty();
+    let Some(report) = &state.last_report else { return has_files };
+
+    let has_read_files = report.reloads.is_some();
+    !report.services.is_empty() || (has_files && !has_read_files)
 }
 
-fn of_missing(missing: &[&str]) -> Option<Objection> {
+/// Returns an objection that lists the services that would not work on this node, each with its
+/// reason. Returns `None` if `report` has no such service.
+fn failing_services_objection(report: &RunnerReport) -> Option<Objection> {
+    let unfitness = knowledge::failing_services(report)?;
+
+    let mut reasons = Vec::new();
+    for (name, service) in &report.services {
+        if let Some(obstacle) = &service.obstacle {
+            reasons.push(format!("{name}: {obstacle}"));
+        }
+    }
+
+    Some(Objection { unfitness, reason: reasons.join("; ") })
+}
+
+/// Returns an objection that lists the services in `missing`, which have no service file on this
+/// node. Returns `None` if the list is empty.
+fn missing_services_objection(missing: &[&str]) -> Option<Objection> {
     if missing.is_empty() {
         return None;
     }
+
     let services = missing.iter().copied().map(Label::from).collect();
     let reason = format!("it lacks {}", names::abridged(missing, missing.len()));
     Some(Objection { unfitness: Unfitness::Failing { services }, reason })
 }
 
-/// The services that the runner reports, or else those that have a file.
-fn services(state: &State) -> BTreeMap<Label, ServiceFitness> {
-    let unknown = |name: &String| (name.as_str().into(), knowledge::without_runner());
-    let mut services = match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
-        Some(runner) => knowledge::service_fitness(runner),
-        None => state.files.iter().map(unknown).collect(),
+/// Returns the fitness of each service, according to the runner's report. Until a runner has read
+/// the service files, every service that has a file counts as down.
+fn fitness_by_service(state: &State) -> BTreeMap<Label, ServiceFitness> {
+    let unreported = |name: &String| (name.as_str().into(), knowledge::without_runner());
+    let mut services = match &state.last_report {
+        Some(report) if report.reloads.is_some() => knowledge::service_fitness(report),
+        Some(_) | None => state.files.iter().map(unreported).collect(),
     };
+
+    // Only the daemon knows whether a definition differs from the one that the cluster wants.
     for (name, service) in &mut services {
         service.is_outdated = state.outdated.contains(&**name);
     }
+
     services
 }

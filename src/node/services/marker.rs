@@ -1,9 +1,10 @@
-//! An empty file in the state directory, which exists while the services of this node may set up
-//! something that needs cleaning up.
+//! The cleanup marker: an empty file in the state directory that exists while this node's services
+//! may have set up something that needs cleaning up.
 //!
-//! The daemon cannot read the runner's record, and service files can be deleted while neither
-//! process runs. With this file a new daemon still waits for the runner's report (R134), and a
-//! runner notices that its record is gone (R135).
+//! If a newly started daemon finds the marker, it waits for the service runner to report on the
+//! cleanup (R134). Without the marker, the daemon could not tell that a cleanup is pending: it
+//! cannot read the runner's record file, and the service files may have been deleted. The marker
+//! also lets a runner notice that its record file was lost (R135).
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -21,10 +22,12 @@ const NAME: &str = "services.used";
 #[derive(Debug)]
 pub(super) struct CleanupMarker {
     path: PathBuf,
+    /// Whether the marker file exists, as far as this process knows.
     is_set: AtomicBool,
 }
 
 impl CleanupMarker {
+    /// Reads whether the marker exists. If that cannot be determined, the marker counts as set.
     pub(super) fn read(state_dir: &Path) -> Self {
         let path = state_dir.join(NAME);
         let is_missing = path.symlink_metadata().is_err_and(|it| it.kind() == ErrorKind::NotFound);
@@ -35,12 +38,14 @@ impl CleanupMarker {
         self.is_set.load(Ordering::Relaxed)
     }
 
-    /// A change that fails is tried again at the next call.
+    /// Creates or removes the marker file. If that fails, the next call tries again.
     pub(super) fn set(&self, is_wanted: bool) {
         if self.is_set() == is_wanted {
             return;
         }
-        match if is_wanted { self.create() } else { self.remove() } {
+
+        let outcome = if is_wanted { self.create() } else { self.remove() };
+        match outcome {
             Ok(()) => self.is_set.store(is_wanted, Ordering::Relaxed),
             Err(error) => {
                 repeated(Level::Warn, format!("cannot update {}: {error}", self.path.display()));
@@ -54,7 +59,9 @@ impl CleanupMarker {
     }
 
     fn remove(&self) -> io::Result<()> {
-        fs::remove_file(&self.path)
-            .or_else(|it| if it.kind() == ErrorKind::NotFound { Ok(()) } else { Err(it) })
+        match fs::remove_file(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            outcome => outcome,
+        }
     }
 }

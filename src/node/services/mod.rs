@@ -1,6 +1,12 @@
-//! The daemon's part in services. It runs nothing of them: [`crate::runner`] does. It tells
-//! the runner what the cluster looks like, passes its reports on to the election, and compares the
-//! services of all nodes.
+//! The daemon's side of service management. The services themselves are run by a separate process,
+//! the service runner ([`crate::runner`]).
+//!
+//! This module sends the cluster's state to the runner, passes the runner's reports on to the
+//! election, and compares the services of all nodes.
+//!
+//! A service's *definition* is the content of its service file, and is identified by a digest. The
+//! *service record* is replicated to all nodes. It lists each node's definitions, and the
+//! definition that all nodes should have.
 
 pub(crate) mod session;
 mod orphans;
@@ -50,78 +56,138 @@ use crate::health::fitness::NodeHealth;
 use crate::peer_requests::PeerRequests;
 use crate::runner::files;
 
-/// How long the runner may take to start for the first service, and to read the files.
+/// How long the daemon waits for the service runner to start after the first service is added. The
+/// same limit applies when it waits for the runner to read the service files.
 const RUNNER_WITHIN: Duration = Duration::from_secs(10);
-/// The most orders that wait for the runner.
+/// The maximum number of orders that can be queued for the service runner.
 const ORDERS_MAX: usize = 64;
+/// The value of `NodeServices::term` for a node that does not act as master.
+const NOT_ACTING: u64 = 0;
 const NO_RUNNER: &str = "the service runner is not running";
 const OLDER_RUNNER: &str = "the service runner is of an earlier release: restart quorate-services";
 
+/// The daemon's handle for service management, which all of its threads share.
+///
+/// The lock order is `text_requests` or `reporting`, then `state`, then the driver's lock. The
+/// subscriber that `start` registers with the driver must therefore never lock `state`.
 #[derive(Debug)]
 pub struct Services {
     driver: Arc<Driver>,
     health: Arc<NodeHealth>,
     peers: Arc<PeerRequests>,
     extensions: Vec<Arc<dyn Extension>>,
+    /// The directory of the service files.
     directory: PathBuf,
+    /// Whether node.yaml configures a `position` command.
     has_own_position: bool,
+    /// Whether this node has a `fence` hook or a hardware watchdog.
     is_fenced: bool,
     marker: CleanupMarker,
     state: Mutex<State>,
+    /// Notified when a message from the service runner has changed `state`.
     reported: Condvar,
-    /// Counts the requests to the runner for a text. Locked before `state`, for a whole request.
+    /// The number of requests for a service file's text that were sent to the runner. This lock is
+    /// held for a whole request, and is taken before `state`.
     text_requests: Mutex<u64>,
+    /// Wakes the thread that is connected to the service runner, when there is something to send.
     session_waker: Arc<Waker>,
+    /// Wakes the thread that compares this node's services with the service record.
     comparison_waker: Arc<Waker>,
+    /// The parsed service record of the committed cluster configuration.
     record: Mutex<CachedRecord<ServiceRecord>>,
-    /// Locked before `state`, for a whole report to the master.
+    /// Serializes the reports to the master. This lock is held for a whole report, and is taken
+    /// before `state`.
     reporting: Mutex<()>,
 }
 
+/// The daemon's knowledge of the service runner and of this node's services. The `session` module
+/// lists the valid combinations of the fields that describe the runner.
+///
+/// | fields | written by |
+/// |---|---|
+/// | `files` | `list_files`: at startup, on a reload, and when a runner disconnects |
+/// | `is_attached` | set by `attach`, cleared by `detach` (both in `session`) |
+/// | `last_report`, `readings` | `replace_report`; `detach` clears `last_report` |
+/// | `reloads`, `runner_grace_until` | `reload`; `detach` clears `runner_grace_until` |
+/// | `missing`, `outdated` | each round of the thread in `comparison` |
+/// | `ping_number`, `ping_deadline` | `ping` in `findings` |
+/// | `orders` | filled by any thread; emptied by the session, which sends them, and by `detach` |
+/// | `text_answer` | set by the session, taken by `text_in_force` in `sharing` |
+/// | `abandoned_steps` | set by `start`, cleared by `apply_report` or `apply_confirmation` |
 #[derive(Debug, Default)]
 struct State {
-    /// The names of the service files, for as long as no runner reports them.
+    /// The names of the service files. They are used until a service runner reports the services.
     files: BTreeSet<String>,
+    /// Whether a service runner is connected.
     is_attached: bool,
-    runner: Option<RunnerReport>,
+    /// The latest report of the connected service runner. The report's `reloads` is `None` until
+    /// that runner has read the service files. Afterwards it holds the number of the last reload
+    /// that the runner has carried out.
+    last_report: Option<RunnerReport>,
+    /// The steps that a dead service runner has left running.
     orphans: Orphans,
+    /// The number of reloads that have been requested.
     reloads: u64,
+    /// Tracks for each service definition whether it was read at startup or during a reload.
     readings: readings::Readings,
+    /// The services that the cluster runs, but for which this node has no file.
     missing: missing::MissingServices,
-    /// The services whose definition on this node is not the wanted one.
+    /// The services whose definition on this node differs from the one that the cluster wants.
     outdated: BTreeSet<String>,
-    /// The number of the last request for a sign of life, and when the answer is overdue.
-    ping: (u64, Option<Deadline>),
+    /// The sequence number of the last ping to the service runner.
+    ping_number: u64,
+    /// The deadline for the service runner's answer to the last ping. `None` before the first ping.
+    ping_deadline: Option<Deadline>,
+    /// For each running service, when to start checking which machines on the network reply for the
+    /// service's IP addresses.
     answers_current: evidence::AnswersCurrent,
+    /// The orders that have not been sent to the service runner yet.
     orders: Vec<RunnerOrder>,
-    /// The runner's answer to the request for a text with this number.
-    text: Option<(u64, Result<String, String>)>,
-    /// Until then a runner that is starting is no objection: adding the first service must not move
-    /// mastership.
-    lenient_until: Option<Deadline>,
-    /// Set while the node has had steps with a `stop`, its service files are gone, and no runner has
-    /// reported since the start: the number of the last confirmation at that start.
-    abandoned: Option<u64>,
+    /// The service runner's latest answer to a request for a file's text, with the number of that
+    /// request.
+    text_answer: Option<(u64, Result<String, String>)>,
+    /// Until this deadline, a service runner that is still starting does not make this node unfit
+    /// to be master. Without this grace period, adding the first service would move mastership to
+    /// another node.
+    runner_grace_until: Option<Deadline>,
+    /// `Some` while the steps of deleted services may still be running. The daemon assumes this if
+    /// it starts with a cleanup pending, but finds no service files. The field is cleared when a
+    /// runner reports, or when an operator runs `quorate fence-confirm`.
+    ///
+    /// The value is the sequence number of the last `fence-confirm` before startup, so that a new
+    /// one can be recognized.
+    abandoned_steps: Option<u64>,
 }
 
 impl State {
-    /// The service whose definition `digest` a trial has run.
-    fn tried(&self, name: &str, digest: &str) -> Result<&LocalService, &'static str> {
-        let service = self.runner.as_ref().and_then(|it| it.services.get(name));
+    /// Returns the runner's report about the service `name`. Fails unless the runner has loaded the
+    /// same version of the service file that `quorate service test` has tested, which `digest`
+    /// identifies.
+    fn tested_service(&self, name: &str, digest: &str) -> Result<&LocalService, &'static str> {
+        let service = self.last_report.as_ref().and_then(|it| it.services.get(name));
         let service = service.ok_or("the service runner does not report that service")?;
-        let is_in_force = service.digest.as_deref() == Some(digest);
-        is_in_force
-            .then_some(service)
-            .ok_or("the file that was tried is not in effect: reload quorate")
+        if service.digest.as_deref() != Some(digest) {
+            return Err("the file that was tried is not in effect: reload quorate");
+        }
+        Ok(service)
     }
 }
 
 impl Services {
-    /// What the services count as until a runner reports (R134). The node has to know that before it
-    /// sends anything. Without service files no runner may ever start, so an operator can confirm.
+    /// Returns the cleanup state to assume for the services until a service runner has sent its
+    /// first report (R134). The node needs this value before it sends any message.
+    ///
+    /// The result is `Failed` if a cleanup is pending although all service files have been deleted.
+    /// Without service files, no runner may ever start and perform the cleanup. `Failed` lets an
+    /// operator confirm it by hand.
+    ///
+    /// Otherwise the cleanup counts as pending (`before_first_report`) if there are service files,
+    /// or if an earlier runner has left its record file. With neither, it counts as done.
     pub(crate) fn first_report(paths: &Paths) -> UndoState {
         let names = files::names(&service::directory(&paths.config.path));
-        if !names.is_ok_and(|it| it.is_empty()) {
+        // If the directory cannot be read, assume that it contains service files.
+        let may_have_files = !names.is_ok_and(|it| it.is_empty());
+        if may_have_files {
             knowledge::before_first_report()
         } else if CleanupMarker::read(&paths.state_dir.path).is_set() {
             UndoState::Failed(Term(0))
@@ -132,7 +198,8 @@ impl Services {
         }
     }
 
-    /// Objects to this node as master if it has services, until their runner has reported.
+    /// Starts the daemon's service management. If this node has services, it counts as unfit to be
+    /// master until the service runner has reported.
     pub(crate) fn start(
         driver: &Arc<Driver>,
         health: &Arc<NodeHealth>,
@@ -141,8 +208,9 @@ impl Services {
         settings: &NodeSettings,
         paths: &Paths,
     ) -> io::Result<Arc<Self>> {
-        let wakers = [Arc::new(Waker::new()?), Arc::new(Waker::new()?)];
-        let [session_waker, comparison_waker] = wakers.clone();
+        let session_waker = Arc::new(Waker::new()?);
+        let comparison_waker = Arc::new(Waker::new()?);
+        let wakers = [Arc::clone(&session_waker), Arc::clone(&comparison_waker)];
         let services = Arc::new(Self {
             driver: Arc::clone(driver),
             health: Arc::clone(health),
@@ -161,26 +229,37 @@ impl Services {
             record: Mutex::default(),
             reporting: Mutex::default(),
         });
+
+        // When the cluster's state changes in a way that affects services, wake two threads: the
+        // one that talks to the runner, and the one that compares this node's services with the
+        // cluster's.
         driver.subscribe(move |notice| {
             if matches!(
                 notice,
                 Notice::Committed(_)
                     | Notice::Events
                     | Notice::GateOpened
-                    | Notice::Holders
+                    | Notice::HolderRecord
                     | Notice::Jobs
                     | Notice::SharedFailures
             ) {
                 wakers.iter().for_each(|waker| waker.wake());
             }
         });
+
         services.list_files();
         let child = RunnerChild::new(paths);
+
+        // The marker file exists while services may have something set up on this machine. If the
+        // marker exists but there are no service files, the files were deleted while their services
+        // may still have been running. Store the number of the latest `quorate fence-confirm`, so
+        // that a new one from an operator can be recognized.
         let mut state = services.lock();
-        state.abandoned =
-            (services.marker.is_set() && state.files.is_empty()).then(|| driver.confirmation());
+        state.abandoned_steps = (services.marker.is_set() && state.files.is_empty())
+            .then(|| driver.fence_confirm_number());
         drop(state);
-        services.object();
+        services.update_objections();
+
         let answering = Arc::clone(&services);
         let watching = Arc::clone(&services);
         peers.register(move |peer, request, _| {
@@ -190,88 +269,105 @@ impl Services {
         Ok(services)
     }
 
-    /// Has the runner read the files again. Returns the number of this request.
+    /// Asks the service runner to read the service files again. Returns the sequence number of this
+    /// request.
     pub(crate) fn reload(&self) -> u64 {
         let mut state = self.lock();
+        // This reload may add the first service, so give the runner time to start.
         if state.files.is_empty() && !state.is_attached {
-            state.lenient_until = Some(Deadline::after(RUNNER_WITHIN));
+            state.runner_grace_until = Some(Deadline::after(RUNNER_WITHIN));
         }
         state.reloads += 1;
         let number = state.reloads;
         drop(state);
+
         self.list_files();
         self.session_waker.wake();
         self.comparison_waker.wake();
         number
     }
 
-    /// The same, and waits until that has had its effect.
+    /// Asks the service runner to read the service files again, and waits until it has done so.
     pub(crate) fn reload_and_wait(&self) -> Result<(), String> {
         let number = self.reload();
         let is_pending = |state: &mut State| {
-            (state.is_attached || !state.files.is_empty())
-                && state.runner.as_ref().and_then(|it| it.reloads) < Some(number)
+            let expects_runner = state.is_attached || !state.files.is_empty();
+            let last_finished = state.last_report.as_ref().and_then(|it| it.reloads);
+            expects_runner && last_finished.is_none_or(|finished| finished < number)
         };
+
         let waited = self.reported.wait_timeout_while(self.lock(), RUNNER_WITHIN, is_pending);
-        match waited.unwrap_or_else(PoisonError::into_inner) {
-            (_, wait) if !wait.timed_out() => Ok(()),
-            (state, _) if state.is_attached => {
-                Err("the service runner has not read the files in time: read its log".into())
-            }
-            _ => Err(format!("{NO_RUNNER}: start the service quorate-services, or read its log")),
+        let (state, wait) = waited.unwrap_or_else(PoisonError::into_inner);
+        if !wait.timed_out() {
+            Ok(())
+        } else if state.is_attached {
+            Err("the service runner has not read the files in time: read its log".into())
+        } else {
+            Err(format!("{NO_RUNNER}: start the service quorate-services, or read its log"))
         }
     }
 
-    /// Makes this node's file of the service `name` the wanted one. An operator has to be able to
-    /// give up a definition whose only node is lost.
+    /// Makes this node's version of the service file `name` the one that all nodes should have. An
+    /// operator needs this if the version that the cluster expects existed only on a node that has
+    /// been lost.
     pub(crate) fn choose(&self, name: &str) -> Result<(), String> {
         comparison::send_report(self, Some(name.to_owned()))
     }
 
-    /// Has the master restart the service `name`.
+    /// Asks the master to restart the service `name`.
     pub(crate) fn restart(&self, name: &str) -> Result<(), String> {
         self.ask_master(&PeerServiceRequest::RestartService(name.to_owned()))
     }
 
-    /// Has the runner stop the steps of that definition, which a trial could not stop (R253).
+    /// Orders the service runner to stop the steps of the service `name`. `quorate service test`
+    /// calls for this when it has started the service for a trial, and has failed to stop it again
+    /// (R253). `digest` identifies the version of the service file that was tested.
     pub(crate) fn repeat_stop(&self, name: String, digest: &str) -> Result<(), String> {
         let mut state = self.lock();
-        if state.tried(&name, digest)?.state == ServiceState::Running {
+        if state.tested_service(&name, digest)?.state == ServiceState::Running {
             return Err("this node runs the service".into());
         }
-        if state.runner.as_ref().is_none_or(|it| it.holdings.is_none()) {
+        // A runner that omits `holdings` from its report is too old to know the order `StopSteps`.
+        if state.last_report.as_ref().is_none_or(|it| it.holdings.is_none()) {
             return Err(OLDER_RUNNER.into());
         }
+
         self.order(&mut state, RunnerOrder::StopSteps(name))
     }
 
-    /// Tells the runner that the steps of that definition have worked on this node, and waits until
-    /// it holds no failure against the service.
+    /// Tells the service runner that the service `name` works again, and waits until the runner has
+    /// cleared its last failure. The evidence is that `quorate service test` has run it on this
+    /// node for `worked_ms`. `digest` identifies the version of the service file that was tested.
     pub(crate) fn clear_failure(
         &self,
         name: &str,
         digest: String,
         worked_ms: u64,
     ) -> Result<(), String> {
-        let reported = |state: &State| state.runner.as_ref()?.services.get(name).cloned();
+        let reported = |state: &State| state.last_report.as_ref()?.services.get(name).cloned();
         let mut state = self.lock();
-        let service = state.tried(name, &digest)?;
+        let service = state.tested_service(name, &digest)?;
         if service.last_failure.is_none() {
+            // Without a `last_failure`, there is normally nothing to clear. But if `has_failed_run`
+            // is set, the service has failed under an older runner, which neither reports
+            // `last_failure` nor can clear a failure.
             return if service.has_failed_run { Err(OLDER_RUNNER.into()) } else { Ok(()) };
         }
         if service.trial_ms.is_some_and(|needed| worked_ms < needed) {
             return Err("the trial was too short to outlive it: repeat the command".into());
         }
+
         self.order(&mut state, RunnerOrder::Proven { name: name.to_owned(), digest })?;
         let is_pending = |it: &mut State| reported(it).is_none_or(|it| it.last_failure.is_some());
         let waited = self.reported.wait_timeout_while(state, RUNNER_WITHIN, is_pending);
-        if waited.unwrap_or_else(PoisonError::into_inner).1.timed_out() {
+        let (_state, wait) = waited.unwrap_or_else(PoisonError::into_inner);
+        if wait.timed_out() {
             return Err("the service runner still reports it: read its log".into());
         }
         Ok(())
     }
 
-    /// The services of the cluster, for `status`.
+    /// Returns the state of all services in the cluster, for `quorate status`.
     pub fn report(&self, view: &View) -> Vec<ServiceReport> {
         let own = self.own_services();
         let mut record = self.record_with(&own, &view.committed);
@@ -280,6 +376,7 @@ impl Services {
         report::services(&record, view, stopped, &older_nodes::find(&view.connections))
     }
 
+    /// Queues `order` for the service runner.
     fn order(&self, state: &mut State, order: RunnerOrder) -> Result<(), String> {
         if state.orders.len() >= ORDERS_MAX {
             return Err("the service runner is busy: try again".into());
@@ -289,11 +386,13 @@ impl Services {
         Ok(())
     }
 
+    /// Sends `request` to the master, and succeeds if the master accepts it.
     fn ask_master(&self, request: &PeerServiceRequest) -> Result<(), String> {
         let answer = self.peers.ask_master::<PeerAnswer>(request)?;
         if answer == PeerAnswer::Noted { Ok(()) } else { Err(answer.into_failure()) }
     }
 
+    /// Handles a request about services from the node `peer`.
     fn answer_peer(&self, peer: &str, request: PeerServiceRequest) -> PeerAnswer {
         let outcome = match request {
             PeerServiceRequest::Services(theirs) => {
@@ -308,14 +407,17 @@ impl Services {
         outcome.map_or_else(PeerAnswer::Unavailable, |()| PeerAnswer::Noted)
     }
 
+    /// Orders the local service runner to restart the service `name`. Fails unless this node is the
+    /// acting master.
     fn restart_here(&self, name: String) -> Result<(), String> {
         let own = self.own_services();
         let node = self.driver.name();
         let committed = self.driver.committed();
         let is_stopped = ClusterDocument::of(&committed).stopped_services.contains(&name);
         let is_removed = self.record_in(&committed).removed().any(|it| *it == name);
+
         let mut state = self.lock();
-        if own.term == 0 || state.orders.len() >= ORDERS_MAX {
+        if own.term == NOT_ACTING || state.orders.len() >= ORDERS_MAX {
             return Err(format!("{node} does not act as master now: try again"));
         }
         if is_stopped {
@@ -326,27 +428,27 @@ impl Services {
                 "the master, {node}, does not run that service: see `quorate service list`"
             ));
         }
+
         state.orders.push(RunnerOrder::Restart(name));
         self.session_waker.wake();
         Ok(())
     }
 
+    /// Returns this node's services in the form in which they are reported to the master.
     fn own_services(&self) -> NodeServices {
         let term = self.acting_term();
         let has_own_position = self.has_own_position || self.health.freshness().is_pushed();
+
         let state = self.lock();
-        let services = match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
+        // Until a runner has read the service files, only their names are known.
+        let services = match state.last_report.as_ref().filter(|it| it.reloads.is_some()) {
             Some(runner) => {
-                let hindered = |(name, it): (&String, &LocalService)| {
-                    (
-                        name.clone(),
-                        LocalService {
-                            obstacle: it.obstacle.clone().or_else(|| runner.obstacle.clone()),
-                            ..it.clone()
-                        },
-                    )
+                // An obstacle of the runner as a whole applies to each of its services.
+                let with_obstacle = |(name, service): (&String, &LocalService)| {
+                    let obstacle = service.obstacle.clone().or_else(|| runner.obstacle.clone());
+                    (name.clone(), LocalService { obstacle, ..service.clone() })
                 };
-                runner.services.iter().map(hindered).collect()
+                runner.services.iter().map(with_obstacle).collect()
             }
             None => {
                 let unknown =
@@ -354,6 +456,7 @@ impl Services {
                 state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
             }
         };
+
         NodeServices {
             term,
             services,
@@ -361,43 +464,50 @@ impl Services {
             found_at_start: state.readings.found_at_start.clone(),
             is_reloaded: state.readings.is_reloaded,
             chosen: None,
-            position: state.runner.as_ref().and_then(|it| it.position.clone()),
+            position: state.last_report.as_ref().and_then(|it| it.position.clone()),
             has_own_position,
         }
     }
 
-    /// Zero unless this node acts as master.
+    /// Returns the term in which this node acts as master, or `NOT_ACTING`. A master whose planned
+    /// stop is still waiting for jobs counts as acting here, because its services keep running.
     fn acting_term(&self) -> u64 {
-        self.driver.serving(clock::now()).map_or(0, |(term, _)| term.0)
+        self.driver.serving(clock::now()).map_or(NOT_ACTING, |(term, _)| term.0)
     }
 
+    /// Returns the service record that is replicated with `document`.
     fn record_in(&self, document: &Document) -> ServiceRecord {
         lock(&self.record).read(document, SERVICE_RECORD).clone()
     }
 
-    /// The record as it will be once the master has the report `own`.
+    /// Returns the service record as it will be once the master has merged this node's report
+    /// `own`.
     fn record_with(&self, own: &NodeServices, committed: &Document) -> ServiceRecord {
         let node = self.driver.name().as_str();
         let members = &committed.config.members;
         order::merged(self.record_in(committed), node, own, members)
     }
 
-    /// The services that start on no node. A failover must not revive a removed one.
+    /// Returns the services that must not start on any node. Removed services are included so that
+    /// a failover does not start them again.
     fn stopped_or_removed(&self, committed: &Document) -> BTreeSet<String> {
         let mut all = ClusterDocument::of(committed).stopped_services.clone();
         all.extend(lock(&self.record).read(committed, SERVICE_RECORD).removed().cloned());
         all
     }
 
-    /// Ends the wait for a runner that would have nothing to run, if an operator has confirmed.
+    /// Handles a new `quorate fence-confirm`, with which an operator states that nothing is left
+    /// running on this node. If the daemon was waiting for the cleanup of services whose files were
+    /// deleted (`abandoned_steps`), marks that cleanup as done.
     fn apply_confirmation(&self) {
-        let confirmation = self.driver.confirmation();
-        if self.lock().abandoned.take_if(|before| confirmation > *before).is_some() {
+        let confirmation = self.driver.fence_confirm_number();
+        if self.lock().abandoned_steps.take_if(|before| confirmation > *before).is_some() {
             self.marker.set(false);
             self.driver.set_service_undo(UndoState::Done);
         }
     }
 
+    /// Refreshes the list of service files. If the directory cannot be read, the old list is kept.
     fn list_files(&self) {
         match files::names(&self.directory) {
             Ok(names) => self.lock().files = names,

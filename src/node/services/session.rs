@@ -1,4 +1,35 @@
-//! The connection of the service runner: sends it the situation, and acts on its reports.
+//! The daemon's end of the connection to the service runner, the process that runs the services.
+//!
+//! At most one runner is connected at a time. Its session has three phases:
+//!
+//! 1. `await_handover`: if the previous runner's exit has started a handover of mastership, the new
+//!    runner waits until that handover is decided.
+//! 2. `serve`: the daemon and the runner exchange the messages below until the connection ends.
+//! 3. `detach`: the daemon forgets the runner, and records which steps it has left running.
+//!
+//! | sender | message | content |
+//! |---|---|---|
+//! | daemon | `Situation` | what the runner has to know about the cluster; sent on every change |
+//! | daemon | other orders | single requests, such as to restart a service |
+//! | runner | `Report` | the state of the runner and of each service |
+//! | runner | `Position` | the output of a `position` command: how recent this node's data is |
+//! | runner | `Text` | the text of a service file that the daemon has requested |
+//!
+//! The session keeps its state in `State` (in `mod.rs`), which other threads read through
+//! `Services::lock`. These combinations of its fields are valid:
+//!
+//! | `is_attached` | `last_report` | `orphans.left_running` | meaning |
+//! |---|---|---|---|
+//! | false | `None` | `None` | no runner, and no steps are known to be left over |
+//! | false | `None` | set | the last runner has left these steps running |
+//! | true | `None` | unchanged | a runner has connected, but has not reported yet |
+//! | true | set | `None` | the runner's report describes all steps |
+//!
+//! Other threads send an order by adding it to `State::orders` and waking `session_waker`. They
+//! wait for the runner's answer on the condition variable `reported`.
+
+mod reports;
+mod sampler;
 
 use std::io;
 use std::net::Shutdown;
@@ -6,15 +37,10 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::{Sender, bounded, select};
-use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::Response;
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::json::milliseconds;
-use quorate_config::wire::services::{
-    Holdings, LocalService, RunnerMessage, RunnerOrder, RunnerReport, RunnerUndo, ServiceState,
-    Situation,
-};
+use quorate_config::wire::services::{Holdings, RunnerMessage, RunnerOrder, Situation};
 use quorate_protocol::effects::Input;
 use quorate_protocol::fitness::Unfitness;
 use quorate_protocol::runner::messages::MaintenanceKind;
@@ -24,186 +50,162 @@ use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, wait_with_waker};
-use quorate_system::thread::spawn;
 
+use self::sampler::Sampler;
 use super::Services;
 use crate::core::driver::Notice;
 use crate::core::objections::ObjectionSource;
-use crate::events::DaemonEvent;
 use crate::input_sink::InputSink;
 use crate::workload::backup_session::followed;
-use crate::workload::connection::{Limited, send};
+use crate::workload::connection::{FrameTimeout, send};
 
-/// A lease must have this much left after two heartbeats: a lifetime of one second, and the second
-/// by which the kernel may be late.
-const LIFETIME_ROOM: Duration = Duration::from_millis(2200);
-/// The interval between checks whether a handover is decided. Not every outcome has an event.
+/// How long a service's IP address can outlive its last renewal, even with the shortest lifetime.
+/// This is the sum of that lifetime (1 s), the kernel's delay in removing an expired address (up to
+/// 1 s), and a margin of 0.2 s.
+///
+/// Addresses can be made to expire with the lease only if the lease is at least two heartbeat
+/// intervals longer than this.
+const ADDRESS_LIFETIME_ROOM: Duration = Duration::from_millis(2200);
+/// The interval at which a pending handover is polled. Polling is needed because some outcomes of a
+/// handover produce no event.
 const HANDOVER_CHECK_EVERY: Duration = Duration::from_millis(50);
 
-/// How long a lease lasts beyond its kill deadline; none if the lifetime of an address does not fit
-/// into every lease.
-pub(super) fn lease_tail(timing: &Timing) -> Option<Duration> {
-    let lease = timing.lease_length(timing.shortest_promise());
-    (lease >= LIFETIME_ROOM + timing.heartbeat() * 2).then(|| timing.kill() + timing.margin())
-}
-
-/// The master that is handing over, with its term. Its services may run for a long time yet, while a
-/// job finishes or they stop, and may need the steps of `backup` on the other nodes (R181).
-fn stopping_master(status: &Status) -> Option<(Term, String)> {
-    let master = status.stopping_master.as_ref().filter(|master| **master != status.node)?;
-    (status.quorum_have >= status.quorum_need).then(|| (status.term, master.to_string()))
-}
-
-/// Whether a client is root or the daemon's user, and not merely in the group of the socket.
-pub(crate) fn is_privileged(client: Credentials) -> bool {
-    client.user == 0 || client.user == rustix::process::geteuid().as_raw()
-}
-
 impl Services {
-    /// Serves the runner until it disconnects. The error is why this client cannot be the runner.
+    /// Accepts the client on `stream` as the service runner, and serves it until it disconnects.
+    /// Returns an error message if the client is rejected.
     pub(crate) fn attach(self: &Arc<Self>, stream: &UnixStream) -> Result<(), String> {
-        if !is_privileged(Credentials::of_peer(stream).map_err(|error| error.to_string())?) {
+        let client = Credentials::of_peer(stream).map_err(|error| error.to_string())?;
+        if !is_privileged(client) {
             return Err("only root and the daemon's user may run services".into());
         }
-        if std::mem::replace(&mut self.lock().is_attached, true) {
+
+        let was_attached = std::mem::replace(&mut self.lock().is_attached, true);
+        if was_attached {
             return Err("another service runner is connected to this daemon".into());
         }
+
+        // The sampler exists while a service provides this node's `position` command.
         let mut sampler = None;
-        let awaited = self.await_handover(stream).map_err(ControlFrameError::Stream);
-        let mut left = None;
-        if let Err(error) = awaited.and_then(|()| self.serve(stream, &mut sampler)) {
+        let session = match self.await_handover(stream) {
+            Ok(()) => self.serve(stream, &mut sampler),
+            Err(error) => Err(ControlFrameError::Stream(error)),
+        };
+
+        let mut left_running = None;
+        if let Err(error) = session {
             log::info!("the service runner has disconnected: {error}");
-            left = self.last_holdings(stream, error);
+            left_running = self.final_holdings(stream, error);
         }
-        self.follow_position(None, &mut sampler);
-        self.list_files();
-        let mut state = self.lock();
-        (state.is_attached, state.runner, state.lenient_until) = (false, None, None);
-        state.orders.clear();
-        state.orphans.left = left.or(state.orphans.left.take());
-        self.settle_orphans(&mut state);
-        drop(state);
-        self.object();
-        self.comparison_waker.wake();
-        self.driver.notify(Notice::Findings);
+
+        self.set_position_service(None, &mut sampler);
+        self.detach(left_running);
         Ok(())
     }
 
-    /// What the runner has listed in its very last report, if that is known. The connection may have
-    /// failed with `error` before all that the runner had sent was read.
-    fn last_holdings(&self, stream: &UnixStream, mut error: ControlFrameError) -> Option<Holdings> {
-        use io::ErrorKind::{BrokenPipe, ConnectionReset};
-        stream.shutdown(Shutdown::Both).ok()?;
-        while matches!(&error, ControlFrameError::Stream(it) if matches!(it.kind(), BrokenPipe | ConnectionReset))
-        {
-            error = loop {
-                match control_frame::read(&mut Limited::new(stream)) {
-                    Ok(RunnerMessage::Report(report)) => self.take_report(&report),
-                    Ok(RunnerMessage::Position { .. } | RunnerMessage::Text { .. }) => {}
-                    Err(error) => break error,
-                }
-            };
-        }
-        if !matches!(error, ControlFrameError::Closed) {
-            return None;
-        }
-        self.lock().runner.as_ref()?.holdings.clone()
-    }
-
-    /// Delays a new runner until the handover that the last runner has caused is decided (R139).
+    /// Makes a newly connected service runner wait if the exit of the previous runner has started a
+    /// handover of mastership. Until the handover is decided, the daemon tells the new runner
+    /// nothing about the cluster, so the runner starts nothing (R139).
     ///
-    /// A new runner counts as not cleaned up until it has read its files and stopped their units
-    /// (R134). Such a report would call the handover off, although the runner that held the lease
-    /// has stopped everything. A runner without a situation starts nothing.
+    /// Without the wait, the new runner would cancel the handover. A handover requires this node's
+    /// services to be cleaned up. But a new runner always begins by reporting "not cleaned up",
+    /// until it has read the service files and stopped their units (R134).
     fn await_handover(&self, stream: &UnixStream) -> io::Result<()> {
         let unfitness = self.health.objections().unfitness_by(ObjectionSource::ServiceRunner);
-        let (_, undo) = self.driver.undo_states();
-        if unfitness != Some(Unfitness::Leaving) || undo != UndoState::Done {
+        let (_, services_cleanup) = self.driver.undo_states();
+        let has_exited_cleanly =
+            unfitness == Some(Unfitness::Leaving) && services_cleanup == UndoState::Done;
+        if !has_exited_cleanly {
             return Ok(());
         }
-        // One plan waits no longer than this, but the master may plan again and again.
-        let planned_by = Deadline::after(self.driver.committed().config.timing.heartbeat() * 2);
-        let is_undecided = || {
-            self.driver.plans_handover() && !planned_by.has_passed()
-                || self.driver.status().stopping_master.as_ref() == Some(self.driver.name())
-        };
-        if is_undecided() {
+
+        // Limit the wait for a handover that is still being planned. Planning normally takes less
+        // than two heartbeat intervals. If it keeps failing and being retried, the new runner must
+        // not wait forever.
+        let heartbeat = self.driver.committed().config.timing.heartbeat();
+        let planning_deadline = Deadline::after(heartbeat * 2);
+        if self.is_handover_undecided(planning_deadline) {
             log::info!("a new service runner waits for the end of the handover");
         }
-        while is_undecided() {
-            let again = Some(Deadline::after(HANDOVER_CHECK_EVERY));
-            if wait_with_waker(stream, Interest::Ending, &self.session_waker, again)?.socket {
+
+        while self.is_handover_undecided(planning_deadline) {
+            let next_check = Some(Deadline::after(HANDOVER_CHECK_EVERY));
+            let ready = wait_with_waker(stream, Interest::Ending, &self.session_waker, next_check)?;
+            if ready.socket {
+                // The new runner has closed the connection.
                 break;
             }
         }
+
         Ok(())
     }
 
+    /// Returns whether this node is planning a handover of mastership, or is stopping its services
+    /// for one. After `planning_deadline`, a handover that is only being planned is ignored.
+    fn is_handover_undecided(&self, planning_deadline: Deadline) -> bool {
+        let is_planning = self.driver.plans_handover() && !planning_deadline.has_passed();
+        is_planning || self.driver.status().stopping_master.as_ref() == Some(self.driver.name())
+    }
+
+    /// Exchanges messages with the runner until the connection fails or is closed.
     fn serve(
         self: &Arc<Self>,
         stream: &UnixStream,
         sampler: &mut Option<Sampler>,
     ) -> Result<(), ControlFrameError> {
-        let mut sent = None;
+        let mut last_sent = None;
         loop {
             let situation = self.situation();
-            let news = (sent.as_ref() != Some(&situation))
-                .then(|| RunnerOrder::Situation(Box::new(situation.clone())));
-            sent = Some(situation);
             let orders = std::mem::take(&mut self.lock().orders);
-            for order in news.into_iter().chain(orders) {
+
+            // Send the situation if it has changed, and then the queued orders.
+            if last_sent.as_ref() != Some(&situation) {
+                let order = RunnerOrder::Situation(Box::new(situation.clone()));
+                send(stream, &Response::Runner { order })?;
+                last_sent = Some(situation);
+            }
+            for order in orders {
                 send(stream, &Response::Runner { order })?;
             }
-            let woken = wait_with_waker(stream, Interest::Reading, &self.session_waker, None);
-            if !woken.map_err(ControlFrameError::Stream)?.socket {
-                continue;
-            }
-            match control_frame::read(&mut Limited::new(stream))? {
-                RunnerMessage::Report(report) => {
-                    self.follow_position(report.position.as_deref(), sampler);
-                    self.take_report(&report);
-                }
-                RunnerMessage::Position { began, value } if sampler.is_some() => {
-                    self.health.freshness().record_result(value);
-                    self.driver.deliver(Input::Sampled { began: began.into() });
-                }
-                RunnerMessage::Position { .. } => {}
-                RunnerMessage::Text { number, text } => {
-                    self.lock().text = Some((number, text));
-                    self.reported.notify_all();
-                }
+
+            // Other threads use the waker when there may be something new to send.
+            let ready = wait_with_waker(stream, Interest::Reading, &self.session_waker, None)
+                .map_err(ControlFrameError::Stream)?;
+            if ready.socket {
+                let message = control_frame::read(&mut FrameTimeout::new(stream))?;
+                self.handle_message(message, sampler);
             }
         }
     }
 
+    /// Collects everything that the runner has to know about the cluster and this node's role.
     fn situation(&self) -> Situation {
         let status = self.driver.status();
         let committed = self.driver.committed();
-        let members =
-            committed.config.members.all().map(|it| (it.id.to_string(), it.address.to_string()));
+        let members = committed.config.members.all();
+        let members = members.map(|member| (member.id.to_string(), member.address.to_string()));
+        let master = followed(&status).or_else(|| stopping_master(&status));
+        let maintenance = committed.config.maintenance.as_ref().map(|maintenance| {
+            if maintenance.stops { MaintenanceKind::Stopped } else { MaintenanceKind::Paused }
+        });
+
         let stopped = self.stopped_or_removed(&committed);
         let recorded_term = self.driver.recorded_term().map_or(0, |term| term.0);
-        let confirmation = self.driver.confirmation();
+        let confirmation = self.driver.fence_confirm_number();
         let shared_failures = self.driver.shared_failures();
         let job_wait_ms = self.driver.job_wait().map(milliseconds);
-        let maintenance =
-            committed.config.maintenance.as_ref().map(|it| {
-                if it.stops { MaintenanceKind::Stopped } else { MaintenanceKind::Paused }
-            });
+
         let state = self.lock();
         Situation {
             node: status.node.to_string(),
             cluster: status.cluster_name.to_string(),
             cluster_id: status.cluster.to_string(),
             members: members.collect(),
-            follows: followed(&status)
-                .or_else(|| stopping_master(&status))
-                .map(|(term, master)| (term.0, master)),
+            follows: master.map(|(term, name)| (term.0, name)),
             stopped,
             lease_tail_ms: lease_tail(&committed.config.timing).map(milliseconds),
             reloads: state.reloads,
-            ping: state.ping.0,
-            undo: state.runner.as_ref().map(|it| it.undo).unwrap_or_default(),
+            ping: state.ping_number,
+            undo: state.last_report.as_ref().map(|report| report.undo).unwrap_or_default(),
             recorded_term: Some(recorded_term),
             confirmation,
             expects_record: self.marker.is_set(),
@@ -213,116 +215,122 @@ impl Services {
         }
     }
 
-    fn take_report(&self, report: &RunnerReport) {
+    fn handle_message(self: &Arc<Self>, message: RunnerMessage, sampler: &mut Option<Sampler>) {
+        match message {
+            RunnerMessage::Report(report) => {
+                self.set_position_service(report.position.as_deref(), sampler);
+                self.apply_report(&report);
+            }
+            RunnerMessage::Position { began, value } => {
+                // `value` is the output of a service's `position` command, which measures how
+                // recent this node's data is. Ignore it if no service provides that command any
+                // more, in which case `sampler` is `None`.
+                if sampler.is_some() {
+                    self.health.freshness().record_result(value);
+                    self.driver.deliver(Input::Sampled { began: began.into() });
+                }
+            }
+            RunnerMessage::Text { number, text } => {
+                self.lock().text_answer = Some((number, text));
+                self.reported.notify_all();
+            }
+        }
+    }
+
+    /// Returns the steps that a disconnected runner has left running, according to its final
+    /// report. Returns `None` if they are unknown. `error` is the error that ended the session.
+    fn final_holdings(
+        &self,
+        stream: &UnixStream,
+        mut error: ControlFrameError,
+    ) -> Option<Holdings> {
+        // Shut the socket down, so that reads return the buffered data and then end-of-file,
+        // instead of blocking.
+        stream.shutdown(Shutdown::Both).ok()?;
+
+        // If the session ended with a broken connection, reports may still be waiting to be read.
+        while may_leave_unread_messages(&error) {
+            error = self.apply_remaining_reports(stream);
+        }
+
+        // The stored report is the runner's final one only if the stream was read to its end. After
+        // any other error, a later report may have been lost.
+        if !matches!(error, ControlFrameError::Closed) {
+            return None;
+        }
+        self.lock().last_report.as_ref()?.holdings.clone()
+    }
+
+    /// Applies the reports that are still buffered in `stream`. Returns the error that ends the
+    /// reading.
+    fn apply_remaining_reports(&self, stream: &UnixStream) -> ControlFrameError {
+        loop {
+            match control_frame::read(&mut FrameTimeout::new(stream)) {
+                Ok(RunnerMessage::Report(report)) => self.apply_report(&report),
+                Ok(RunnerMessage::Position { .. } | RunnerMessage::Text { .. }) => {}
+                Err(error) => return error,
+            }
+        }
+    }
+
+    /// Forgets the disconnected runner. `left_running` lists the steps that it has left running, if
+    /// they are known.
+    fn detach(&self, left_running: Option<Holdings>) {
+        // Without a runner, only the service files show which services this node has.
+        self.list_files();
+
         let mut state = self.lock();
-        (state.abandoned, state.orphans.left) = (None, None);
+        state.is_attached = false;
+        state.last_report = None;
+        state.runner_grace_until = None;
+        state.orders.clear();
+
+        // Keep the stored list if `left_running` is unknown. This matters if this runner has never
+        // sent a report, because the steps that an earlier runner left behind may still be running.
+        // If it has sent one, `apply_report` has already cleared the list.
+        if left_running.is_some() {
+            state.orphans.left_running = left_running;
+        }
+        self.finish_cleanup_if_orphans_stopped(&mut state);
         drop(state);
-        self.driver.set_service_undo(report.undo.into());
-        if report.reloads.is_some() {
-            // A runner of 0.9 reports only what it has begun to set up.
-            let is_holding = matches!(report.undo, RunnerUndo::Pending(1..));
-            self.driver.set_services_need_cleanup(report.needs_cleanup || is_holding);
-            self.marker.set(report.needs_cleanup || report.undo != RunnerUndo::Done);
-        }
-        let old = self.lock().replace_report(report);
-        let old = old.map(|old| RunnerReport { ping: report.ping, ..old });
-        // A mere sign of life changes nothing that the election or the record has to know.
-        if old.as_ref() == Some(report) {
-            return;
-        }
-        let old = old.unwrap_or_default();
-        self.object();
-        let addresses = |report: &RunnerReport| -> Vec<std::net::IpAddr> {
-            report
-                .services
-                .values()
-                .flat_map(|it| &it.addresses)
-                .filter_map(|it| it.parse().ok())
-                .collect()
-        };
-        if let Some(network) = self.driver.network()
-            && addresses(&old) != addresses(report)
-        {
-            network.set_floating_addresses(addresses(report));
-        }
-        let none = LocalService::default();
-        for (name, new) in &report.services {
-            events(name, old.services.get(name).unwrap_or(&none), new)
-                .for_each(|it| self.driver.report_event(it));
-        }
-        self.reported.notify_all();
+
+        // Without a runner, a node that has services is unfit to be master.
+        self.update_objections();
         self.comparison_waker.wake();
         self.driver.notify(Notice::Findings);
     }
-
-    /// Makes the `position` of the service `name` that of this node, or ends that.
-    fn follow_position(self: &Arc<Self>, name: Option<&str>, sampler: &mut Option<Sampler>) {
-        let name = if self.has_own_position { None } else { name };
-        if sampler.as_ref().map(|it| it.service.as_str()) == name {
-            return;
-        }
-        let complain =
-            |error: &io::Error| log::error!("cannot start a thread for the position: {error}");
-        *sampler = name.and_then(|name| Sampler::start(self, name).inspect_err(complain).ok());
-        self.health
-            .freshness()
-            .set_command(sampler.as_ref().map(|it| format!("service {}", it.service)));
-        self.driver.set_position_command(sampler.is_some());
-    }
 }
 
-/// Passes the election's requests for a sample on to the runner, until it is dropped.
-struct Sampler {
-    service: String,
-    _end: Sender<()>,
+/// Returns whether `client` runs as root or as the daemon's user. Membership in the group of the
+/// control socket is not enough.
+pub(crate) fn is_privileged(client: Credentials) -> bool {
+    client.user == 0 || client.user == rustix::process::geteuid().as_raw()
 }
 
-impl Sampler {
-    fn start(services: &Arc<Services>, name: &str) -> io::Result<Self> {
-        let (end, ended) = bounded::<()>(0);
-        let services = Arc::clone(services);
-        let requests = services.driver.sample_requests();
-        spawn("position", move || {
-            loop {
-                select! {
-                    recv(requests) -> _ => {}
-                    recv(ended) -> _ => return,
-                }
-                let mut state = services.lock();
-                if !state.orders.contains(&RunnerOrder::Sample) {
-                    state.orders.push(RunnerOrder::Sample);
-                }
-                services.session_waker.wake();
-            }
-        })?;
-        Ok(Self { service: name.to_owned(), _end: end })
-    }
+/// Returns the time from the deadline for killing the services to the end of the lease. The runner
+/// needs it to make the services' IP addresses expire when the lease ends. Returns `None` if a
+/// lease can be too short to serve as the lifetime of an address.
+pub(super) fn lease_tail(timing: &Timing) -> Option<Duration> {
+    let shortest_lease = timing.lease_length(timing.shortest_promise());
+    let needed = ADDRESS_LIFETIME_ROOM + timing.heartbeat() * 2;
+    (shortest_lease >= needed).then(|| timing.kill() + timing.margin())
 }
 
-fn events(name: &str, old: &LocalService, new: &LocalService) -> impl Iterator<Item = DaemonEvent> {
-    let event = |code, what: &str| DaemonEvent::new(code, format!("service {name} {what}"));
-    let was_active =
-        matches!(old.state, ServiceState::Running | ServiceState::Failed | ServiceState::Stopping);
-    let state = match new.state {
-        state if state == old.state => None,
-        ServiceState::Running => Some(event(Code::ServiceStarted, "is running")),
-        ServiceState::Failed => Some(event(
-            Code::ServiceFailed,
-            &format!("has failed: {}", new.failure.as_deref().unwrap_or_default()),
-        )),
-        ServiceState::Stopped | ServiceState::Idle | ServiceState::Backup => {
-            was_active.then(|| event(Code::ServiceStopped, "has stopped"))
-        }
-        ServiceState::Starting | ServiceState::Stopping => None,
-    };
-    let mistake = new.mistake.as_ref().filter(|it| old.mistake.as_ref() != Some(*it));
-    let effect = if new.digest.is_some() { "stays as it was" } else { "cannot run here" };
-    let mistake = mistake.map(|it| event(Code::ServiceFileInvalid, &format!("{effect}: {it}")));
-    let obstacle = new.obstacle.as_ref().filter(|it| {
-        old.obstacle.is_none() && new.digest.is_some() && new.failure.as_ref() != Some(*it)
-    });
-    let obstacle = obstacle.map(|it| {
-        event(Code::ServiceBlocked, &format!("cannot run, so the node is not eligible: {it}"))
-    });
-    [state, mistake, obstacle].into_iter().flatten()
+/// If another node is handing mastership over, returns the term and that node's name. Returns
+/// `None` if this node cannot reach a majority.
+///
+/// The outgoing master's services may keep running for a long time, for example to finish a job.
+/// They may depend on the `backup` steps that this node runs as a follower. So the service runner
+/// must keep treating that node as master (R181).
+fn stopping_master(status: &Status) -> Option<(Term, String)> {
+    let master = status.stopping_master.as_ref().filter(|master| **master != status.node)?;
+    let has_quorum = status.quorum_have >= status.quorum_need;
+    has_quorum.then(|| (status.term, master.to_string()))
+}
+
+/// Returns whether the runner's last messages may still be waiting in the socket after `error`. For
+/// example, a write fails as soon as the runner has exited, even if its messages are unread.
+fn may_leave_unread_messages(error: &ControlFrameError) -> bool {
+    let ControlFrameError::Stream(error) = error else { return false };
+    matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
 }

@@ -1,12 +1,12 @@
-//! Service files on their way to `quorate service pull`.
+//! Transfers service files between nodes for `quorate service pull`.
 //!
 //! ```text
 //! service pull ──► daemon ──► daemon of another node ──► its service runner
 //! ```
 //!
-//! The runner supplies the text, because it knows the text in force, and because the daemon's user
-//! may be unable to read the file. No daemon writes a service file. The files may contain secrets,
-//! so only voters receive them.
+//! The service runner supplies a file's text, because it knows which text is in effect, and because
+//! the daemon's user may be unable to read the file. A daemon never writes a service file. The
+//! files may contain secrets, so they are sent only to voters.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -20,36 +20,44 @@ use quorate_system::thread::lock;
 use super::{NO_RUNNER, ORDERS_MAX, Services, State, comparison};
 use crate::peer_requests::ANSWER_LIMIT;
 
+/// How long the service runner may take to return the text of a service file.
 const TEXT_WITHIN: Duration = Duration::from_secs(3);
 
 impl Services {
-    /// Passes the query of a local client on to `node`.
+    /// Forwards a local client's `query` to `node`, and returns the answer.
     pub(crate) fn fetch(&self, node: &str, query: FileQuery) -> Result<FileAnswer, String> {
-        // The master's answer has to include a change that was just made on this node.
+        // A service file may have changed on this node without the master knowing yet. Report the
+        // change first, so that the master's answer to the query takes it into account.
         let committed = self.driver.committed();
         let wanted = self.record_with(&self.own_services(), &committed).wanted_digests();
         if query == FileQuery::Names && wanted != self.record_in(&committed).wanted_digests() {
             comparison::send_report(self, None)?;
         }
+
         let request = PeerServiceRequest::ServiceFiles(query);
         let (answer, _) = self.peers.ask(node, &request, &[], ANSWER_LIMIT)?;
         if let PeerAnswer::ServiceFiles(answer) = answer {
             return Ok(answer);
         }
-        // A node that knows the request reports its failures as `Unavailable`.
+
+        // `Refused` means that the peer does not know this request. A peer that knows it reports
+        // failures as `Unavailable`.
         if matches!(answer, PeerAnswer::Refused(_)) {
             return Err(format!("{node} needs quorate 0.10.0 or later to send service files"));
         }
         Err(answer.into_failure())
     }
 
-    /// Answers the query of `peer`.
+    /// Answers the `query` of `peer` about this node's service files.
     pub(super) fn share(&self, peer: &str, query: FileQuery) -> Result<FileAnswer, String> {
         let node = self.driver.name();
         let config = self.driver.committed().config;
-        if !config.members.all().any(|it| it.id.as_str() == peer && it.role == MemberRole::Voter) {
+        let is_voter =
+            config.members.all().any(|it| it.id.as_str() == peer && it.role == MemberRole::Voter);
+        if !is_voter {
             return Err(format!("{node} sends service files only to nodes that can become master"));
         }
+
         let own = self.own_services();
         match query {
             FileQuery::Names => Ok(FileAnswer::Names(self.names(&own))),
@@ -62,7 +70,7 @@ impl Services {
         }
     }
 
-    /// The secrets in the service files that are in force on this node.
+    /// Returns the secrets in the service files that are in effect on this node.
     pub(crate) fn secrets(&self) -> Result<Vec<String>, String> {
         let mut secrets = Vec::new();
         for name in self.own_services().services.keys() {
@@ -74,41 +82,65 @@ impl Services {
         Ok(secrets)
     }
 
+    /// Builds the answer to `FileQuery::Names`. `own` holds this node's current services.
     fn names(&self, own: &NodeServices) -> FileNames {
         let record = self.record_with(own, &self.driver.committed());
         let wanted = record.wanted_digests();
+
+        // `has_wanted` tests whether a node has the version of a service file that all nodes should
+        // have. If no such version is recorded, any valid file counts.
         let has_wanted = |node: &NodeServices, name: &str| {
-            let digest = node.services.get(name).map(|it| &it.digest).filter(|it| it.is_some());
-            digest.is_some_and(|digest| wanted.get(name).is_none_or(|it| it == digest))
+            let Some(service) = node.services.get(name) else { return false };
+            service.digest.is_some() && wanted.get(name).is_none_or(|it| *it == service.digest)
         };
+
+        // For each service, list the nodes from which the wanted definition can be pulled.
         let sources_of = |name: &String| {
             let nodes = record.nodes.iter().filter(|(_, node)| has_wanted(node, name));
             (name.clone(), nodes.map(|(id, _)| id.clone()).collect())
         };
         let sources = wanted.keys().map(sources_of).collect();
+
         let in_force = own.services.keys().filter(|it| has_wanted(own, it)).cloned().collect();
+
+        // For each service that is outdated on this node, find the node on which an operator
+        // changed the file (`tried_on`), if that is recorded.
         let trial_of =
             |name: &String| Some((name.clone(), record.wanted.get(name)?.tried_on.clone()?));
         let outdated = own.services.iter().filter(|(name, it)| record.is_outdated(name, it));
         let tried_on = outdated.filter_map(|(name, _)| trial_of(name)).collect();
+
         FileNames { in_force, required: record.required, wanted, sources, tried_on }
     }
 
+    /// Requests the text of the loaded service file `name` from the service runner, and waits for
+    /// the answer.
     fn text_in_force(&self, name: &str) -> Result<String, String> {
+        // Each request has a number, so that a late answer to an earlier request is ignored.
         let mut number = lock(&self.text_requests);
         *number += 1;
+
         let mut state = self.lock();
-        // A runner of 0.9 would disconnect at this order, and stop its services.
-        if state.runner.as_ref().ok_or(NO_RUNNER)?.ping.is_none() {
+        // A runner of release 0.9 does not know the order `SendText`. It would disconnect and stop
+        // its services, so do not send it the order. Such a runner's report has no `ping` field.
+        if state.last_report.as_ref().ok_or(NO_RUNNER)?.ping.is_none() {
             return Err("the service runner needs quorate 0.10.0 or later".into());
         }
+
+        // If the queue is full, the order is dropped, and the wait below times out.
         if state.orders.len() < ORDERS_MAX {
             state.orders.push(RunnerOrder::SendText { number: *number, name: name.to_owned() });
             self.session_waker.wake();
         }
-        let is_pending = |state: &mut State| state.text.as_ref().is_none_or(|it| it.0 != *number);
+
+        let is_pending = |state: &mut State| {
+            state.text_answer.as_ref().is_none_or(|(answered, _)| *answered != *number)
+        };
         let waited = self.reported.wait_timeout_while(state, TEXT_WITHIN, is_pending);
-        let text = waited.unwrap_or_else(PoisonError::into_inner).0.text.take();
-        text.filter(|it| it.0 == *number).ok_or("the service runner is not responding")?.1
+        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        match state.text_answer.take() {
+            Some((answered, text)) if answered == *number => text,
+            Some(_) | None => Err("the service runner is not responding".into()),
+        }
     }
 }

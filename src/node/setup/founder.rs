@@ -1,9 +1,10 @@
-//! Founds a cluster of one in a single step: for `quorate init --start`, and for the first start of
-//! `quorate serve`.
+//! Creates ("founds") a single-node cluster in one step. This is used by `quorate init --start` and
+//! by the first start of `quorate serve`.
 //!
-//! Both are repeated by whatever provisions a machine. A founder that has lost its state must not
-//! found a second cluster beside the first, so any trace of an earlier one prevents it: the marker
-//! beside node.yaml, or the remains of a state.
+//! Provisioning tools run both commands repeatedly. If the founding node loses its state, the next
+//! run must not create a second cluster. So founding is refused if there is any sign of an earlier
+//! cluster. The signs are leftover state files, and a marker file that founding leaves next to
+//! node.yaml.
 
 use std::path::{Path, PathBuf};
 
@@ -28,25 +29,33 @@ use crate::storage::config_files;
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::STATE_FILE;
 
-/// The file beside node.yaml that says that this node has founded a cluster.
+/// The name of the marker file, next to node.yaml, that records that this node has founded a
+/// cluster.
 const MARKER: &str = "founded";
 
-/// Founds the cluster `name` for a daemon that starts next, unless this node belongs to it already.
+/// Creates the cluster `name` so that the daemon can be started next. Succeeds without creating
+/// anything if this node already belongs to that cluster.
 ///
 /// # Errors
-/// Why it was not founded.
+/// Returns the reason why the cluster was not created.
 pub fn found_to_start(options: &InitOptions, name: &str) -> Result<(), Failure> {
     init::check_name(name, "cluster", "choose another with --cluster")?;
     let paths = &options.paths;
     let mut plan = init::plan(options)?;
+
+    // The node already has a state, so only check that it belongs to this cluster.
     if paths.state_dir.path.join(STATE_FILE).exists() {
-        return init::introduce(&init::open(paths)?, &plan, Some(name), Vec::new()).map(drop);
+        return init::node_line_output(&init::open(paths)?, &plan, Some(name), Vec::new())
+            .map(drop);
     }
+
     init::check_port(&plan.settings)?;
-    let listen = Address::parse(&plan.settings.listen).ok().filter(|it| !it.is_specific());
-    // Few machines can resolve each other's host names; those that join use an address too.
+
+    // If the node listens on all interfaces, advertise one of its IP addresses, because machines
+    // often cannot resolve each other's host names. Joining nodes do the same.
+    let wildcard = Address::parse(&plan.settings.listen).ok().filter(|it| !it.is_specific());
     if plan.settings.advertise.is_none()
-        && let Some(Address { port, .. }) = listen
+        && let Some(Address { port, .. }) = wildcard
     {
         plan.address = Ok(own_address::usual(port).ok_or_else(|| {
             let message = format!(
@@ -56,66 +65,84 @@ pub fn found_to_start(options: &InitOptions, name: &str) -> Result<(), Failure> 
             Failure::new(Exit::Config, message)
         })?);
     }
+
     found(paths, plan, name, None)
 }
 
-/// Founds the cluster `name`. `invited` are other nodes, and the file for their token.
+/// Creates the cluster `name`. `invited` holds the other nodes to invite, and the file to which
+/// their join token is written.
 pub(super) fn found(
     paths: &Paths,
     plan: InitPlan,
     name: &str,
     invited: Option<(Vec<NodeId>, PathBuf)>,
 ) -> Result<(), Failure> {
+    // Fail before anything is written if the node's address could not be determined.
     plan.address.clone()?;
     let directory = StateDir::make(&paths.state_dir.path)?;
     let marker = paths.config.path.with_file_name(MARKER);
     check_unused(&directory, &marker)?;
-    // Before the key, so that an interrupted start does not look like a lost state.
+
+    // Create the storage id before `node_line_output` creates the key. In the opposite order, an
+    // interruption could leave a key without a storage id. The next run would take that as a sign
+    // that the node has lost its state.
     let storage = init::storage(&directory)?;
-    let text = init::introduce(&directory, &plan, Some(name), Vec::new())?.text;
+    let text = init::node_line_output(&directory, &plan, Some(name), Vec::new())?.text;
     let mut document = init::founding_document(&text, "cluster.yaml")?;
+
     if let Some(text) = &plan.node_yaml {
         config_files::create(&paths.config.path, text)?;
     }
     if let Some((names, file)) = invited {
         document = invite(&document, &names, &file)?;
     }
+
+    // Write the state file. From here on, the cluster exists.
     let ClusterConfig { cluster, generation, .. } = *document.config;
     let identity = Identity { cluster, generation, node: plan.settings.id, storage };
-    init::settle(directory, Durable::founding(identity, document))?;
+    init::write_first_state(directory, Durable::founding(identity, document))?;
     logger::write_now(&format!("created cluster {name} ({cluster})"));
+
     let text =
         format!("This node created cluster {name} ({cluster}), and will not create another.\n");
-    // node.yaml may be on a read-only volume.
+    // The marker file keeps this node from creating a second cluster if it loses its state. It is
+    // stored next to node.yaml, which may be on a read-only volume, so a failure to write it is not
+    // fatal.
     if let Err(failure) = config_files::create(&marker, &text) {
         logger::write_now(&format!("{failure}; unset {CLUSTER} before this node loses its state"));
     }
     Ok(())
 }
 
-/// Refuses a node that has had a state before.
+/// Returns an error if there is evidence that this node has had a state before.
 fn check_unused(directory: &StateDir, marker: &Path) -> Result<(), Failure> {
+    // A new node gets a key and a `storage.id` file, and the latter is deleted when the state file
+    // is created. So if the key exists without `storage.id`, this node must have had a state
+    // before.
     let has_key = identity::key_file(directory.path()).exists();
-    let is_spent = has_key && identity::unspent_storage(directory)?.is_none();
-    let trace = if is_spent || directory.has(STATE_FILE) || !old_states(directory).is_empty() {
-        directory.path()
-    } else if marker.exists() {
-        marker
-    } else {
-        return Ok(());
-    };
+    let has_lost_state = has_key && identity::unspent_storage(directory)?.is_none();
+    let evidence =
+        if has_lost_state || directory.has(STATE_FILE) || !old_states(directory).is_empty() {
+            directory.path()
+        } else if marker.exists() {
+            marker
+        } else {
+            return Ok(());
+        };
+
     Err(Failure::new(
         Exit::Config,
         format!(
             "this node has no state, but {0} shows that it had one: it does not create a second \
              cluster. Mount its volume, or let it join again with a token. If the old cluster is \
              gone for good, remove {0}",
-            trace.display()
+            evidence.display()
         ),
     ))
 }
 
-/// `document` with an invitation for `names`, whose token is written to `file`.
+/// Returns `document` with an invitation for the nodes `names` added, and writes their join token
+/// to `file`.
 fn invite(document: &Document, names: &[NodeId], file: &Path) -> Result<Document, Failure> {
     let token = Token::new(&document.config, names, identity::random()?);
     let invite = Invite {
@@ -127,12 +154,15 @@ fn invite(document: &Document, names: &[NodeId], file: &Path) -> Result<Document
         address: None,
         is_manual: false,
     };
+
     let text = yaml_edit::write(&document.body, &invite.additions(names))
         .map_err(|why| Failure::new(Exit::Config, why.to_string()))?;
+
     let line = format!("{}\n", token.spell());
     atomic_file::replace(file, line.as_bytes(), atomic_file::SECRET).map_err(|error| {
         let what = format!("cannot write the token to {}", file.display());
         Failure::of_system(Exit::CannotCreate, &what, &error)
     })?;
+
     init::founding_document(&text, "cluster.yaml")
 }

@@ -1,9 +1,11 @@
-//! The identity of a node before it has a state: its keys, and the storage id of a disk that has
-//! never voted. A storage id is used for one state only (R52).
+//! Manages the parts of a node's identity that exist before its state file does: the keys and the
+//! storage id. The storage id identifies a disk, so that the cluster notices when a node has lost
+//! its state. Each storage id is used for only one state (R52).
 //!
-//! The storage id is kept in a file of its own until a state contains it; then the file is removed.
-//! A disk that lost its state has therefore lost its storage id too. It can only return with a new
-//! one, which does not count until an operator enters it in the document.
+//! A new storage id is kept in a file of its own until the state file is created, and from then on
+//! only in the state file. Losing the state therefore also loses the storage id. The node then
+//! needs a new storage id, and its vote does not count until an operator enters that id in
+//! cluster.yaml.
 
 use std::path::{Path, PathBuf};
 
@@ -18,14 +20,16 @@ use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::STATE_FILE;
 use crate::storage::state_file::STORAGE_FILE;
 
+/// The maximum size in bytes of the files that hold the storage id and the cluster id.
 const STORAGE_FILE_MAX: u64 = 64;
-/// The id that `init --cluster` printed, until there is a state.
+/// The file that holds the cluster id printed by `init --cluster`, until the node has a state.
 const CLUSTER_FILE: &str = "cluster-id";
-/// The directory of the node's key and certificate, in the state directory.
+/// The subdirectory of the state directory that holds the node's key and certificate.
 const KEYS_DIRECTORY: &str = "keys";
 
-/// The node's keys, created if there are none. A lost certificate is recreated from its key. A lost
-/// key is not replaced if there is a state, since the cluster would not know the new one.
+/// Loads the node's keys, or generates them if there are none. A lost certificate is recreated from
+/// the key. A lost key is an error if the node has a state, because the cluster would not recognize
+/// a new key.
 pub(crate) fn keys_or_new(directory: &StateDir, node: &NodeId) -> Result<Keys, Failure> {
     let path = directory.path().join(KEYS_DIRECTORY);
     match Keys::load(&path) {
@@ -42,9 +46,10 @@ pub(crate) fn keys_or_new(directory: &StateDir, node: &NodeId) -> Result<Keys, F
     }
 }
 
-/// The node's keys, recreated if they are lost, even if there is a state: for a node that starts
-/// over, and that no other node has to recognize.
-pub(crate) fn keys_in_need(directory: &StateDir, node: &NodeId) -> Result<Keys, Failure> {
+/// Loads the node's keys, or generates new ones if they are lost. Unlike `keys_or_new`, this
+/// replaces a lost key even if the node has a state. Use it only for a node that starts over, whose
+/// key the other nodes need not recognize.
+pub(crate) fn keys_or_replacement(directory: &StateDir, node: &NodeId) -> Result<Keys, Failure> {
     let path = directory.path().join(KEYS_DIRECTORY);
     if Keys::is_in(&path) {
         return keys_or_new(directory, node);
@@ -54,9 +59,10 @@ pub(crate) fn keys_in_need(directory: &StateDir, node: &NodeId) -> Result<Keys, 
     Ok(keys)
 }
 
-/// The node's keys, which must exist.
+/// Loads the node's keys, which must exist.
 pub(crate) fn load_keys(directory: &StateDir) -> Result<Keys, Failure> {
     let path = directory.path().join(KEYS_DIRECTORY);
+    // Without a state, a missing key gets the ordinary error from `Keys::load`.
     let has_lost_key = !Keys::is_in(&path) && directory.has(STATE_FILE);
     if has_lost_key {
         return Err(lost_key(&path));
@@ -64,17 +70,17 @@ pub(crate) fn load_keys(directory: &StateDir) -> Result<Keys, Failure> {
     Keys::load(&path).map_err(|error| failure_of(&error))
 }
 
-/// The node's second key, during a key rotation.
+/// Returns the store of the node's second key, which is used during a key rotation.
 pub(crate) fn spare_keys(directory: &Path, node: &NodeId) -> SpareKeys {
     SpareKeys::new(&directory.join(KEYS_DIRECTORY), node)
 }
 
-/// Replaces a damaged certificate, and completes the step at which a key rotation was interrupted.
+/// Replaces a damaged certificate, and completes any step of a key rotation that was interrupted.
 pub(crate) fn settle_keys(directory: &StateDir, node: &NodeId) -> Result<(), Failure> {
     spare_keys(directory.path(), node).settle().map_err(|error| failure_of(&error))
 }
 
-/// The path of the private key.
+/// Returns the path of the private key within the state directory `directory`.
 pub fn key_file(directory: &Path) -> PathBuf {
     Keys::file_in(&directory.join(KEYS_DIRECTORY))
 }
@@ -88,6 +94,7 @@ fn lost_key(path: &Path) -> Failure {
     Failure::new(Exit::Config, message)
 }
 
+/// Converts a key error into a failure with a suitable exit code.
 fn failure_of(error: &KeyError) -> Failure {
     let exit = match error {
         KeyError::Missing(_) => Exit::NoInput,
@@ -96,6 +103,7 @@ fn failure_of(error: &KeyError) -> Failure {
         KeyError::NotAFile(_) | KeyError::Malformed(..) | KeyError::Mismatch(_) => Exit::BadData,
         KeyError::WrongOwner { .. } | KeyError::TooOpen { .. } => Exit::Permission,
     };
+
     let remedy = matches!(error, KeyError::Malformed(..)).then(|| {
         format!(
             "; restore {KEYS_DIRECTORY}/ from a backup. Without one, remove that file, and {RENEW}"
@@ -104,7 +112,8 @@ fn failure_of(error: &KeyError) -> Failure {
     Failure::new(exit, format!("{error}{}", remedy.unwrap_or_default()))
 }
 
-/// The storage id that is reserved for the next state, if there is one.
+/// Returns the storage id that has been generated but is not used by a state file yet, if there is
+/// one.
 pub(crate) fn unspent_storage(directory: &StateDir) -> Result<Option<StorageId>, Failure> {
     let Some(bytes) = directory.read(STORAGE_FILE, STORAGE_FILE_MAX)? else { return Ok(None) };
     let text = String::from_utf8_lossy(&bytes);
@@ -119,30 +128,33 @@ pub(crate) fn unspent_storage(directory: &StateDir) -> Result<Option<StorageId>,
     Ok(Some(storage))
 }
 
-/// A new storage id, which is on disk before it is used anywhere.
+/// Generates a storage id and writes it to disk, so that it is stored before it is used anywhere.
 pub(crate) fn new_storage(directory: &StateDir) -> Result<StorageId, Failure> {
     let storage = StorageId(random()?);
     store_storage_id(directory, storage)?;
     Ok(storage)
 }
 
-/// Reserves the storage id of a state that is being replaced for the next one.
+/// Reserves `storage` as the storage id of the next state by writing it to its own file.
 pub(crate) fn store_storage_id(directory: &StateDir, storage: StorageId) -> Result<(), Failure> {
     directory.replace(STORAGE_FILE, format!("{storage}\n").as_bytes())
 }
 
-/// Removes the reserved ids, now that there is a state: they must not be used again.
+/// Removes the files in which the storage id and the cluster id were reserved. This is called once
+/// the state file contains both ids, so that no later state reuses them.
 pub(crate) fn spend_storage(directory: &StateDir) -> Result<(), Failure> {
     directory.remove(STORAGE_FILE)?;
     directory.remove(CLUSTER_FILE)
 }
 
-/// The id of the cluster that this node is about to found: the same until it has a state.
+/// Returns the id of the cluster that this node is about to create. The first call generates the id
+/// and stores it on disk. Later calls return the same id, until the node's state file is created.
 pub(crate) fn reserved_cluster(directory: &StateDir) -> Result<ClusterId, Failure> {
-    let kept = directory.read(CLUSTER_FILE, STORAGE_FILE_MAX)?.unwrap_or_default();
-    if let Some(cluster) = ClusterId::from_hex(String::from_utf8_lossy(&kept).trim()) {
+    let stored = directory.read(CLUSTER_FILE, STORAGE_FILE_MAX)?.unwrap_or_default();
+    if let Some(cluster) = ClusterId::from_hex(String::from_utf8_lossy(&stored).trim()) {
         return Ok(cluster);
     }
+
     let cluster = new_cluster()?;
     directory.replace(CLUSTER_FILE, format!("{cluster}\n").as_bytes())?;
     Ok(cluster)
@@ -152,7 +164,7 @@ pub(crate) fn new_cluster() -> Result<ClusterId, Failure> {
     random().map(ClusterId)
 }
 
-/// `N` random bytes from the system.
+/// Returns `N` random bytes from the kernel.
 pub fn random<const N: usize>() -> Result<[u8; N], Failure> {
     let mut bytes = [0; N];
     SystemRandom::new().fill(&mut bytes).map_err(|_| {

@@ -1,5 +1,6 @@
-//! Inspects a node's files for `quorate doctor`: existence, owners and permissions; if no daemon
-//! runs, also whether one could start. Nothing is changed, locked or repaired.
+//! Inspects a node's files for `quorate doctor`: whether they exist, and their owners and
+//! permissions. If no daemon is running, this module also checks whether one could start. It never
+//! changes, locks or repairs anything.
 
 use std::fs::{self, Metadata};
 use std::io;
@@ -27,15 +28,15 @@ pub use crate::storage::volume::Space;
 
 /// How long a name server may take to answer.
 const RESOLVED_WITHIN: Duration = Duration::from_secs(1);
-/// The permissions of other users than the owner.
-const OF_OTHERS: u32 = 0o077;
+/// The permission bits for the group and for other users.
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
 
-/// The purpose of a file.
+/// The role that a file has for the node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Purpose {
-    /// node.yaml.
+    /// The node's configuration file, node.yaml.
     Config,
     /// The state directory.
     Directory,
@@ -47,13 +48,13 @@ pub enum Purpose {
     Socket,
 }
 
-/// The facts about one file.
+/// The result of inspecting one of the node's files.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FileFacts {
-    /// Its purpose.
+    /// The role that the file has for the node.
     pub purpose: Purpose,
-    /// Its path.
+    /// The path of the file.
     #[serde(serialize_with = "quorate_config::wire::json::lossy_path")]
     pub path: PathBuf,
     /// What exists at the path.
@@ -65,56 +66,57 @@ pub struct FileFacts {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Found {
-    /// Nothing.
+    /// Nothing exists at the path.
     Nothing,
-    /// Unknown, for this reason.
+    /// The path could not be inspected. The value is the error message.
     Hidden(String),
-    /// A file.
+    /// A file of some type exists at the path.
     Thing {
-        /// Whether it has the expected type: a regular file, a directory, a socket.
+        /// Whether the file has the expected type (regular file, directory or socket).
         #[serde(rename = "right_kind")]
         is_right_kind: bool,
-        /// Its mode, serialized in octal.
+        /// The file's permission bits, serialized in octal.
         #[serde(serialize_with = "octal")]
         #[cfg_attr(feature = "schema", schemars(with = "String"))]
         mode: u32,
-        /// Its owner.
+        /// The user id of the file's owner.
         user: u32,
     },
 }
 
-/// The mode as in chmod(1).
+/// Serializes a file mode in octal, as chmod(1) accepts it.
 fn octal<S: Serializer>(mode: &u32, to: S) -> Result<S::Ok, S::Error> {
     to.collect_str(&format_args!("{mode:04o}"))
 }
 
-/// What a daemon would find when it starts.
+/// The results of the checks that the daemon would make at startup.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Start {
-    /// Its state, if it can be read.
+    /// A summary of the state file, or the reason why the file cannot be read.
     pub state: Result<StateFacts, String>,
-    /// Whether that state belongs here and is not silenced. Says nothing about an unreadable one.
+    /// An error if the state belongs to another machine or directory, or must not be used for
+    /// voting. An unreadable state gives `Ok` here, because the field `state` reports that problem.
     pub belongs: Result<(), String>,
-    /// Whether its key can be used.
+    /// Whether the node's key is usable.
     pub keys: Result<(), String>,
-    /// Whether it could listen on its address.
+    /// Whether the daemon could listen on its configured address.
     pub listen: Result<(), String>,
 }
 
-/// The content of a state file.
+/// A summary of a state file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StateFacts {
-    /// The node.
+    /// The name of the node.
     pub node: NodeId,
-    /// Its cluster.
+    /// The name of the node's cluster.
     pub cluster: String,
-    /// Its term.
+    /// The node's current election term.
     pub term: u64,
-    /// The content revision of its committed document.
+    /// The revision of the committed cluster.yaml.
     pub revision: u64,
-    /// The timing of that document.
+    /// The timing settings in the committed cluster.yaml.
     pub timing: Timing,
-    /// The `forced` line of that document, after a forced recovery.
+    /// The `forced` line of the committed cluster.yaml, which is present after a forced recovery.
     pub forced: Option<String>,
 }
 
@@ -132,7 +134,7 @@ impl StateFacts {
     }
 }
 
-/// All files of a node.
+/// Inspects all files of the node.
 pub fn files(paths: &Paths) -> Vec<FileFacts> {
     let directory = &paths.state_dir.path;
     let all = [
@@ -146,16 +148,17 @@ pub fn files(paths: &Paths) -> Vec<FileFacts> {
 }
 
 fn inspect(purpose: Purpose, path: PathBuf) -> FileFacts {
-    // node.yaml may be a symbolic link; our own files never are.
-    let looked = match purpose {
+    // node.yaml may be a symbolic link, but the files that quorate creates never are.
+    let metadata = match purpose {
         Purpose::Config => fs::metadata(&path),
         Purpose::Directory | Purpose::State | Purpose::Key | Purpose::Socket => {
             fs::symlink_metadata(&path)
         }
     };
-    let found = match looked {
+
+    let found = match metadata {
         Ok(found) => Found::Thing {
-            is_right_kind: is_right(purpose, &found),
+            is_right_kind: has_expected_type(purpose, &found),
             mode: found.mode() & 0o7777,
             user: found.uid(),
         },
@@ -165,7 +168,7 @@ fn inspect(purpose: Purpose, path: PathBuf) -> FileFacts {
     FileFacts { purpose, path, found }
 }
 
-fn is_right(purpose: Purpose, found: &Metadata) -> bool {
+fn has_expected_type(purpose: Purpose, found: &Metadata) -> bool {
     match purpose {
         Purpose::Config | Purpose::State | Purpose::Key => found.is_file(),
         Purpose::Directory => found.is_dir(),
@@ -173,60 +176,78 @@ fn is_right(purpose: Purpose, found: &Metadata) -> bool {
     }
 }
 
-/// The free space at `directory`.
+/// Returns the free space of the file system that contains `directory`.
 pub fn space(directory: &Path) -> io::Result<Space> {
     Ok(rustix::fs::statvfs(directory)?.into())
 }
 
-/// What a daemon would find when it starts. Only used if none is running. `may_move` is that
-/// setting in node.yaml.
+/// Runs the checks that the daemon would make at startup. Use this only if no daemon is running.
+/// `listen` and `may_move` are the settings of the same names in node.yaml.
 pub fn start(paths: &Paths, listen: &str, may_move: bool) -> Start {
     let path = &paths.state_dir.path;
-    let directory = private(path)
+    let directory = check_private(path)
         .and_then(|()| StateDir::open_read_only(path).map_err(|failure| failure.to_string()));
-    let state = directory.as_ref().map_err(Clone::clone).and_then(|directory| {
-        let (state, marks) = StateFile::read_marked(directory, parse_config)
-            .map_err(|failure| failure.to_string())?;
-        let storage = state.identity.storage;
-        let belongs = load_state::check_suspended(&marks)
-            .and_then(|()| load_state::check_place(directory, storage, &marks, may_move).map(drop))
-            .map_err(|failure| failure.to_string());
-        Ok((StateFacts::of(&state), belongs))
-    });
-    let (state, belongs) = match state {
+
+    let inspected = match &directory {
+        Ok(directory) => inspect_state(directory, may_move),
+        Err(why) => Err(why.clone()),
+    };
+    let (state, belongs) = match inspected {
         Ok((state, belongs)) => (Ok(state), belongs),
         Err(why) => (Err(why), Ok(())),
     };
+
     let keys = directory.and_then(|directory| {
         identity::load_keys(&directory).map(drop).map_err(|failure| failure.to_string())
     });
-    Start { state, belongs, keys, listen: listened(listen) }
+    Start { state, belongs, keys, listen: check_listen(listen) }
 }
 
-/// A daemon would remove the permissions of other users when it opens the directory. This changes
-/// nothing.
-fn private(path: &Path) -> Result<(), String> {
+/// Reads the state in `directory`, and returns a summary of it together with the result of a check.
+/// The check passes if the state belongs to this machine and directory, and has not been barred
+/// from voting.
+fn inspect_state(
+    directory: &StateDir,
+    may_move: bool,
+) -> Result<(StateFacts, Result<(), String>), String> {
+    let (state, marks) =
+        StateFile::read_marked(directory, parse_config).map_err(|failure| failure.to_string())?;
+
+    let storage = state.identity.storage;
+    let belongs = load_state::check_suspended(&marks)
+        .and_then(|()| load_state::check_place(directory, storage, &marks, may_move).map(drop))
+        .map_err(|failure| failure.to_string());
+    Ok((StateFacts::of(&state), belongs))
+}
+
+/// Returns an error if other users can access the state directory. The daemon would remove those
+/// permissions when it opens the directory, but an inspection must not change anything.
+fn check_private(path: &Path) -> Result<(), String> {
     match fs::metadata(path) {
-        Ok(found) if found.mode() & OF_OTHERS == 0 => Ok(()),
+        Ok(found) if found.mode() & GROUP_AND_OTHER_BITS == 0 => Ok(()),
         Ok(_) => Err("not checked: other users can access the state directory".to_owned()),
         Err(error) => Err(error.to_string()),
     }
 }
 
-/// Whether this binary resolves `host` soon.
+/// Returns whether this binary can resolve `host` within `RESOLVED_WITHIN`.
 pub fn resolves(host: &str) -> bool {
+    // The lookup requires a port, but its value does not matter.
     resolve_with_timeout(format!("{host}:1")).is_some()
 }
 
-/// The addresses of `host:port`; none if the resolver fails or is slow.
+/// Resolves `address`, which has the form `host:port`. Returns `None` if the lookup fails or times
+/// out.
 pub fn resolve_with_timeout(address: String) -> Option<Vec<std::net::SocketAddr>> {
+    // A lookup cannot be canceled, so it runs in a thread that is abandoned after the timeout.
     let (sender, found) = bounded(1);
-    // The receiver may have stopped waiting.
+    // A send error is ignored, because the receiver may have timed out.
     spawn("lookup", move || sender.send(resolved(&address).ok()).ok()).ok()?;
     found.recv_timeout(RESOLVED_WITHIN).ok()?
 }
 
-fn listened(listen: &str) -> Result<(), String> {
+/// Returns an error if no socket at all can be opened for the address `listen`.
+fn check_listen(listen: &str) -> Result<(), String> {
     let sockets = ListenSockets::open(listen);
     match sockets.failure() {
         Some(failure) if !sockets.is_open() => Err(failure.to_string()),

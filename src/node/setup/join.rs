@@ -1,8 +1,9 @@
-//! `quorate join`: presents a token to the members that it names, and creates the node's first
-//! state from the document that admits it.
+//! Implements `quorate join`. The node presents a join token to the members that the token lists. A
+//! member replies with a cluster.yaml that includes the node, and the node creates its first state
+//! from that file.
 //!
-//! Nothing is created before the cluster has committed that document. After an interruption,
-//! running the same command again continues.
+//! No state is created before the cluster has committed that cluster.yaml. If the command is
+//! interrupted, running it again resumes the join.
 
 use std::io::{self, IsTerminal};
 use std::net::{SocketAddr, TcpStream};
@@ -44,9 +45,9 @@ use crate::storage::config_files;
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::STATE_FILE;
 
-/// The pause between two rounds through the members that the token names.
+/// The pause between two rounds of attempts to contact the members that the token lists.
 pub(super) const ROUND_EVERY: Duration = Duration::from_millis(500);
-/// The connection ends if data is not acknowledged for this long.
+/// The TCP user timeout: the connection is closed if sent data stays unacknowledged for this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to answer.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(40);
@@ -56,20 +57,23 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(40);
 pub struct JoinOptions {
     /// The paths of all files.
     pub paths: Paths,
+    /// Where the join token is read from.
     pub token: TokenFrom,
-    /// The node's name; if none, that in the token, or the first part of the host name.
+    /// The node's name. The default is the name in the token, or else the first part of the host
+    /// name.
     pub name: Option<String>,
-    /// The address at which to find a member, in place of those in the token.
+    /// The address of a member to contact, which overrides the addresses in the token.
     pub at: Option<String>,
-    /// The address at which peers reach it; if none, the address from which it reaches them.
+    /// The address at which peers reach this node. The default is the source address of its
+    /// connection to the member.
     pub advertise: Option<String>,
-    /// How long to retry while no member answers or can decide.
+    /// How long to keep retrying while no member answers, or while the members cannot decide yet.
     pub timeout: Duration,
 }
 
 /// Runs the command and prints its output. Returns the exit code.
 pub fn join(options: &JoinOptions) -> u8 {
-    match joined(options, &|_| Ok(())).and_then(|output| init::print(&output)) {
+    match join_cluster(options, &|_| Ok(())).and_then(|output| init::print(&output)) {
         Ok(()) => 0,
         Err(failure) => {
             logger::write_now(&failure.message);
@@ -78,42 +82,53 @@ pub fn join(options: &JoinOptions) -> u8 {
     }
 }
 
-/// Joins for a daemon that starts next, unless this node belongs to the cluster already.
+/// Joins the cluster so that the daemon can be started next. Succeeds without joining if this node
+/// already belongs to the cluster.
 ///
 /// # Errors
-/// Why it has not joined.
+/// Returns the reason why the node has not joined.
 pub fn join_to_start(options: &JoinOptions, token: Token) -> Result<(), Failure> {
+    // Check the port before joining, because joining uses up the token.
     if !options.paths.state_dir.path.join(STATE_FILE).exists() {
         init::check_port(&plan(options, &token, &|_| Ok(()))?.settings)?;
     }
-    joined_with(options, token, &|_| Ok(())).map(drop)
+    join_with_token(options, token, &|_| Ok(())).map(drop)
 }
 
-/// Joins, and returns the output.
-pub(super) fn joined(options: &JoinOptions, adjust: Adjust<'_>) -> Result<CommandOutput, Failure> {
-    joined_with(options, read_token(&options.token)?, adjust)
+/// Reads the token, joins the cluster, and returns the command's output. `adjust` modifies the
+/// settings of a new node.yaml.
+pub(super) fn join_cluster(
+    options: &JoinOptions,
+    adjust: Adjust<'_>,
+) -> Result<CommandOutput, Failure> {
+    join_with_token(options, read_token(&options.token)?, adjust)
 }
 
-fn joined_with(
+/// Like `join_cluster`, but with a token that has already been read.
+fn join_with_token(
     options: &JoinOptions,
     mut token: Token,
     adjust: Adjust<'_>,
 ) -> Result<CommandOutput, Failure> {
     if let Some(at) = &options.at {
-        // The key in the token still says who may answer.
+        // Only the address is overridden. The member must still prove one of the keys in the token.
         token.seeds.iter_mut().for_each(|seed| at.clone_into(&mut seed.address));
     }
+
     let plan = plan(options, &token, adjust)?;
     let directory = init::open(&options.paths)?;
     if let Some(state) = init::state_if_there(&directory)? {
-        return belongs(&directory, &state, &token);
+        return already_member(&directory, &state, &token);
     }
+
     let id = plan.settings.id.clone();
     let keys = identity::keys_or_new(&directory, &id)?;
     let storage = init::storage(&directory)?;
     let client = JoinClient::new(&token, &plan, keys, storage)?;
     let (document, address) = client.ask_all_members(options.timeout)?;
-    check(&document, &client)?;
+    check_admission(&document, &client)?;
+
+    // The cluster has admitted this node, so create node.yaml and the state.
     let mut notes = Vec::new();
     if let Some(text) = &plan.node_yaml {
         let path = &options.paths.config.path;
@@ -121,56 +136,67 @@ fn joined_with(
         notes.push(format!("created {} for node {id}", path.display()));
     }
     notes.extend(next_steps(&document, &client));
+
     let identity = Identity {
         cluster: document.config.cluster,
         generation: document.config.generation,
         node: id,
         storage,
     };
-    init::settle(directory, Durable::founding(identity, document))?;
+    init::write_first_state(directory, Durable::founding(identity, document))?;
     Ok(CommandOutput { text: String::new(), notes })
 }
 
+/// Reads and parses a join token.
+///
 /// # Errors
-/// It cannot be read, or is not a token.
+/// Returns an error if the token cannot be read or is malformed.
 pub fn read_token(from: &TokenFrom) -> Result<Token, Failure> {
     let text = match from {
         TokenFrom::Word(word) => word.clone(),
         TokenFrom::File(file) if file == Path::new("-") => match io::stdin().is_terminal() {
-            true => pasted()?,
+            true => read_from_terminal()?,
             false => config_files::read_stdin()?,
         },
         TokenFrom::File(file) => config_files::read_if_there(file)?.ok_or_else(|| {
             Failure::new(Exit::NoInput, format!("{} does not exist", file.display()))
         })?,
     };
+
     let token = Token::parse(&text);
+    // The token is a secret, so erase its text from memory.
     wipe(&mut text.into_bytes());
     token.map_err(|error| Failure::new(Exit::BadData, error.to_string()))
 }
 
-/// The lines that are pasted into a terminal, up to the end of the token or an empty one.
-fn pasted() -> Result<String, Failure> {
+/// Prompts for the token, and reads lines until they form a complete token or an empty line is
+/// entered.
+fn read_from_terminal() -> Result<String, Failure> {
     logger::write_now("paste the token, and press Enter");
     let mut text = String::new();
+    // `read_line` returns the number of bytes read: 1 for an empty line, and 0 at the end of input.
+    // Stop in both cases, and also once the token is complete.
     while io::stdin().read_line(&mut text)? > 1 && Token::parse(&text).is_err() {}
     Ok(text)
 }
 
-/// The planned identity of this node: as for `quorate init`, except that the token may contain the
-/// name.
+/// Determines this node's settings in the same way as `quorate init`, except that the token may
+/// supply the node's name and address.
 fn plan(options: &JoinOptions, token: &Token, adjust: Adjust<'_>) -> Result<InitPlan, Failure> {
     let invited = token.name.as_ref().map(ToString::to_string);
     let has_file = config_files::read_if_there(&options.paths.config.path)?.is_some();
     let mut name = options.name.clone();
     let mut advertise = options.advertise.clone();
+    // An existing node.yaml takes precedence over the token.
     if !has_file {
         name = name.or(invited.clone());
         advertise = advertise.or(token.address.clone());
     }
+
     let options =
         InitOptions { paths: options.paths.clone(), name, advertise, cluster: None, from: None };
     let plan = init::adjusted_plan(&options, adjust)?;
+
     match invited {
         Some(invited) if invited != plan.settings.id.as_str() => {
             let message = format!(
@@ -184,13 +210,20 @@ fn plan(options: &JoinOptions, token: &Token, adjust: Adjust<'_>) -> Result<Init
     }
 }
 
-/// If the node already has a state of that cluster, there is nothing to do.
-fn belongs(directory: &StateDir, state: &Durable, token: &Token) -> Result<CommandOutput, Failure> {
+/// Handles a join on a node that already has a state. There is nothing to do if the state belongs
+/// to the token's cluster. It is an error if the state belongs to another cluster, or if the node
+/// has been removed.
+fn already_member(
+    directory: &StateDir,
+    state: &Durable,
+    token: &Token,
+) -> Result<CommandOutput, Failure> {
     let name = &state.committed.config.name;
     if state.identity.cluster == token.cluster {
         if let Some(removal) = joining_members::removal(&state.accepted, &state.identity.node) {
             return Err(Failure::new(Exit::CannotCreate, removal));
         }
+
         let next = match directory.is_locked() {
             true => "start it with `quorate serve`",
             false => "its daemon is running",
@@ -202,6 +235,7 @@ fn belongs(directory: &StateDir, state: &Durable, token: &Token) -> Result<Comma
         ];
         return Ok(CommandOutput { text: String::new(), notes });
     }
+
     let message = format!(
         "this node belongs to cluster {name} ({}) already, and the token is for another one ({}). \
          To leave {name} for good, stop the daemon, run `quorate init --renew`, and join again. A \
@@ -211,23 +245,31 @@ fn belongs(directory: &StateDir, state: &Durable, token: &Token) -> Result<Comma
     Err(Failure::new(Exit::CannotCreate, message))
 }
 
-/// This node, as it asks to join.
+/// The client with which this node requests to join a cluster.
 struct JoinClient<'a> {
     token: &'a Token,
     plan: &'a InitPlan,
     keys: Keys,
     storage: StorageId,
+    /// The TLS configuration, which accepts only the members' keys that the token lists.
     config: Arc<ClientConfig>,
-    /// Where it will listen, if node.yaml has one IP address.
+    /// The addresses on which this node will listen, if node.yaml specifies an IP address. Outgoing
+    /// connections use them as source addresses.
     sources: Sources,
 }
 
-/// The result of asking one member.
+/// The result of sending the join request to one member.
 enum Outcome {
+    /// The node was admitted. Contains the new cluster.yaml and this node's address in it.
     Welcome(Document, String),
+    /// The member cannot decide yet, for this reason.
     Later(String),
+    /// The member rejected the request, for this reason.
     No(String),
-    Nothing(String),
+    /// The member did not accept the token, and gave no reason. Another member may still accept it.
+    TokenRefused,
+    /// No answer was received, for this reason.
+    NoAnswer(String),
 }
 
 impl<'a> JoinClient<'a> {
@@ -243,31 +285,43 @@ impl<'a> JoinClient<'a> {
         Ok(Self { token, plan, keys, storage, config, sources })
     }
 
-    /// Asks all members that the token names, repeatedly. Returns the document that admits this
-    /// node, and its address in that document.
+    /// Sends the join request to the members that the token lists, and repeats this until
+    /// `timeout`. Returns the cluster.yaml that includes this node, and this node's address in it.
     fn ask_all_members(&self, timeout: Duration) -> Result<(Document, String), Failure> {
         let deadline = Deadline::after(timeout);
         let mut is_logged = false;
-        let sockets = self.token.address.as_ref().map(|_| self.listen()).transpose()?;
+        // If the token contains this node's address, the members also try to connect to this node.
+        let sockets = if self.token.address.is_some() { Some(self.listen()?) } else { None };
+
         loop {
+            // If this node is listening (`sockets`), first wait for a member to connect, and send
+            // it the join request. If that member answers, the others would answer no better, so
+            // dial none of them in this round. Otherwise dial the members that the token lists
+            // (`seeds`).
+            let incoming = sockets.as_ref().map(|sockets| self.await_member(sockets));
+            let has_answered = matches!(
+                incoming,
+                Some((_, Outcome::Later(_) | Outcome::No(_) | Outcome::TokenRefused))
+            );
+            let seeds = if has_answered { &[] } else { self.token.seeds.as_slice() };
+
+            // The iterator is lazy, so no further member is contacted after a final answer.
+            let outgoing = seeds.iter().map(|seed| (seed.address.clone(), self.ask(seed)));
             let mut outcomes = Vec::new();
-            let called = sockets.as_ref().map(|sockets| self.await_member(sockets));
-            // A member that calls is the best answer that there will be.
-            let has_called = matches!(called, Some((_, Outcome::Later(_) | Outcome::No(_))));
-            let seeds = if has_called { &[] } else { self.token.seeds.as_slice() };
-            let dialed = seeds.iter().map(|seed| (seed.address.clone(), self.ask(seed)));
-            for (member, outcome) in called.into_iter().chain(dialed) {
+            for (member, outcome) in incoming.into_iter().chain(outgoing) {
                 match outcome {
                     Outcome::Welcome(document, address) => return Ok((document, address)),
-                    Outcome::No(why) if !why.is_empty() => {
+                    Outcome::No(why) => {
                         let message = format!("{member} refuses: {why}");
                         return Err(Failure::new(Exit::No, message));
                     }
-                    other @ (Outcome::Later(_) | Outcome::No(_) | Outcome::Nothing(_)) => {
+                    other @ (Outcome::Later(_) | Outcome::TokenRefused | Outcome::NoAnswer(_)) => {
                         outcomes.push((member, other));
                     }
                 }
             }
+
+            // Start another round, unless the token was refused or the time is up.
             let failure = failure(&outcomes, self.token);
             if failure.exit == Exit::No || deadline.has_passed() {
                 return Err(failure);
@@ -281,6 +335,7 @@ impl<'a> JoinClient<'a> {
         }
     }
 
+    /// Opens the sockets on which members can connect to this node.
     fn listen(&self) -> Result<ListenSockets, Failure> {
         let listen = &self.plan.settings.listen;
         let sockets = ListenSockets::open(listen);
@@ -294,70 +349,89 @@ impl<'a> JoinClient<'a> {
         Ok(sockets)
     }
 
-    /// Asks the first member that dials this node. Returns its address, or else this node's.
+    /// Waits for a member to connect to this node, and sends the join request over that connection.
+    /// Returns the member's address, for use in messages, and the outcome. If no member answers,
+    /// this node's own address is returned instead.
     fn await_member(&self, sockets: &ListenSockets) -> (String, Outcome) {
         let deadline = Deadline::after(OFFER_EVERY * 2);
         let mut why = "no member has dialed this node; is the port open?".to_owned();
+
         loop {
             let (socket, source) = match sockets.accept_by(deadline) {
                 Ok(Some(accepted)) => accepted,
                 Ok(None) => break,
-                Err(error) => return (sockets.to_string(), Outcome::Nothing(error.to_string())),
+                Err(error) => return (sockets.to_string(), Outcome::NoAnswer(error.to_string())),
             };
+
+            // A connecting member first sends a ticket that names its cluster. Ignore other
+            // connections.
             let ticket = callback::read_ticket(&socket, Deadline::after(OFFER_EVERY));
             if ticket.ok().flatten() != Some(Ticket::of_cluster(self.token.cluster)) {
                 continue;
             }
+
             match self.ask_over(socket) {
                 Ok(outcome) => return (source.ip().to_string(), outcome),
-                Err(ending) => why = format!("the call from {} failed: {ending}", source.ip()),
+                Err(error) => why = format!("the call from {} failed: {error}", source.ip()),
             }
         }
-        (self.token.address.clone().unwrap_or_default(), Outcome::Nothing(why))
+
+        (self.token.address.clone().unwrap_or_default(), Outcome::NoAnswer(why))
     }
 
+    /// Sends the join request over `socket`.
     fn ask_over(&self, socket: TcpStream) -> Result<Outcome, SessionError> {
         let address = match self.address(&socket) {
             Ok(address) => address,
-            Err(why) => return Ok(Outcome::Nothing(why)),
+            Err(why) => return Ok(Outcome::NoAnswer(why)),
         };
         Ok(match self.exchange(socket, &address)? {
             JoinAnswer::Welcome(document) => Outcome::Welcome(document, address),
             JoinAnswer::Later(why) => Outcome::Later(why),
+            JoinAnswer::No(why) if why.is_empty() => Outcome::TokenRefused,
             JoinAnswer::No(why) => Outcome::No(why),
         })
     }
 
+    /// Connects to the member `seed` and sends the join request.
     fn ask(&self, seed: &Seed) -> Outcome {
         let sources = &self.sources;
         let options = ConnectOptions { sources, user_timeout: USER_TIMEOUT, outbox: None };
-        let silent = |why: ConnectError| {
-            Outcome::Nothing(format!("{why}{}", hint_of_own_name(&seed.address)))
+        let no_answer = |why: ConnectError| {
+            Outcome::NoAnswer(format!("{why}{}", hint_of_own_name(&seed.address)))
         };
+
         let mut dialer = match Dialer::new(&seed.address, &AddressHistory::default(), options) {
             Ok(dialer) => dialer,
-            Err(why) => return silent(why),
+            Err(why) => return no_answer(why),
         };
-        let mut other_key = None;
+
+        // The member's host name may have several addresses, and each call of `connect` continues
+        // with those not tried yet.
+        //
+        // `wrong_key_error` remembers whether a machine answered with the wrong key. If all
+        // addresses fail, that error is reported, because it is more informative than a failed
+        // connection.
+        let mut wrong_key_error = None;
         loop {
             let socket = match dialer.connect() {
                 Ok((socket, _)) => socket,
-                Err(why) => return other_key.map_or_else(|| silent(why), Outcome::Nothing),
-            };
-            return match self.ask_over(socket) {
-                Ok(outcome) => outcome,
-                // The name may have addresses of others, too.
-                Err(ending) if ending.is_wrong_key() => {
-                    other_key = Some(ending.to_string());
-                    continue;
+                Err(why) => {
+                    return wrong_key_error.map_or_else(|| no_answer(why), Outcome::NoAnswer);
                 }
-                Err(ending) => Outcome::Nothing(ending.to_string()),
             };
+
+            match self.ask_over(socket) {
+                Ok(outcome) => return outcome,
+                // The host name may also resolve to other machines, so try its next address.
+                Err(error) if error.is_wrong_key() => wrong_key_error = Some(error.to_string()),
+                Err(error) => return Outcome::NoAnswer(error.to_string()),
+            }
         }
     }
 
-    /// The address at which others will reach this node: the given one, or the local address of
-    /// this connection.
+    /// Returns the address at which peers will reach this node. This is the address from the
+    /// settings or the token if there is one, and otherwise the local IP address of `socket`.
     fn address(&self, socket: &TcpStream) -> Result<String, String> {
         let settings = &self.plan.settings;
         if settings.advertise.is_none()
@@ -365,9 +439,10 @@ impl<'a> JoinClient<'a> {
         {
             return Ok(address);
         }
-        if settings.advertise.is_some() || self.listens_at_one() {
+        if settings.advertise.is_some() || self.listens_on_specific_ip() {
             return self.plan.address.clone().map_err(|failure| failure.message);
         }
+
         let port = Address::parse(&settings.listen).map_err(|error| error.to_string())?.port;
         let local = socket.local_addr().map_err(|error| in_words(&error))?;
         if is_link_local(local.ip()) {
@@ -380,15 +455,18 @@ impl<'a> JoinClient<'a> {
         Ok(SocketAddr::new(local.ip().to_canonical(), port).to_string())
     }
 
-    /// Whether its node.yaml has one address to listen on.
-    fn listens_at_one(&self) -> bool {
+    /// Returns whether node.yaml sets `listen` to a specific IP address rather than a wildcard.
+    fn listens_on_specific_ip(&self) -> bool {
         self.sources.listening.iter().any(|address| !address.ip().is_unspecified())
     }
 
+    /// Performs the TLS handshake on `socket`, sends the join request, and returns the member's
+    /// answer. `address` is the address at which peers will reach this node.
     fn exchange(&self, socket: TcpStream, address: &str) -> Result<JoinAnswer, SessionError> {
         let Self { token, plan, .. } = self;
         let mut session = Session::calling(Arc::new(socket), Arc::clone(&self.config))?;
         session.handshake(Deadline::after(HANDSHAKE_LIMIT))?;
+
         let request = JoinRequest::new(
             token.cluster,
             token.invite,
@@ -401,8 +479,9 @@ impl<'a> JoinClient<'a> {
     }
 }
 
-/// Debian maps a machine's own name to 127.0.1.1. If a member has the same host name, that name
-/// only leads back to this machine.
+/// Returns a hint for the error message if a member's `address` is a host name that resolves only
+/// to loopback addresses. This happens on Debian if the member has the same host name as this
+/// machine, because Debian maps a machine's own name to 127.0.1.1.
 fn hint_of_own_name(address: &str) -> &'static str {
     let is_name = address.parse::<SocketAddr>().is_err();
     let found = resolved(address).unwrap_or_default();
@@ -415,25 +494,28 @@ fn hint_of_own_name(address: &str) -> &'static str {
     }
 }
 
-/// The error after a round without success.
+/// Builds the error for a round of join requests in which no member admitted this node. The members
+/// may have answered differently. "Try later" from any member takes precedence, then a refused
+/// token, and last a missing answer.
 fn failure(outcomes: &[(String, Outcome)], token: &Token) -> Failure {
     let reason = |(member, outcome): &(String, Outcome)| match outcome {
-        Outcome::Later(why) | Outcome::Nothing(why) => Some(format!("{member}: {why}")),
-        Outcome::Welcome(..) | Outcome::No(_) => None,
+        Outcome::Later(why) | Outcome::NoAnswer(why) => Some(format!("{member}: {why}")),
+        Outcome::Welcome(..) | Outcome::No(_) | Outcome::TokenRefused => None,
     };
     let reasons: Vec<String> = outcomes.iter().filter_map(reason).collect();
     let reasons = reasons.join("; ");
-    let has = |is: fn(&Outcome) -> bool| outcomes.iter().any(|(_, outcome)| is(outcome));
-    if has(|outcome| matches!(outcome, Outcome::Later(_))) {
+
+    if outcomes.iter().any(|(_, outcome)| matches!(outcome, Outcome::Later(_))) {
         let message = format!("not admitted yet, try again: {reasons}");
         return Failure::new(Exit::TryAgain, message);
     }
-    if has(|outcome| matches!(outcome, Outcome::No(_))) {
+    if outcomes.iter().any(|(_, outcome)| matches!(outcome, Outcome::TokenRefused)) {
         let message = "the token is refused: it was already used, has expired, was revoked, or \
                        belongs to a former cluster; the member's log shows which. `quorate invite` \
                        creates a new one";
         return Failure::new(Exit::No, message);
     }
+
     let hint = match token.address {
         Some(_) => "",
         None => ". If the members are behind NAT, create the token with `quorate invite --address`",
@@ -447,8 +529,9 @@ fn failure(outcomes: &[(String, Outcome)], token: &Token) -> Failure {
     )
 }
 
-/// Checks that a member sent what was requested.
-fn check(document: &Document, client: &JoinClient<'_>) -> Result<(), Failure> {
+/// Checks that the cluster.yaml that a member returned belongs to the token's cluster, and lists
+/// this node as a non-voting member with its key and storage id.
+fn check_admission(document: &Document, client: &JoinClient<'_>) -> Result<(), Failure> {
     let config = &document.config;
     let listed = config.members.find(&client.plan.settings.id);
     let is_ours = listed.is_some_and(|member| {
@@ -457,12 +540,14 @@ fn check(document: &Document, client: &JoinClient<'_>) -> Result<(), Failure> {
     if config.cluster == client.token.cluster && is_ours {
         return Ok(());
     }
+
     let message = "the returned cluster.yaml does not list this node as a new member: no state was \
                    created; see the log of that member";
     Err(Failure::new(Exit::BadData, message))
 }
 
-/// The node.yaml to create. It contains the address of this node, if nothing else determines that.
+/// Returns the text of the node.yaml to create. If the settings have no `advertise` address,
+/// `address` is added as that setting.
 fn with_address(
     text: &str,
     path: &Path,
@@ -472,14 +557,17 @@ fn with_address(
     if plan.settings.advertise.is_some() {
         return Ok(text.to_owned());
     }
+
     let mut settings = plan.settings.clone();
     settings.advertise = Some(address.to_owned());
     let text = node::render(&settings);
-    let read = node::parse(&text, &path.display().to_string());
-    read.map(|_| text).map_err(|problem| Failure::new(Exit::Config, problem.to_string()))
+    // Parse the text again, so that an invalid address is never written.
+    node::parse(&text, &path.display().to_string())
+        .map_err(|problem| Failure::new(Exit::Config, problem.to_string()))?;
+    Ok(text)
 }
 
-/// What the person who added the node needs to know.
+/// Returns the messages that tell the user what to do after the join.
 fn next_steps(document: &Document, client: &JoinClient<'_>) -> Vec<String> {
     let id = &client.plan.settings.id;
     let name = &document.config.name;
@@ -495,10 +583,13 @@ fn next_steps(document: &Document, client: &JoinClient<'_>) -> Vec<String> {
             names::of_role(newcomer.becomes)
         ),
     };
+
     let joined = format!("{id} has joined {name}: start the service, or `quorate serve`");
-    let is_voter = newcomers.iter().any(|it| it.id == *id && it.becomes == MemberRole::Voter);
-    let pull = "if the cluster has services, then copy them with `quorate service pull`";
     let mut steps = vec![joined, format!("it {future}")];
-    steps.extend(is_voter.then(|| pull.to_owned()));
+    let becomes_voter = newcomers.iter().any(|it| it.id == *id && it.becomes == MemberRole::Voter);
+    if becomes_voter {
+        let pull = "if the cluster has services, then copy them with `quorate service pull`";
+        steps.push(pull.to_owned());
+    }
     steps
 }

@@ -1,5 +1,26 @@
-//! Loads the state at the start: checks that it belongs to this node and is sound, and that the
-//! other voters belong to the same cluster.
+//! Loads the node's state when the daemon starts. It checks that the state is valid and belongs to
+//! this node, and that the other voters belong to the same cluster.
+//!
+//! This module uses these terms:
+//!
+//! - A *former* cluster is one that a forced recovery (`quorate recover`) has replaced with this
+//!   cluster. Its voters may still be running.
+//! - The *quiet period* is the time after startup in which a node does not vote. Before the
+//!   restart, the node may have promised a master not to vote for any other node for a while. The
+//!   quiet period waits out that promise. `promise_high_water` is the duration of the longest such
+//!   promise.
+//! - A node whose state is *suspended* must never vote with it again, for example because its disk
+//!   was rolled back.
+//!
+//! The daemon calls these functions in this order:
+//!
+//! 1. `load_state` checks the state without using the network, and writes it back.
+//! 2. `ask_other_voters` queries other nodes. It may suspend the state or extend the quiet period.
+//! 3. `first_record` may extend the quiet period further, in the copy that the election uses.
+//!
+//! Every suspension prevents the start, and normally `load_state` fails. The exception is a
+//! suspension because the whole cluster has been shut down (`shutdown_reason_of_cluster`). The
+//! other voters must learn of that first, so `ask_other_voters` returns the error instead.
 
 use std::time::Duration;
 
@@ -31,28 +52,48 @@ use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
 use crate::storage::{RENEW, machine_binding};
 
-/// The quiet period of the only voter of a document, which needs no other node to become master. As
-/// long as that document was never edited, other nodes may have been initialized with a longer one.
-/// They call every two seconds, and get this much time to say so, or a whole promise if that is
-/// longer. A quick restart is no exception: `init` cannot ask a node while it is stopped.
-const ALONE_AND_QUIET: Duration = Duration::from_secs(3);
+/// How long the only voter of a new cluster waits after startup before it votes. `dead_after` is
+/// used instead if it is longer.
+///
+/// The wait catches a setup mistake. Other nodes may have been initialized from a different
+/// cluster.yaml, which lists them as voters too. Such nodes try to connect every two seconds, so
+/// this node learns of them before it makes itself master.
+///
+/// The wait applies even after a quick restart, because another node may have been initialized
+/// while this one was down.
+const SOLE_VOTER_QUIET_PERIOD: Duration = Duration::from_secs(3);
 
-/// How long voters that are asked at each start may take to answer; living ones answer at once.
-const AT_RESTART: Duration = Duration::from_secs(2);
+/// The timeout for querying the voters of the clusters that a forced recovery has replaced. It is
+/// short because the query is repeated at every start, and running voters answer at once.
+const RESTART_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The record to start with: that on disk, possibly with a longer quiet period.
+/// Returns the copy of `state` from which the election state machine starts. If this node is the
+/// only voter of a new cluster, the copy has a longer delay between startup and the node's first
+/// vote.
 pub(crate) fn first_record(state: &Durable, origin: StateOrigin) -> Durable {
+    // The cluster counts as new if its cluster.yaml has never been edited (`is_founding`), or if it
+    // has had no master since it was created or recovered.
     let ours = Lineage::of(&state.accepted);
     let awaits_first_master =
         ours.is_founding() || Recovery::of(&state.accepted).awaits_first_master();
-    // Nobody has a longer version of a document that this process has just made up.
-    let is_alone = ours.voters == 1 && awaits_first_master && origin == StateOrigin::Disk;
+
+    // This node may be the only voter in its own cluster.yaml, while other nodes were initialized
+    // from a version with more voters. That is possible only for a cluster.yaml that was loaded
+    // from disk. If this process has just generated the file, no other version of it can exist.
+    let may_have_unknown_peers =
+        ours.voters == 1 && awaits_first_master && origin == StateOrigin::Disk;
+
     let dead_after = state.committed.config.timing.dead_after();
-    let least = if is_alone { ALONE_AND_QUIET.max(dead_after) } else { Duration::ZERO };
-    Durable { promise_high_water: state.promise_high_water.max(least), ..state.clone() }
+    let quiet_period_min = if may_have_unknown_peers {
+        SOLE_VOTER_QUIET_PERIOD.max(dead_after)
+    } else {
+        Duration::ZERO
+    };
+    Durable { promise_high_water: state.promise_high_water.max(quiet_period_min), ..state.clone() }
 }
 
-/// Records an orderly stop, so that the next process can tell a restart from a power cut (R160).
+/// Records a clean shutdown, so that the next daemon can distinguish a restart from a power cut
+/// (R160).
 pub(crate) fn note_stop(disk_metadata: &DiskMetadata, timeout: Duration) {
     if disk_metadata.note_stop(clock::boot_id()) && !disk_metadata.await_stop_written(timeout) {
         log::warn!(
@@ -62,25 +103,38 @@ pub(crate) fn note_stop(disk_metadata: &DiskMetadata, timeout: Duration) {
     }
 }
 
-/// This node's identity, and its identities in former clusters.
+/// Returns this node's identity, followed by its identities in the clusters that a forced recovery
+/// has replaced.
 pub(crate) fn identities(store: &StateFile) -> Vec<Identity> {
     let own = &store.last().identity;
-    let of_former =
-        |one: Former| Identity { cluster: one.cluster, generation: one.generation, ..own.clone() };
-    let formers = store.disk_metadata().formers().into_iter().map(of_former);
+    let identity_in = |former: Former| Identity {
+        cluster: former.cluster,
+        generation: former.generation,
+        ..own.clone()
+    };
+    let formers = store.disk_metadata().formers().into_iter().map(identity_in);
     let set_aside = old_states(store.directory()).into_iter().map(|(state, _)| state.identity);
+
     let mut all = vec![own.clone()];
-    for one in formers.chain(set_aside) {
-        if !all.iter().any(|known| (known.cluster, &known.node) == (one.cluster, &one.node)) {
-            all.push(one);
+    for identity in formers.chain(set_aside) {
+        let is_known =
+            all.iter().any(|it| it.cluster == identity.cluster && it.node == identity.node);
+        if !is_known {
+            all.push(identity);
         }
     }
     all
 }
 
-/// As long as this cluster never had a master, its other voters may belong to another one. Asks
-/// those that answer before this node sends anything that counts. A cluster that was recovered by
-/// force asks the voters of the former ones at every start; if it has ended, it tells them.
+/// Queries other voters before this node takes part in elections, and returns an error if the
+/// daemon must not start.
+///
+/// - If this cluster has never had a master, its other voters are queried, because they may turn
+///   out to belong to a different cluster.
+/// - If a forced recovery created this cluster, the voters of the replaced clusters are queried at
+///   every start.
+/// - If this cluster has been shut down permanently in favor of a competing one, the voters are
+///   told about the shutdown.
 pub(crate) fn ask_other_voters(
     store: &mut StateFile,
     settings: &NodeSettings,
@@ -88,8 +142,12 @@ pub(crate) fn ask_other_voters(
 ) -> Result<(), Failure> {
     let outcome = check_suspended(&store.disk_metadata().marks())
         .and_then(|()| check_other_voters(store, settings, keys));
+
+    // If this cluster has been shut down permanently in favor of a competing one, tell the other
+    // voters before the daemon exits. `check_other_voters` may only just have recorded that
+    // shutdown, so read the metadata again.
     let marks = store.disk_metadata().marks();
-    if ended_for_another(&marks).is_some() {
+    if shutdown_reason_of_cluster(&marks).is_some() {
         let Durable { identity, accepted, .. } = store.last();
         let formers: Vec<Former> = marks.formers().cloned().collect();
         announce_end(keys, identity, accepted, &formers, &Origin::dialing(init::sources(settings)));
@@ -97,27 +155,40 @@ pub(crate) fn ask_other_voters(
     outcome
 }
 
+/// Queries other voters before this node starts, and checks their answers. Which voters are queried
+/// depends on the cluster:
+///
+/// - A cluster that a forced recovery has created queries the voters of the clusters that it
+///   replaced.
+/// - Any other cluster queries its own voters, but only until it has had its first master.
 fn check_other_voters(
     store: &mut StateFile,
     settings: &NodeSettings,
     keys: &Keys,
 ) -> Result<(), Failure> {
     let Durable { identity, accepted, committed, .. } = &store.last().clone();
+    // Skip the queries if this node has no vote. They only guard against the election of a second
+    // master, and a node without a vote cannot help to elect one.
     if accepted.config.members.voter(&identity.node, identity.storage).is_none() {
         return Ok(());
     }
+
+    // Despite its name, `Recovery` also describes a cluster that was never recovered. `is_new`
+    // means that the cluster has had no master since it was created or recovered.
     let is_new = Recovery::of(accepted).awaits_first_master();
     let origin = Origin::dialing(init::sources(settings));
     let formers = store.disk_metadata().formers();
     if !formers.is_empty() {
-        let timeout = if is_new { init::PATIENCE } else { AT_RESTART };
+        let timeout = if is_new { init::PATIENCE } else { RESTART_QUERY_TIMEOUT };
         let own = OwnCluster::of(accepted, committed);
         let found = ask_former_voters(keys, identity, accepted, own, &formers, &origin, timeout)?;
         return check_former_voters(store, &own, &found);
     }
+
     if !is_new {
         return Ok(());
     }
+
     let others = accepted.config.members.voters().filter(|voter| voter.id != identity.node);
     let others: Vec<Member> = others.cloned().collect();
     let ours = Lineage::of(accepted);
@@ -128,33 +199,61 @@ fn check_other_voters(
         .try_for_each(|(voter, found)| check_voter(store, &ours, voter, found))
 }
 
-/// Ends this cluster, or waits for another one to end.
+/// Handles the answers from the voters of the old clusters, which this cluster has replaced by a
+/// forced recovery.
+///
+/// The answers may reveal a competing cluster. If that cluster takes precedence, ours is shut down
+/// permanently. Otherwise, if the competing cluster may still have a master, this node delays its
+/// first vote, to give that master time to stop.
 fn check_former_voters(
     store: &mut StateFile,
     own: &OwnCluster,
     found: &[(Member, Found)],
 ) -> Result<(), Failure> {
     let last = store.last().clone();
-    if let Some(words) = ends_for(found, own, &mut DecisionWait::default(), Duration::ZERO) {
-        return stop(store, &words);
+    if let Some(reason) = ends_for(found, own, &mut DecisionWait::default(), Duration::ZERO) {
+        return suspend_state(store, &reason);
     }
-    let may_act = |found| matches!(verdict(found), Some(Verdict::Undecided | Verdict::Yields));
-    // A voter that cannot be dialed is queried only once it has called.
+
+    let may_have_competitor = found.iter().any(|(_, answer)| may_have_master(answer));
+
+    // Some voters of the replaced clusters may accept no connections (`undialable`). To query such
+    // a voter, this node has to wait until the voter connects. That wait is needed only until this
+    // cluster has elected its first master.
     let formers = store.disk_metadata().formers();
     let awaits_call =
         own.recovery.awaits_first_master() && formers.iter().any(|it| !it.undialable.is_empty());
-    if awaits_call || found.iter().any(|(_, found)| is_rival(found) || may_act(found)) {
-        let quiet = last.accepted.config.timing.dead_after() * 2;
-        let least = if awaits_call { CALLS_WITHIN + ALONE_AND_QUIET } else { ALONE_AND_QUIET };
-        let promise_high_water = quiet.max(least);
-        // A start counts as a write only where there is something new to write (R54).
-        if promise_high_water > last.promise_high_water {
-            store.write(Durable { sequence: last.sequence + 1, promise_high_water, ..last })?;
-        }
+    if !awaits_call && !may_have_competitor {
+        return Ok(());
+    }
+
+    // Delay this node's first vote by raising `promise_high_water`, the time for which a node does
+    // not vote after startup. The delay has to cover two things: the time that the voters of the
+    // replaced clusters need to connect to this node, and two lease durations for an old master to
+    // stop.
+    let two_leases = last.accepted.config.timing.dead_after() * 2;
+    let time_to_connect =
+        if awaits_call { CALLS_WITHIN + SOLE_VOTER_QUIET_PERIOD } else { SOLE_VOTER_QUIET_PERIOD };
+    let promise_high_water = two_leases.max(time_to_connect);
+
+    // Write the state only if the delay before voting has grown. Each write raises the disk's write
+    // count (`sequence`), and other nodes detect a rolled-back disk by a drop in that count. If
+    // every start wrote the state, a few restarts would make up for the drop, and hide the rollback
+    // (R54).
+    if promise_high_water > last.promise_high_water {
+        store.write(Durable { sequence: last.sequence + 1, promise_high_water, ..last })?;
     }
     Ok(())
 }
 
+/// Returns whether `answer`, from a voter of the old cluster that a forced recovery has replaced,
+/// shows that another master may be active. That is the case if the voter has joined a competing
+/// recovery, or if the old master may not have stopped yet.
+fn may_have_master(answer: &Found) -> bool {
+    is_rival(answer) || matches!(verdict(answer), Some(Verdict::Undecided | Verdict::Yields))
+}
+
+/// Checks the answer of one voter while this cluster has never had a master.
 fn check_voter(
     store: &mut StateFile,
     ours: &Lineage,
@@ -162,17 +261,29 @@ fn check_voter(
     found: &Found,
 ) -> Result<(), Failure> {
     match found {
+        // The voter belongs to this node's cluster, and has the disk (storage id) that this node's
+        // cluster.yaml lists for it.
         Found::Answers(ClusterAnswer::Same(theirs)) if theirs.storage == voter.storage => {
             let SameCluster { lists_you, document, .. } = theirs;
+
+            // This node's cluster.yaml lists the voter. If the voter's cluster.yaml does not list
+            // this node (`lists_you`), two separate clusters have been created with the same id.
+            // One of them must stop, and `stops_for_voter` decides which. If it is ours, suspend
+            // the state, so that this node never starts again.
             if !lists_you && ours.stops_for_voter(document) {
-                return stop(store, &founded_beside(&voter.id, ours, document));
+                return suspend_state(store, &founded_beside(&voter.id, ours, document));
             }
-            let is_another = *lists_you && document.is_founded_apart_from(ours);
-            if is_another {
+
+            // The voter lists this node, but its cluster.yaml has never been edited and differs
+            // from ours. Unlike the case above, this fails the start without suspending the state.
+            let has_other_initial_file = *lists_you && document.is_founded_apart_from(ours);
+            if has_other_initial_file {
                 return Err(Failure::new(Exit::Config, init::other_file(&voter.id)));
             }
             Ok(())
         }
+        // The voter reports that a forced recovery has replaced this cluster with a new one
+        // (`successor`). As far as the voter knows, the new cluster still exists.
         Found::Answers(ClusterAnswer::Recovered { generation, successor, .. })
             if successor.as_ref().is_none_or(|theirs| !theirs.has_ended) =>
         {
@@ -185,6 +296,10 @@ fn check_voter(
             );
             Err(Failure::new(Exit::Config, message))
         }
+        // The voter runs an old release that cannot answer this query, and it rejects this node's
+        // key. The two nodes may therefore have been initialized from different cluster.yaml files.
+        // Refuse to start, unless this node has since received a cluster.yaml from a master (its
+        // term is above 0).
         Found::Older { takes_our_key: false } if ours.position.term == Term(0) => {
             Err(Failure::new(Exit::Config, refusal_by_older(&voter.id)))
         }
@@ -196,20 +311,29 @@ fn check_voter(
     }
 }
 
-/// A start that is refused because of a recovery counts as an orderly stop of a node that has met
-/// it: the node stays out after a power cut, and asks again when it is started by hand (R160).
+/// Records on disk that a forced recovery has replaced this node's cluster. The record bans this
+/// node from the old cluster's elections, even after a power cut.
+///
+/// An operator can lift the ban by deliberately starting the daemon again, which then queries the
+/// voters anew (R160). A start counts as deliberate only after a clean shutdown, so this function
+/// also records the coming exit as clean.
 fn remember_recovery(store: &mut StateFile, tag: Option<Tag>) -> Result<(), Failure> {
+    // Ban this node from the elections of its old cluster. Such a ban normally begins when a member
+    // of the new cluster contacts this node. Simulate that contact with `exclusions.meet`.
     let ours = Standing { leadership: Leadership::NeverLed, uptime: Duration::ZERO };
     let mut exclusions = store.disk_metadata().exclusions();
     exclusions.meet(ours, Claim { tag, is_complete: false, has_member_key: true });
     store.disk_metadata().set_exclusions(&exclusions);
     store.disk_metadata().note_stop(clock::boot_id());
+
+    // `probe` writes the state file, including the changed metadata.
     Ok(store.probe()?)
 }
 
-/// Silences this disk permanently, also after a restart.
-fn stop(store: &mut StateFile, words: &str) -> Result<(), Failure> {
-    store.disk_metadata().suspend(words);
+/// Permanently suspends this node's state for `reason`, and returns the error that prevents the
+/// start. The suspension survives restarts.
+fn suspend_state(store: &mut StateFile, reason: &str) -> Result<(), Failure> {
+    store.disk_metadata().suspend(reason);
     store.probe()?;
     check_suspended(&store.disk_metadata().marks())
 }
@@ -222,14 +346,20 @@ pub(crate) fn load_state(
 ) -> Result<StateFile, Failure> {
     let mut store = StateFile::load(directory, parse_config)?;
     let marks = store.disk_metadata().marks();
-    if ended_for_another(&marks).is_some() {
-        // Nothing is written. `ask_other_voters` tells them, and refuses the start.
+    if shutdown_reason_of_cluster(&marks).is_some() {
+        // This cluster has been shut down permanently in favor of a competing one, so the daemon
+        // must not start. Return the state without writing it, but do not fail yet.
+        // `ask_other_voters` first has to tell the other voters about the shutdown, and then
+        // returns the error.
         return Ok(store);
     }
+
     check_suspended(&marks)?;
     check_identity(store.last(), settings, pin)?;
     let storage = store.last().identity.storage;
     let binding = check_place(store.directory(), storage, &marks, settings.may_move)?;
+
+    // Update the metadata, and write it together with the state.
     store.disk_metadata().bind(binding);
     store.disk_metadata().note_start(clock::boot_id().as_deref());
     identity::spend_storage(store.directory())?;
@@ -237,20 +367,26 @@ pub(crate) fn load_state(
     Ok(store)
 }
 
-/// A disk that is known to have forgotten votes stays silenced, however often it is started: the
-/// nodes that know may be absent at the next start (R54).
+/// Returns an error if the state is suspended, which means that it must never be used for voting
+/// again.
+///
+/// A state is suspended when other nodes detect that its disk has lost votes. The suspension is
+/// stored on disk, because those nodes may not be there to repeat the warning at the next start
+/// (R54).
 pub(crate) fn check_suspended(marks: &StateMetadata) -> Result<(), Failure> {
     let Some(why) = &marks.suspended else { return Ok(()) };
     Err(Failure::new(Exit::Config, format!("{why}; {RENEW}")))
 }
 
-/// Why the cluster of a state was ended in favour of another one, if it was.
-pub(crate) fn ended_for_another(marks: &StateMetadata) -> Option<&str> {
+/// If this node's cluster has been shut down permanently in favor of a competing cluster, returns
+/// the recorded reason.
+pub(crate) fn shutdown_reason_of_cluster(marks: &StateMetadata) -> Option<&str> {
     marks.suspended.as_deref().filter(|why| is_end_of_cluster(why))
 }
 
-/// Checks that the state is on its own machine and in its own directory; otherwise it may be one of
-/// two copies. Returns the binding from now on.
+/// Checks that the state is still on the machine and in the directory where it was written. A state
+/// that turns up elsewhere may be a copy, whose original is still in use. Returns a `Binding` that
+/// describes the current location, for the caller to store.
 pub(crate) fn check_place(
     directory: &StateDir,
     storage: StorageId,
@@ -272,7 +408,8 @@ pub(crate) fn check_place(
     Ok(machine_binding::joined(marks.binding.clone(), now))
 }
 
-/// A state belongs to one node with one key; any other was copied here (F54).
+/// Checks that the state belongs to this node's name and key. If it does not, it was copied from
+/// another node (F54).
 fn check_identity(state: &Durable, settings: &NodeSettings, pin: Pin) -> Result<(), Failure> {
     let ours = &state.identity.node;
     if *ours != settings.id {
@@ -284,12 +421,18 @@ fn check_identity(state: &Durable, settings: &NodeSettings, pin: Pin) -> Result<
         );
         return Err(Failure::new(Exit::Config, message));
     }
+
+    // This node's entries in the accepted and in the committed cluster.yaml.
     let documents = [&state.accepted, &state.committed];
-    let listed = documents.iter().filter_map(|one| one.config.members.find(ours));
-    // A disk that does not count yet may be waiting for its line in the document, including its
-    // key.
-    let mut entries = listed.filter(|member| member.storage == state.identity.storage).peekable();
-    if entries.peek().is_some() && !entries.any(|member| member.pins().any(|one| one == pin)) {
+    let entries: Vec<_> = documents.iter().filter_map(|it| it.config.members.find(ours)).collect();
+    let storage = state.identity.storage;
+
+    // Compare the key only with entries of cluster.yaml that have this disk's storage id. After a
+    // disk replacement, cluster.yaml may still have the entry for the old disk, whose key need not
+    // match.
+    let of_this_disk: Vec<_> = entries.iter().filter(|member| member.storage == storage).collect();
+    let is_key_listed = of_this_disk.iter().any(|member| member.pins().any(|one| one == pin));
+    if !of_this_disk.is_empty() && !is_key_listed {
         let message = format!(
             "the state here is that of {ours} in cluster {} ({}), which knows it by another key \
              than the one here: put the right key back into the keys directory. If it is the state \
@@ -298,9 +441,8 @@ fn check_identity(state: &Durable, settings: &NodeSettings, pin: Pin) -> Result<
         );
         return Err(Failure::new(Exit::Config, message));
     }
-    let storage = state.identity.storage;
-    let found = documents.iter().filter_map(|one| one.config.members.find(ours));
-    if !found.into_iter().any(|member| !member.votes() || member.storage == storage) {
+
+    if entries.iter().all(|member| member.votes() && member.storage != storage) {
         log::warn!(
             "this node will not vote: cluster.yaml lists another storage id for {ours}, \
                     this disk has {storage}"

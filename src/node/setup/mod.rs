@@ -1,4 +1,5 @@
-//! A node while no daemon runs: initialize, join, recover, inspect.
+//! Operations on a node while its daemon is not running: initializing, joining, recovering and
+//! inspecting it.
 
 pub(crate) mod first_start;
 pub mod founder;

@@ -1,11 +1,12 @@
-//! Recovery commands for a lost, copied or doubtful disk, and for a lost majority. They work
-//! offline, on files, and refuse a state that a daemon uses. The operator decides what may be given
-//! up.
+//! The recovery commands for a disk that is lost, copied or untrustworthy, and for a cluster that
+//! has lost its majority. The commands work offline on files, and refuse to change a state that a
+//! daemon is using. The operator decides which data may be given up.
 //!
 //! ```text
-//! backup ── FILE ──┬─▶ restore      one node, under a new storage id
-//! state files ─────┴─▶ recover      a new generation from the best of them (R61-R63)
-//! renew, confirm-moved              the disk gets a new identity; or it was only moved
+//! backup ── FILE ──┬─▶ restore      recreates one node, with a new storage id
+//! state files ─────┴─▶ recover      starts a new generation from the newest file (R61-R63)
+//! renew                             gives the disk a new storage id
+//! confirm-moved                     accepts a state that was moved, not copied
 //! ```
 
 mod backup;

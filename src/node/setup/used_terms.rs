@@ -1,7 +1,9 @@
-//! Terms that this machine used in a cluster that was given up, such as one that was recovered by
-//! mistake. They are reported to the cluster to which it returned, which uses higher terms from
-//! then on. A fencing token is therefore never used twice. The document names the term, and the
-//! acting master stands for a later one.
+//! Ensures that a term, which serves as a fencing token, is never used twice.
+//!
+//! For example, a mistaken recovery creates a new cluster with high terms, and that cluster is
+//! later abandoned. When one of its machines returns to the original cluster, the machine writes
+//! the highest term that it has used into cluster.yaml. The current master then starts a new
+//! election with a still higher term.
 
 use std::time::Duration;
 
@@ -19,53 +21,74 @@ use crate::setup::recovery::old_states;
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::state_dir::StateDir;
 
-/// The pause between attempts: there is no notification when an edit becomes possible.
+/// The pause between attempts to edit cluster.yaml. Polling is needed because there is no
+/// notification when an edit becomes possible.
 const TRY_EVERY: Duration = Duration::from_secs(2);
 
-/// The highest term in the old states of `directory` from a cluster with the same name, if it is
-/// above all terms in `first`. A recovery changes the id but keeps the name.
+/// Returns the highest term in the old state files that were set aside in `directory`. Returns
+/// `None` if the node's new state, `first`, has already reached that term.
+///
+/// Only old states of the same cluster count. They are recognized by the cluster's name, because a
+/// recovery changes the cluster id.
 pub(crate) fn in_old_states(directory: &StateDir, first: &Durable) -> Option<Term> {
     let config = &first.accepted.config;
     let highest = highest_under(&config.name, config.cluster, &old_states(directory));
     highest.filter(|term| *term > first.highest_term())
 }
 
-/// The highest term in `states` from clusters called `name`. The next master of `cluster` needs a
-/// higher one. A term of `cluster` itself may be that of its current master.
+/// Returns the term that the next master of `cluster` must exceed. This is the highest term in
+/// `states`, the old state files of this machine. Only states whose cluster is called `name` count.
+///
+/// If a state comes from `cluster` itself, 1 is subtracted from its term. The current master may
+/// still be serving that very term, and should not be forced into a new election.
 pub fn highest_under(
     name: &str,
     cluster: ClusterId,
     states: &[(Durable, StateMetadata)],
 ) -> Option<Term> {
-    let of_it = states.iter().filter(|(state, _)| &*state.accepted.config.name == name);
+    let same_name = states.iter().filter(|(state, _)| &*state.accepted.config.name == name);
     let used = |(state, marks): &(Durable, StateMetadata)| {
-        let own = u64::from(state.identity.cluster == cluster);
-        let highest = Term(state.highest_term().0.saturating_sub(own));
+        let is_same_cluster = state.identity.cluster == cluster;
+        let Term(term) = state.highest_term();
+        let highest = Term(if is_same_cluster { term.saturating_sub(1) } else { term });
+        // The state's metadata may record a higher term, which this machine used in an even earlier
+        // cluster.
         highest.max(marks.used_term.unwrap_or_default())
     };
-    of_it.map(used).max()
+    same_name.map(used).max()
 }
 
-/// Proposes the term until the cluster has passed `used`, wherever the master is; then it is
-/// forgotten.
+/// Makes the cluster's terms move past `used`, a term that this machine has used in an abandoned
+/// cluster.
+///
+/// Asks the master to write `used` into cluster.yaml, which forces masters into a higher term.
+/// Retries until cluster.yaml contains it, or until the master has a higher term anyway. Then
+/// removes `used` from this node's metadata.
 pub(crate) fn propose_term(driver: &Driver, disk_metadata: &DiskMetadata, used: Term) {
     loop {
         let document = driver.committed();
         let master = driver.status().master;
-        // Without a master, what is known here may be outdated.
+        // Without a master, this node's copy of cluster.yaml may be outdated, so wait.
         let Some(master) = master else {
             pause(TRY_EVERY);
             continue;
         };
+
+        // The goal is a master whose term is higher than `used`. Stop if the current master has
+        // such a term. Also stop if the key `term` in cluster.yaml is at least `used`, because that
+        // key forces masters into a higher term.
         if master.term > used || document.config.term >= used {
             return disk_metadata.forget_used_term();
         }
+
         let edited = naming(&document.body, used)
             .map_err(|error| EditFailure::Permanent(error.to_string()))
             .and_then(|body| {
                 propose::propose_body(driver, &document, &body, "named a term that was used")
             });
         match edited {
+            // The edit has succeeded. The next iteration finds the term in cluster.yaml, and ends
+            // the loop.
             Ok(Document { revision, .. }) => report_term(
                 driver,
                 Severity::Info,
@@ -85,17 +108,18 @@ pub(crate) fn propose_term(driver: &Driver, disk_metadata: &DiskMetadata, used: 
                     ),
                 );
             }
-            // The next attempt sees the current state.
+            // Retry. The next attempt starts from the cluster.yaml that is current by then.
             Err(EditFailure::Rejected(_) | EditFailure::Unknown) => {}
         }
         pause(TRY_EVERY);
     }
 }
 
-/// The document `body` with `term` in it, above the list of nodes, to which people append.
+/// Returns the cluster.yaml text `body` with the key `term` set. If the key is new, it is inserted
+/// above `nodes:`. The list of nodes thus stays at the end of the file, where people append to it.
 ///
 /// # Errors
-/// The text can only be changed manually.
+/// Returns an error if the text cannot be edited automatically.
 pub fn naming(body: &str, term: Term) -> Result<String, YamlEditError> {
     const NODES: &str = "\nnodes:";
     let is_there = body.lines().any(|line| line.starts_with("term:"));

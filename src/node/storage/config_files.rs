@@ -1,5 +1,6 @@
-//! The administrator's files, in any encoding of Unicode. node.yaml and cluster.yaml are read with
-//! a size limit; node.yaml is created once and never rewritten.
+//! Reads and creates the administrator's configuration files. node.yaml and cluster.yaml may be in
+//! any Unicode encoding, and are read with a size limit. node.yaml is created once and never
+//! rewritten.
 
 use std::fmt::Display;
 use std::fs::{self, OpenOptions};
@@ -12,33 +13,37 @@ use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{Access, OFlags};
 
-/// The text of `path`, or `None` if it does not exist.
+/// Returns the text of the file at `path`, or `None` if the file does not exist.
 pub(crate) fn read_if_there(path: &Path) -> Result<Option<String>, Failure> {
-    // NONBLOCK prevents a FIFO from blocking the open.
+    // `O_NONBLOCK` prevents the open from blocking if the path is a FIFO.
     let nonblock = i32::try_from(OFlags::NONBLOCK.bits()).expect("a small flag");
     let file = match OpenOptions::new().read(true).custom_flags(nonblock).open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(cannot_read(&path.display(), &error)),
     };
+
     let found = file.metadata().map_err(|error| cannot_read(&path.display(), &error))?;
     if found.file_type().is_fifo() && !is_inherited(path) {
         let message = format!("{} is a named pipe: give a file, or `-` for stdin", path.display());
         return Err(Failure::new(Exit::BadData, message));
     }
-    // Reading may block, for instance on a program that writes to a pipe of the shell.
+
+    // Switch to blocking reads, because the file may be a shell pipe whose writer has not finished
+    // yet.
     rustix::fs::fcntl_setfl(&file, OFlags::empty())
         .map_err(|errno| cannot_read(&path.display(), &errno.into()))?;
     text_of(file, &path.display()).map(Some)
 }
 
-/// The text on stdin.
+/// Reads all text from stdin.
 pub(crate) fn read_stdin() -> Result<String, Failure> {
     text_of(io::stdin().lock(), &"stdin")
 }
 
-/// Whether `path` is a file descriptor that this process inherited. It is open already, so opening
-/// it does not wait for a writer that never comes.
+/// Returns whether `path` refers to a file descriptor that this process inherited. An inherited
+/// pipe already has a writer, so it is safe to read. Reading a named pipe elsewhere could block
+/// forever, because a writer might never appear.
 fn is_inherited(path: &Path) -> bool {
     path == Path::new("/dev/stdin")
         || path.starts_with("/dev/fd")
@@ -57,15 +62,19 @@ fn cannot_read(shown: &dyn Display, error: &io::Error) -> Failure {
     Failure::of_system(Exit::InputOutput, &format!("cannot read {shown}"), error)
 }
 
-/// Creates `path`, readable by all, with its directory; it must not exist yet.
+/// Creates a world-readable file at `path`, and any missing parent directories. The file must not
+/// exist yet.
 pub(crate) fn create(path: &Path, text: &str) -> Result<(), Failure> {
     write_new(path, text).map_err(|error| cannot_make(path, &error))
 }
 
-/// Fails if this user could not [`create`] `path`, and then shows the settings in `text`.
+/// Returns an error if the current user lacks the permission to [`create`] `path`. The error
+/// message includes the settings in `text`, so that the user can create the file by hand.
 pub(crate) fn check_creatable(path: &Path, text: &str) -> Result<(), Failure> {
+    // Test the nearest existing directory, because `create` would add the missing ones.
     let Some(folder) = path.ancestors().find(|above| above.is_dir()) else { return Ok(()) };
     let Err(errno) = rustix::fs::access(folder, Access::WRITE_OK) else { return Ok(()) };
+
     let mut failure = cannot_make(path, &errno.into());
     failure.message.push_str("; nothing was done. Write that file as root, and try again:");
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -82,14 +91,17 @@ fn write_new(path: &Path, text: &str) -> io::Result<()> {
     let folder = atomic_file::folder_of(path);
     fs::create_dir_all(folder)?;
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o644).open(path)?;
-    // The umask of a service would hide it from the members of the socket's group.
+    // Set the mode explicitly, because the daemon may run with a strict umask. Users in the control
+    // socket's group must be able to read the file.
     let readable = file.set_permissions(fs::Permissions::from_mode(0o644));
     let written = readable.and_then(|()| file.write_all(text.as_bytes()));
     if let Err(error) = written.and_then(|()| file.sync_all()) {
-        // Half a file would be taken for the administrator's. If it cannot be removed, reading it
-        // reports the problem.
+        // Remove the partial file, so that it is not mistaken for the administrator's
+        // configuration. An error from the removal is ignored, because the next read of the file
+        // will report the problem.
         fs::remove_file(path).ok();
         return Err(error);
     }
+
     atomic_file::sync(folder)
 }

@@ -1,9 +1,14 @@
-//! What the state file stores beside the node's record, in memory while the daemon runs. The store
-//! thread writes it with each record, and soon after a change.
+//! The in-memory copy of the metadata that the state file stores next to the node's election state.
+//! The code calls this metadata `marks`. It is included in every write of the state file, and a
+//! change of the metadata triggers such a write soon.
 //!
-//! How many records other nodes' disks have written is best effort: what was received after the
-//! last write is lost with the process. It reveals a disk that was rolled back; one that nobody
-//! noticed for ten seconds may go unnoticed once more (R54).
+//! A setter either calls `write_at_once`, which wakes the store thread, or only sets `has_changed`.
+//! In the second case, the change waits for the next write or for the store thread's idle timer.
+//!
+//! For each other voter, the metadata holds the number of disk writes that the voter last reported.
+//! If the voter later reports fewer, its disk was rolled back. New numbers can take ten seconds to
+//! reach this node's own disk, and are lost if the process ends before that. A rollback by less
+//! than ten seconds may therefore go undetected (R54).
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,23 +22,29 @@ use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{NodeId, StorageId, Term};
 use quorate_system::thread::lock;
 
-/// The metadata, and whether the file contains its current state.
+/// The metadata of the state file, shared between threads. It also tracks whether there are
+/// unwritten changes.
 #[derive(Debug)]
 pub struct DiskMetadata {
-    kept: Mutex<Kept>,
-    urgent: (Sender<()>, Receiver<()>),
+    inner: Mutex<Inner>,
+    /// Wakes the store thread when a change must be written at once.
+    urgent_sender: Sender<()>,
+    urgent_receiver: Receiver<()>,
+    /// Notified after each successful write.
     written: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Inner {
     marks: StateMetadata,
-    /// The disks whose votes count.
+    /// The names and storage ids of the current voters.
     voters: BTreeSet<(NodeId, StorageId)>,
+    /// Whether `marks` has changed since it was last taken for writing.
     has_changed: bool,
-    /// Whether the state file records the stop of this process.
+    /// Whether the last successful write contained a clean shutdown or a suspension. Only
+    /// `confirm_written` sets this field and the next one.
     is_stop_written: bool,
-    /// The suspension that the state file records.
+    /// The reason for the disk's suspension, as last written to the state file.
     written_suspension: Option<String>,
 }
 
@@ -44,259 +55,301 @@ impl Default for DiskMetadata {
 }
 
 impl DiskMetadata {
-    /// Starts with the content of a state file.
+    /// Creates the in-memory copy from the metadata that was read from a state file.
     pub fn new(marks: StateMetadata) -> Self {
-        let kept = Mutex::new(Kept { marks, ..Kept::default() });
-        Self { kept, urgent: bounded(1), written: Condvar::new() }
+        let inner = Mutex::new(Inner { marks, ..Inner::default() });
+        let (urgent_sender, urgent_receiver) = bounded(1);
+        Self { inner, urgent_sender, urgent_receiver, written: Condvar::new() }
     }
 
-    /// A copy for reading.
+    /// Returns a copy of the metadata.
     pub fn marks(&self) -> StateMetadata {
         self.lock().marks.clone()
     }
 
-    /// A copy that is about to be written.
+    /// Returns a copy of the metadata for writing to disk, and marks the metadata as unchanged.
     pub(crate) fn take_for_writing(&self) -> StateMetadata {
-        let mut kept = self.lock();
-        kept.has_changed = false;
-        kept.marks.clone()
+        let mut inner = self.lock();
+        inner.has_changed = false;
+        inner.marks.clone()
     }
 
-    /// That copy is on the disk.
+    /// Records that `marks`, a copy from `take_for_writing`, has been written to disk.
     pub(crate) fn confirm_written(&self, marks: &StateMetadata) {
-        let mut kept = self.lock();
-        kept.written_suspension.clone_from(&marks.suspended);
-        // Nothing is written after a suspension, and no start follows it.
-        kept.is_stop_written = marks.stopped_in_boot.is_some() || marks.suspended.is_some();
+        let mut inner = self.lock();
+        inner.written_suspension.clone_from(&marks.suspended);
+        // Release `await_stop_written`, which waits until the clean shutdown is on disk. Also
+        // release it if the written metadata suspends this disk, which bars it from voting for
+        // good. Nothing is written after a suspension, and the node never starts again, so it needs
+        // no record of its shutdown.
+        inner.is_stop_written = marks.stopped_in_boot.is_some() || marks.suspended.is_some();
         self.written.notify_all();
     }
 
-    /// The suspension in the last copy that was written. One that began during that write needs
-    /// another write.
+    /// Returns why the disk is suspended (barred from voting), but only once that suspension has
+    /// been written to the state file.
     pub(crate) fn written_suspension(&self) -> Option<String> {
         self.lock().written_suspension.clone()
     }
 
-    /// Whether something changed since the last write.
+    /// Returns whether the metadata has changed since the last write.
     pub fn has_changed(&self) -> bool {
         self.lock().has_changed
     }
 
-    /// Gets a message when something has to be written at once.
+    /// Returns a channel that receives a message whenever a change must be written at once.
     pub(crate) fn urgent_writes(&self) -> &Receiver<()> {
-        &self.urgent.1
+        &self.urgent_receiver
     }
 
-    /// Binds this state to that machine and directory.
+    /// Binds the state to the machine and directory that `binding` describes.
     pub fn bind(&self, binding: Binding) {
-        let mut kept = self.lock();
-        kept.has_changed |= kept.marks.binding != binding;
-        kept.marks.binding = binding;
+        let mut inner = self.lock();
+        inner.has_changed |= inner.marks.binding != binding;
+        inner.marks.binding = binding;
     }
 
-    /// Sets the disks that vote.
+    /// Sets the current voters, and forgets what was recorded about nodes and disks that are not
+    /// among them.
     pub fn set_voters(&self, voters: BTreeSet<(NodeId, StorageId)>) {
-        let mut kept = self.lock();
+        let mut inner = self.lock();
         let count = |marks: &StateMetadata| marks.seen.len() + marks.undialable.len();
-        let before = count(&kept.marks);
-        kept.marks.undialable.retain(|node| voters.iter().any(|(voter, _)| voter == node));
-        kept.marks.seen.retain(|node, seen| voters.contains(&(node.clone(), seen.storage)));
-        kept.has_changed |= count(&kept.marks) != before;
-        kept.voters = voters;
+        let before = count(&inner.marks);
+
+        inner.marks.undialable.retain(|node| voters.iter().any(|(voter, _)| voter == node));
+        inner.marks.seen.retain(|node, seen| voters.contains(&(node.clone(), seen.storage)));
+        inner.has_changed |= count(&inner.marks) != before;
+
+        inner.voters = voters;
     }
 
-    /// How many records that node's disk has written.
+    /// Returns the highest write count that has been seen from the disk of `node`.
     pub fn seen(&self, node: &NodeId) -> Option<DiskProgress> {
         self.lock().marks.seen.get(node).copied()
     }
 
-    /// Notes how many records a node's disk has written. A lower number for the same disk is
-    /// ignored here.
+    /// Records `sequence` as the write count of a voter's disk. A count that is lower than the
+    /// recorded count for the same disk is ignored.
     pub(crate) fn note_sequence(&self, node: &NodeId, storage: StorageId, sequence: u64) {
-        let mut kept = self.lock();
-        let known = kept.marks.seen.get(node).filter(|seen| seen.storage == storage);
-        let is_voter = kept.voters.contains(&(node.clone(), storage));
-        if is_voter && known.is_none_or(|seen| seen.sequence < sequence) {
-            kept.marks.seen.insert(node.clone(), DiskProgress { storage, sequence });
-            kept.has_changed = true;
+        let mut inner = self.lock();
+        let recorded = inner.marks.seen.get(node).filter(|seen| seen.storage == storage);
+        let is_voter = inner.voters.contains(&(node.clone(), storage));
+        if is_voter && recorded.is_none_or(|seen| seen.sequence < sequence) {
+            inner.marks.seen.insert(node.clone(), DiskProgress { storage, sequence });
+            inner.has_changed = true;
         }
     }
 
-    /// Whether that voter was last reached by callback.
+    /// Returns whether this node cannot connect to the voter `node`, so that the voter has to open
+    /// the connection.
     pub(crate) fn is_undialable(&self, node: &NodeId) -> bool {
         self.lock().marks.undialable.contains(node)
     }
 
-    /// Records whether a voter is reached by callback; written at once.
+    /// Records whether the voter `node` is undialable, which means that this node cannot open a
+    /// connection to it. A change is written at once.
     pub(crate) fn set_undialable(&self, node: &NodeId, is_undialable: bool) {
-        let mut kept = self.lock();
-        let is_news = if is_undialable && kept.voters.iter().any(|(voter, _)| voter == node) {
-            kept.marks.undialable.insert(node.clone())
+        let mut inner = self.lock();
+        // Only current voters are recorded. `insert` and `remove` return whether the set has
+        // changed.
+        let has_changed = if is_undialable && inner.voters.iter().any(|(voter, _)| voter == node) {
+            inner.marks.undialable.insert(node.clone())
         } else {
-            kept.marks.undialable.remove(node)
+            inner.marks.undialable.remove(node)
         };
-        if is_news {
-            self.write_at_once(&mut kept);
+        if has_changed {
+            self.write_at_once(&mut inner);
         }
     }
 
-    /// The address at which that peer was last reached, if it has a host name (R291).
+    /// Returns the IP address at which `peer` was last reached. This is recorded only for peers
+    /// that are listed with a host name (R291).
     pub(crate) fn reached_at(&self, peer: &NodeId) -> Option<SocketAddr> {
         self.lock().marks.reached_at.get(peer).copied()
     }
 
-    /// Sets or clears that address; a change is written at once.
+    /// Sets or clears the IP address at which `peer` was last reached. A change is written at once.
     pub(crate) fn set_reached_at(&self, peer: &NodeId, address: Option<SocketAddr>) {
-        let mut kept = self.lock();
+        let mut inner = self.lock();
         let before = match address {
-            Some(address) => kept.marks.reached_at.insert(peer.clone(), address),
-            None => kept.marks.reached_at.remove(peer),
+            Some(address) => inner.marks.reached_at.insert(peer.clone(), address),
+            None => inner.marks.reached_at.remove(peer),
         };
         if before != address {
-            self.write_at_once(&mut kept);
+            self.write_at_once(&mut inner);
         }
     }
 
-    /// Forgets the addresses of former members.
+    /// Forgets the last-reached addresses of nodes that are not members any more.
     pub(crate) fn retain_reached(&self, is_member: impl Fn(&NodeId) -> bool) {
-        let mut kept = self.lock();
-        let before = kept.marks.reached_at.len();
-        kept.marks.reached_at.retain(|peer, _| is_member(peer));
-        kept.has_changed |= kept.marks.reached_at.len() != before;
+        let mut inner = self.lock();
+        let before = inner.marks.reached_at.len();
+        inner.marks.reached_at.retain(|peer, _| is_member(peer));
+        inner.has_changed |= inner.marks.reached_at.len() != before;
     }
 
-    /// The addresses at which this node last listened, if that was under the host name `listen`.
+    /// Returns the IP addresses on which this node last listened, provided that they were recorded
+    /// for the same `listen` setting.
     pub(crate) fn listened_at(&self, listen: &str) -> Option<Vec<SocketAddr>> {
         let (name, addresses) = self.lock().marks.listened_at.clone()?;
         (name == listen).then_some(addresses)
     }
 
-    /// Sets those addresses; a change is written at once.
+    /// Records the IP addresses on which this node listens for the host name in `listen`. A change
+    /// is written at once.
     pub(crate) fn set_listened_at(&self, listen: &str, addresses: Vec<SocketAddr>) {
         let listened_at = Some((listen.to_owned(), addresses));
-        let mut kept = self.lock();
-        if kept.marks.listened_at != listened_at {
-            kept.marks.listened_at = listened_at;
-            self.write_at_once(&mut kept);
+        let mut inner = self.lock();
+        if inner.marks.listened_at != listened_at {
+            inner.marks.listened_at = listened_at;
+            self.write_at_once(&mut inner);
         }
     }
 
-    /// Silences this disk permanently; true if that is new.
+    /// Permanently suspends this disk, so that the node never votes with it again. Returns `false`
+    /// if it was already suspended.
     pub fn suspend(&self, why: &str) -> bool {
-        let mut kept = self.lock();
-        let is_news = kept.marks.suspended.is_none();
-        if is_news {
-            kept.marks.suspended = Some(why.to_owned());
-            self.write_at_once(&mut kept);
+        let mut inner = self.lock();
+        let is_new = inner.marks.suspended.is_none();
+        if is_new {
+            inner.marks.suspended = Some(why.to_owned());
+            self.write_at_once(&mut inner);
         }
-        is_news
+        is_new
     }
 
-    /// Sets this node's hold-off after a step-down, and whether it gave up its last mastership;
-    /// written at once.
+    /// Stores the effects of a step-down. A change is written at once.
+    ///
+    /// `hold_off` says until when this node avoids running for election. `has_given_up` is whether
+    /// it stepped down because a hook or program kept failing.
     pub(crate) fn set_step_down(&self, hold_off: Option<HoldOff>, has_given_up: bool) {
-        let mut kept = self.lock();
-        if kept.marks.hold_off != hold_off || kept.marks.has_given_up != has_given_up {
-            (kept.marks.hold_off, kept.marks.has_given_up) = (hold_off, has_given_up);
-            self.write_at_once(&mut kept);
+        let mut inner = self.lock();
+        if inner.marks.hold_off != hold_off || inner.marks.has_given_up != has_given_up {
+            inner.marks.hold_off = hold_off;
+            inner.marks.has_given_up = has_given_up;
+            self.write_at_once(&mut inner);
         }
     }
 
-    /// Sets or clears the position of the last master; written at once.
+    /// Stores or clears `last_master`, which says how recent the master's data was when it was last
+    /// reported. The value is written to disk at once.
     pub(crate) fn set_last_master(&self, last_master: Option<MasterPosition>) {
-        let mut kept = self.lock();
-        kept.marks.last_master = last_master;
-        self.write_at_once(&mut kept);
+        let mut inner = self.lock();
+        inner.marks.last_master = last_master;
+        self.write_at_once(&mut inner);
     }
 
-    /// The recovery to which this cluster has yielded.
+    /// Returns the tag of the forced recovery to which this node's cluster has yielded, if any. A
+    /// cluster yields by stopping permanently in favor of the new cluster that the recovery
+    /// created.
     pub fn yielded_to(&self) -> Option<Tag> {
         self.lock().marks.yielded_to
     }
 
-    /// The recoveries for which this node stays out, as far as they are stored.
+    /// Returns the stored exclusions. An exclusion keeps this node out of its cluster's elections,
+    /// because the node has learned of a forced recovery elsewhere.
     pub(crate) fn exclusions(&self) -> Exclusions {
-        let kept = self.lock();
-        Exclusions::new(&kept.marks.stays_out_for, kept.marks.yielded_to)
+        let inner = self.lock();
+        Exclusions::new(&inner.marks.stays_out_for, inner.marks.yielded_to)
     }
 
-    /// Stores those of `exclusions` that outlast a process; written at once.
+    /// Stores the exclusions (the reasons why this node stays out of elections) that must survive a
+    /// restart of the daemon. A change is written at once.
     pub(crate) fn set_exclusions(&self, exclusions: &Exclusions) {
         let stays_out_for = exclusions.met_members();
         let yielded_to = exclusions.yielded_to();
-        let mut kept = self.lock();
-        if kept.marks.stays_out_for != stays_out_for || kept.marks.yielded_to != yielded_to {
-            (kept.marks.stays_out_for, kept.marks.yielded_to) = (stays_out_for, yielded_to);
-            self.write_at_once(&mut kept);
+        let mut inner = self.lock();
+        if inner.marks.stays_out_for != stays_out_for || inner.marks.yielded_to != yielded_to {
+            inner.marks.stays_out_for = stays_out_for;
+            inner.marks.yielded_to = yielded_to;
+            self.write_at_once(&mut inner);
         }
     }
 
-    /// A daemon starts in that boot, and drops the exclusions that end with such a start (R160).
+    /// Records that the daemon is starting. `boot` is the kernel's boot id.
+    ///
+    /// After a forced recovery elsewhere, this node may be excluded from elections. An operator can
+    /// lift some of these exclusions by restarting the daemon on purpose. A restart counts as
+    /// deliberate if the previous daemon shut down cleanly during the same boot, so a crash or a
+    /// power cut lifts nothing (R160).
     pub(crate) fn note_start(&self, boot: Option<&str>) {
         let cause = self.lock().marks.start_cause(boot);
         self.set_exclusions(&self.exclusions().after(cause));
-        let mut kept = self.lock();
-        kept.has_changed |= kept.marks.stopped_in_boot.take().is_some();
+        let mut inner = self.lock();
+        inner.has_changed |= inner.marks.stopped_in_boot.take().is_some();
     }
 
-    /// The daemon stops in order in that boot. Returns whether that matters to the next start; it
-    /// is then written at once.
+    /// Records that the daemon is shutting down cleanly. `boot` is the kernel's boot id. Returns
+    /// whether a write to disk was requested.
+    ///
+    /// The record is written only if this node is excluded from elections. A deliberate restart can
+    /// lift that exclusion, and the record tells the next daemon that the restart was deliberate.
     pub fn note_stop(&self, boot: Option<String>) -> bool {
-        let mut kept = self.lock();
-        // A suspension of a moment ago may not be on the disk yet.
-        let has_marks = !kept.marks.stays_out_for.is_empty() || kept.marks.suspended.is_some();
-        let matters = boot.is_some() && has_marks;
+        let mut inner = self.lock();
+        // Also request the write if the disk is suspended (permanently barred from voting). The
+        // caller then waits for that write, so the suspension reaches the disk before the daemon
+        // exits.
+        let is_excluded = !inner.marks.stays_out_for.is_empty() || inner.marks.suspended.is_some();
+        let matters = boot.is_some() && is_excluded;
         if matters {
-            kept.marks.stopped_in_boot = boot;
-            self.write_at_once(&mut kept);
+            inner.marks.stopped_in_boot = boot;
+            self.write_at_once(&mut inner);
         }
         matters
     }
 
-    /// Waits until that stop is on the disk; false if this takes longer than `timeout`.
+    /// Waits until the shutdown that `note_stop` recorded is on disk. Returns `false` if that takes
+    /// longer than `timeout`.
     pub(crate) fn await_stop_written(&self, timeout: Duration) -> bool {
         let waited =
             self.written.wait_timeout_while(self.lock(), timeout, |it| !it.is_stop_written);
-        waited.unwrap_or_else(PoisonError::into_inner).0.is_stop_written
+        let (inner, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        inner.is_stop_written
     }
 
-    /// Why this disk is silenced.
+    /// Returns the reason why this disk is suspended, if it is. Unlike `written_suspension`, this
+    /// includes a suspension that has not been written yet.
     pub fn suspended(&self) -> Option<String> {
         self.lock().marks.suspended.clone()
     }
 
-    /// The highest term that was used here before, if the cluster may not have passed it yet.
+    /// Returns the highest term that this machine used in an earlier, abandoned cluster. Returns
+    /// `None` once the current cluster is known to have reached a higher term.
     pub fn used_term(&self) -> Option<Term> {
         self.lock().marks.used_term
     }
 
-    /// The cluster has passed that term.
+    /// Clears `used_term`, once the current cluster has passed that term.
     pub(crate) fn forget_used_term(&self) {
-        let mut kept = self.lock();
-        kept.has_changed |= kept.marks.used_term.take().is_some();
+        let mut inner = self.lock();
+        inner.has_changed |= inner.marks.used_term.take().is_some();
     }
 
-    /// The clusters from which this one was recovered by force, the latest first.
+    /// Returns the clusters from which this cluster was recovered by force, newest first.
     pub(crate) fn formers(&self) -> Vec<Former> {
         self.lock().marks.formers().cloned().collect()
     }
 
-    /// Stores the former clusters that another member reported; written at once.
+    /// Stores `formers`, the old clusters that this cluster has replaced by forced recovery. The
+    /// list comes from another member, and is written to disk at once. Does nothing if this node
+    /// already has such a list.
     pub(crate) fn learn_formers(&self, formers: Vec<Former>) {
-        let mut kept = self.lock();
-        if kept.marks.former.is_none() && !formers.is_empty() {
-            kept.marks = std::mem::take(&mut kept.marks).with_formers(formers);
-            self.write_at_once(&mut kept);
+        let mut inner = self.lock();
+        if inner.marks.former.is_none() && !formers.is_empty() {
+            inner.marks = std::mem::take(&mut inner.marks).with_formers(formers);
+            self.write_at_once(&mut inner);
         }
     }
 
-    fn write_at_once(&self, kept: &mut Kept) {
-        kept.has_changed = true;
-        // One slot is enough: the store thread writes the latest state.
-        self.urgent.0.try_send(()).ok();
+    /// Marks the metadata as changed, and wakes the store thread.
+    fn write_at_once(&self, inner: &mut Inner) {
+        inner.has_changed = true;
+        // A full channel is fine: one pending message is enough, because the store thread always
+        // writes the latest metadata.
+        self.urgent_sender.try_send(()).ok();
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        lock(&self.kept)
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        lock(&self.inner)
     }
 }

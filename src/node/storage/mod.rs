@@ -1,5 +1,6 @@
-//! The state directory: atomic writes of the state file, classification of write errors, free
-//! space. [`quorate_protocol`] decides what a node may say after a failure.
+//! Manages the state directory: writes the state file atomically, classifies write errors, and
+//! monitors free space. [`quorate_protocol`] decides which messages a node may still send after a
+//! write has failed.
 
 pub(crate) mod spare_file;
 pub(crate) mod changed_blocks;
@@ -14,7 +15,7 @@ pub mod state_file;
 pub(crate) mod write_latency;
 pub(crate) mod write_timeout;
 
-/// The advice for a disk whose votes cannot be relied on.
+/// The advice in error messages about a disk whose record of votes cannot be trusted.
 pub(crate) const RENEW: &str = "run `quorate init --renew`, which moves this state \
                                            away, gives the disk a new storage id, and prints how \
                                            to rejoin the cluster";

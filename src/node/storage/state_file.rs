@@ -1,7 +1,29 @@
-//! The state file: verified when it is loaded, written on a thread of its own (R1, R4, R5).
+//! The state file, which holds the node's durable *record*: its term, its vote, and cluster.yaml.
+//! The file is verified when it is loaded, and is written by a dedicated thread, the store thread
+//! (R1, R4, R5).
 //!
-//! There is no repair and no fallback to an older copy. After a failure that may have lost data,
-//! nothing more is written. A full disk has lost nothing, so the write is retried.
+//! A damaged file is never repaired or replaced by an older copy. The result of a write decides how
+//! the store continues:
+//!
+//! | result | field that is set | what follows |
+//! |---|---|---|
+//! | success | `last` | the next record can be written |
+//! | *refused*, as by a full disk | `refused_record` | no data was lost, so the write is retried |
+//! | *failed*, so data may be lost | `failed` | nothing more is written |
+//!
+//! `failed` is never cleared, and takes precedence over `refused_record`. A successful write clears
+//! `refused_record`. It also sets `failed` if it has stored a suspension, which bars this disk from
+//! voting.
+//!
+//! Once the file exists, three methods begin a write:
+//!
+//! | method | writes | used |
+//! |---|---|---|
+//! | `write` | a new record | when the node's state changes |
+//! | `probe` | `refused_record` or else `last` | at startup, and for urgent metadata |
+//! | `probe_block` | one test block, or what `probe` writes | by the store thread's timer |
+//!
+//! Whenever they write a record, they do so through `put`, and include the current metadata.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -31,26 +53,29 @@ use crate::storage::write_timeout::WriteInProgress;
 
 /// The state file's name in the state directory.
 pub(crate) const STATE_FILE: &str = "state";
-/// The largest accepted state file.
+/// The maximum size of a state file, in bytes.
 pub(crate) const STATE_FILE_MAX: u64 = 4 << 20;
 
-/// A master that had nothing to write for this long writes one block. Otherwise a dead disk would
-/// go unnoticed until an edit needs it, while heartbeats keep its node in power (F57).
+/// The idle time after which a master tests its disk by writing one block. Without the test, a dead
+/// disk would go unnoticed until the next edit, while the node's heartbeats keep it master (F57).
 const PROBE_EVERY: Duration = Duration::from_secs(10);
-/// The same for another voter, whose dead disk only has to be reported. With the journal of ext4, a
-/// probe writes 17 KB, which wears an SD card.
+/// The idle time after which a voter that is not master tests its disk.
+///
+/// The interval is long because each test writes 17 KB, including the ext4 journal, and frequent
+/// tests would wear out an SD card. A long interval is harmless here, because such a voter only has
+/// to report a dead disk. A master tests more often, because it has to hand over to another node.
 const FOLLOWER_PROBE_EVERY: Duration = Duration::from_secs(120);
 
-/// How soon a record that the disk refused is retried.
+/// The interval between retries of a write that the disk refused.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// How often an invalid state is read before it counts as damaged.
+/// How many times an invalid state file is read before it counts as damaged.
 const READ_ATTEMPTS: u32 = 3;
 
-/// Parses the body of a document; provided by `settings`.
+/// A function that parses the text of cluster.yaml. The `settings` module provides it.
 pub type ParseConfig = fn(&str) -> Result<ClusterConfig, String>;
 
-/// What depends on the disk of a node, and so how often it is probed.
+/// The node's current role, which determines how often its idle disk is tested.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskRole {
     Master,
@@ -59,7 +84,8 @@ pub enum DiskRole {
 }
 
 impl DiskRole {
-    /// Asked after each [`PROBE_EVERY`] without a write; `idle` is the time since the last one.
+    /// Returns whether the disk should be tested. This is called after each [`PROBE_EVERY`] without
+    /// a write. `idle` is the time since the last write.
     fn needs_probe(self, idle: Duration) -> bool {
         match self {
             Self::Master => true,
@@ -69,26 +95,33 @@ impl DiskRole {
     }
 }
 
-/// The state file in its directory. After a permanent failure, every write only repeats the error
-/// (R4).
+/// The state file in its directory. After a permanent failure, every write returns the same error
+/// without touching the disk (R4).
 #[derive(Debug)]
 pub struct StateFile {
     directory: StateDir,
     spare: SpareFile,
+    /// The last record that was written successfully.
     last: Durable,
-    /// Hashes of what the state file may contain: the last record written, and any that may have
-    /// replaced it.
+    /// The hashes of all contents that the state file may currently have. One is that of the last
+    /// successful write. The others are from later writes that reported an error, but may have
+    /// replaced the file anyway. `replace` adds those, and a successful `replace` or `verify`
+    /// reduces the list to one hash.
     on_disk: Vec<Hash>,
-    /// The latest record that the disk refused.
-    owed: Option<Durable>,
+    /// The latest record that the disk refused, which still has to be written.
+    refused_record: Option<Durable>,
     disk_metadata: Arc<DiskMetadata>,
+    /// The error that all further writes return. It is set after a permanent write failure, or once
+    /// the file says that this disk must never vote again.
     failed: Option<Failure>,
     writing: Arc<WriteInProgress>,
-    /// When the state or the spare file was last modified before this process, in nanoseconds.
+    /// The wall-clock time (RFC 3339) at which an earlier process last modified the state file or
+    /// the spare file.
     previous_write: Option<String>,
 }
 
-/// When a daemon last wrote the state in `directory` or probed its disk, as wall-clock time.
+/// Returns the wall-clock time at which a daemon last wrote the state in `directory` or tested its
+/// disk.
 pub fn last_write(directory: &Path) -> Option<String> {
     let modified = |name| std::fs::symlink_metadata(directory.join(name)).ok()?.modified().ok();
     let last = [STATE_FILE, UNFINISHED_FILE].into_iter().filter_map(modified).max()?;
@@ -97,34 +130,35 @@ pub fn last_write(directory: &Path) -> Option<String> {
 }
 
 impl StateFile {
-    /// Loads and verifies the state in `directory`; writes nothing.
+    /// Loads and verifies the state in `directory`, without writing anything.
     ///
     /// # Errors
-    /// It does not exist, or is damaged, too new or not private. Nothing was changed.
+    /// Returns an error if the state file is missing, damaged, from a newer release, or accessible
+    /// to other users.
     pub fn load(directory: StateDir, parse_config: ParseConfig) -> Result<Self, Failure> {
         let (last, marks, hash) = Self::read_whole(&directory, parse_config)?;
         let previous_write = last_write(directory.path());
         Ok(Self { previous_write, ..Self::new(directory, last, marks, hash) })
     }
 
-    /// From the [`last_write`] of an earlier process until now.
+    /// Returns the period from the previous daemon's [`last_write`] until the present.
     pub fn downtime(&self) -> Option<(WallTime, WallTime)> {
         let from = humantime::parse_rfc3339(self.previous_write.as_deref()?).ok()?;
         let from = as_ms(from.duration_since(std::time::UNIX_EPOCH).ok()?);
         Some((WallTime(from), WallTime(clock::wall_ms())))
     }
 
-    /// The [`last_write`] of an earlier process.
+    /// Returns the time of the previous daemon's [`last_write`].
     pub fn previous_write(&self) -> Option<String> {
         self.previous_write.clone()
     }
 
-    /// The verified state in `directory`, for reading only.
+    /// Reads and verifies the state in `directory`, without opening it for writing.
     pub fn read(directory: &StateDir, parse_config: ParseConfig) -> Result<Durable, Failure> {
         Self::read_marked(directory, parse_config).map(|(durable, _)| durable)
     }
 
-    /// The same, with its metadata.
+    /// Like `read`, but also returns the state's metadata.
     pub fn read_marked(
         directory: &StateDir,
         parse_config: ParseConfig,
@@ -132,6 +166,8 @@ impl StateFile {
         Self::read_whole(directory, parse_config).map(|(durable, marks, _)| (durable, marks))
     }
 
+    /// Reads and decodes the state file. Returns the record, the metadata, and the hash of the
+    /// file.
     fn read_whole(
         directory: &StateDir,
         parse_config: ParseConfig,
@@ -144,8 +180,9 @@ impl StateFile {
                 .ok_or_else(|| no_state(directory, &path))?;
             match record::decode_marked(&bytes, &parse_config) {
                 Ok((durable, marks)) => return Ok((durable, marks, hash_of(&bytes))),
-                // A running daemon may overwrite the file that it exchanged while we were reading
-                // it.
+                // Read the file again, because it may not really be damaged. A running daemon
+                // alternates between the state file and the spare file, and may have overwritten
+                // this one while it was being read.
                 Err(_) if attempts < READ_ATTEMPTS => attempts += 1,
                 Err(error) => {
                     let message = format!("{}: {error}{}", path.display(), advice(&error));
@@ -155,10 +192,11 @@ impl StateFile {
         }
     }
 
-    /// Writes a node's first state to `directory`, which must not have one.
+    /// Writes a node's first state to `directory`.
     ///
     /// # Errors
-    /// There is a state already (unchanged then), or the write failed.
+    /// Returns an error if the write fails, or if a state already exists. An existing state is left
+    /// unchanged.
     pub fn found(
         directory: StateDir,
         first: Durable,
@@ -169,6 +207,7 @@ impl StateFile {
             let message = format!("{} exists already and is not overwritten", path.display());
             return Err(Failure::new(Exit::CannotCreate, message));
         }
+
         let bytes = record::encode_marked(&first, &marks);
         directory.replace(STATE_FILE, &bytes)?;
         Ok(Self::new(directory, first, marks, hash_of(&bytes)))
@@ -181,19 +220,19 @@ impl StateFile {
             previous_write: None,
             last,
             on_disk: vec![hash],
-            owed: None,
+            refused_record: None,
             disk_metadata: Arc::new(DiskMetadata::new(marks)),
             failed: None,
             writing: Arc::default(),
         }
     }
 
-    /// The metadata beside the record.
+    /// Returns the metadata that is stored together with the record.
     pub(crate) fn disk_metadata(&self) -> &Arc<DiskMetadata> {
         &self.disk_metadata
     }
 
-    /// The latest record on disk.
+    /// Returns the latest record that is on disk.
     pub fn last(&self) -> &Durable {
         &self.last
     }
@@ -202,16 +241,18 @@ impl StateFile {
         &self.directory
     }
 
-    /// Since when a write has been in progress, readable meanwhile.
+    /// Returns the tracker through which other threads can see how long the current write has been
+    /// in progress.
     pub fn writing(&self) -> &Arc<WriteInProgress> {
         &self.writing
     }
 
-    /// Makes `record` durable (R1).
+    /// Writes `record` durably (R1).
     ///
     /// # Errors
-    /// If the disk refused it, a later call of `write` may succeed. If the write failed, every
-    /// later call returns the same error and writes nothing (R4).
+    /// If the disk refused the write, for example because it is full, a later call may succeed. If
+    /// the write failed and may have lost data, every later call returns the same error and writes
+    /// nothing (R4).
     pub fn write(&mut self, record: Durable) -> Result<(), WriteError> {
         if let Some(failure) = &self.failed {
             return Err(WriteError::lasting(failure.clone()));
@@ -223,51 +264,40 @@ impl StateFile {
         self.put(record)
     }
 
-    /// Writes the latest record again, unchanged, to prove that the disk still accepts one. A start
-    /// does this too (R5). It must not count as a write: each start would bring a disk that was
-    /// rolled back closer to what others have seen of it, until nobody noticed (R54).
+    /// Writes the latest record again, together with the current metadata. The daemon does this at
+    /// every start, to prove that the disk still accepts writes (R5).
+    ///
+    /// Unlike a normal write, this does not raise the write count in the record. Other nodes detect
+    /// a disk that was rolled back to a snapshot by a drop in that count. If every start raised the
+    /// count, a few restarts would make up for the drop, and hide the rollback (R54).
     pub fn probe(&mut self) -> Result<(), WriteError> {
         match &self.failed {
             Some(failure) => Err(WriteError::lasting(failure.clone())),
-            None => self.put(self.owed.as_ref().unwrap_or(&self.last).clone()),
+            None => self.put(self.refused_record.as_ref().unwrap_or(&self.last).clone()),
         }
     }
 
-    /// Writes one block to prove that the disk still works. The whole record is written only
-    /// if the state file lacks something.
+    /// Writes one block to prove that the disk still works. The whole record is written instead if
+    /// the state file is missing or out of date.
     pub(crate) fn probe_block(&mut self) -> Result<(), WriteError> {
-        let is_current = self.owed.is_none()
+        let is_current = self.refused_record.is_none()
             && !self.disk_metadata.has_changed()
             && self.directory.has(STATE_FILE);
         if self.failed.is_some() || !is_current {
             return self.probe();
         }
+
         self.writing.begin(clock::now().boot_ns);
         let written = self.spare.probe(&self.directory);
         self.writing.end(clock::now().boot_ns);
-        match written.as_ref().map_err(|error| (error.verdict, &error.failure)) {
-            Ok(()) => {}
-            Err((DiskVerdict::Refused, _)) => self.owed = Some(self.last.clone()),
-            Err((DiskVerdict::Failed, failure)) => self.failed = Some(failure.clone()),
-        }
-        written
-    }
 
-    /// Writes a record. After a refusal, the next one counts only if the content of the disk itself
-    /// is verified before and after the write (R4). Nothing is written after a record that silences
-    /// the disk.
-    fn put(&mut self, record: Durable) -> Result<(), WriteError> {
-        let is_another_try = self.owed.is_some();
-        let checked = if is_another_try { self.verify() } else { Ok(()) };
-        let written = checked.and_then(|()| self.replace(&record));
-        let written = written.and_then(|()| if is_another_try { self.verify() } else { Ok(()) });
         match &written {
-            Ok(()) => {
-                (self.last, self.owed) = (record, None);
-                let suspended = self.disk_metadata.written_suspension();
-                self.failed = suspended.map(|why| Failure::new(Exit::Config, why));
+            Ok(()) => {}
+            // The disk has refused the test write. Set `refused_record`, so that the retry rewrites
+            // and verifies the whole record instead of testing one block again.
+            Err(WriteError { verdict: DiskVerdict::Refused, .. }) => {
+                self.refused_record = Some(self.last.clone());
             }
-            Err(WriteError { verdict: DiskVerdict::Refused, .. }) => self.owed = Some(record),
             Err(WriteError { verdict: DiskVerdict::Failed, failure, .. }) => {
                 self.failed = Some(failure.clone());
             }
@@ -275,9 +305,46 @@ impl StateFile {
         written
     }
 
+    /// Writes `record`, and updates `last`, `refused_record` or `failed` according to the result.
+    /// If the metadata that was written marks the disk as suspended, all later writes are blocked.
+    fn put(&mut self, record: Durable) -> Result<(), WriteError> {
+        let is_retry = self.refused_record.is_some();
+        let written = if is_retry { self.replace_verified(&record) } else { self.replace(&record) };
+
+        match &written {
+            Ok(()) => {
+                self.last = record;
+                self.refused_record = None;
+                let suspended = self.disk_metadata.written_suspension();
+                self.failed = suspended.map(|why| Failure::new(Exit::Config, why));
+            }
+            Err(WriteError { verdict: DiskVerdict::Refused, .. }) => {
+                self.refused_record = Some(record)
+            }
+            Err(WriteError { verdict: DiskVerdict::Failed, failure, .. }) => {
+                self.failed = Some(failure.clone());
+            }
+        }
+        written
+    }
+
+    /// Like `replace`, but reads the state file back from the disk and checks it, both before and
+    /// after the write. This is used to retry a write that the disk has refused, for example
+    /// because it was full (R4).
+    fn replace_verified(&mut self, record: &Durable) -> Result<(), WriteError> {
+        self.verify()?;
+        self.replace(record)?;
+        self.verify()
+    }
+
+    /// Replaces the state file with `record` and the current metadata, and updates `on_disk`.
     fn replace(&mut self, record: &Durable) -> Result<(), WriteError> {
         self.writing.begin(clock::now().boot_ns);
         let marks = self.disk_metadata.take_for_writing();
+
+        // Compute the hash inside the closure `encode`. The content is padded to the length of the
+        // spare file, and that length is known only in the closure. `hash` stays `None` if the
+        // write fails before `encode` runs.
         let mut hash = None;
         let encode = |length| {
             let bytes = record::encode_filling(record, &marks, length);
@@ -286,6 +353,7 @@ impl StateFile {
         };
         let written = self.spare.replace(&self.directory, STATE_FILE, encode);
         self.writing.end(clock::now().boot_ns);
+
         match &written {
             Ok(()) => {
                 self.on_disk = hash.into_iter().collect();
@@ -297,12 +365,14 @@ impl StateFile {
         written
     }
 
-    /// Reads the state file from the disk: it has to be one that this process wrote, byte for byte.
+    /// Reads the state file from the disk, bypassing the page cache, and checks that it is
+    /// identical to a version that this process loaded or wrote.
     fn verify(&mut self) -> Result<(), WriteError> {
         let path = self.directory.path().join(STATE_FILE);
         self.directory.drop_cached(STATE_FILE).map_err(|error| {
             WriteError::of_step(Step::Create, &format!("cannot open {}", path.display()), &error)
         })?;
+
         let bytes = self.directory.read(STATE_FILE, STATE_FILE_MAX).map_err(WriteError::lasting)?;
         let found = bytes.map(|bytes| hash_of(&bytes));
         match found.filter(|found| self.on_disk.contains(found)) {
@@ -317,20 +387,22 @@ impl StateFile {
         }
     }
 
-    /// The store thread: writes the latest record, and reports the result to `node`. It probes an
-    /// idle disk as its `duty` requires, writes changed metadata, and retries
-    /// what the disk refused. Ends when the queue closes.
+    /// Runs the store thread, which writes each record from `records` and reports the result to
+    /// `node`. The thread also writes changed metadata, retries refused writes, and tests an idle
+    /// disk as often as the node's `role` requires. It returns when `records` is closed.
     pub fn run(
         mut self,
         records: &Receiver<Durable>,
         node: &dyn InputSink,
-        duty: impl Fn() -> DiskRole,
+        role: impl Fn() -> DiskRole,
         report: impl Fn(DaemonEvent),
     ) {
         let mut idle = Stopwatch::start();
         loop {
-            let was_refused = self.owed.is_some();
-            let (is_record, written) = select! {
+            let was_refused = self.refused_record.is_some();
+
+            // Wait for a reason to write: a new record, urgent metadata, or the idle timer.
+            let (is_new_record, written) = select! {
                 recv(records) -> record => {
                     let Ok(record) = record else { return };
                     (true, self.write(record))
@@ -339,7 +411,7 @@ impl StateFile {
                 default(if was_refused { RETRY_EVERY } else { PROBE_EVERY }) => {
                     self.check_free_space(&report);
                     let is_due = was_refused
-                        || duty().needs_probe(idle.elapsed())
+                        || role().needs_probe(idle.elapsed())
                         || self.disk_metadata.has_changed();
                     if self.failed.is_some() || !is_due {
                         continue;
@@ -347,13 +419,22 @@ impl StateFile {
                     (false, self.probe_block())
                 }
             };
+
             idle = Stopwatch::start();
-            // A disk that is written all the time fills up too, and this explains a refusal.
+            // Check the free space after each write, because the timer that also checks it (the
+            // `default` arm above) never fires while writes keep arriving. If the write was
+            // refused, the check may also show why.
             self.check_free_space(&report);
             self.report_refusal(&written, &report);
+
+            // Tell the election state machine about a successful write only if it is waiting for
+            // one. It waits after it has submitted a new record, and after the disk has refused a
+            // write.
             let sequence = self.last.sequence;
             match written {
-                Ok(()) if is_record || was_refused => node.deliver(Input::Persisted { sequence }),
+                Ok(()) if is_new_record || was_refused => {
+                    node.deliver(Input::Persisted { sequence })
+                }
                 Ok(()) => {}
                 Err(WriteError { verdict: DiskVerdict::Refused, .. }) => {
                     node.deliver(Input::PersistRefused);
@@ -365,7 +446,7 @@ impl StateFile {
         }
     }
 
-    /// Reports when the disk begins or ceases to refuse records.
+    /// Reports an event when the disk starts or stops refusing writes.
     fn report_refusal(&self, written: &Result<(), WriteError>, report: &impl Fn(DaemonEvent)) {
         let refusal = match written {
             Err(WriteError { verdict: DiskVerdict::Refused, failure, .. }) => {
@@ -373,14 +454,17 @@ impl StateFile {
             }
             Ok(()) | Err(WriteError { verdict: DiskVerdict::Failed, .. }) => None,
         };
-        if !self.writing.volume().note_refusal(refusal) {
+
+        let has_changed = self.writing.volume().note_refusal(refusal);
+        if !has_changed {
             return;
         }
+
         match (refusal, written) {
-            (Some(words), _) => report(DaemonEvent::new(
+            (Some(reason), _) => report(DaemonEvent::new(
                 Code::AlarmStorageRefused,
                 format!(
-                    "{words}: this node does not vote until its state can be written again, and \
+                    "{reason}: this node does not vote until its state can be written again, and \
                      then resumes automatically"
                 ),
             )),
@@ -388,30 +472,33 @@ impl StateFile {
                 Code::StorageWritable,
                 "the state can be written again, and the stored state is intact",
             )),
-            // The alarm of the node says more.
+            // The write has failed permanently. Report nothing here, because the election state
+            // machine raises a more informative alarm.
             (None, Err(_)) => {}
         }
     }
 
-    /// Measures the free space, and reports when it becomes scarce or sufficient.
+    /// Measures the free space, and reports an event when it becomes low or sufficient again.
     pub(crate) fn check_free_space(&self, report: &impl Fn(DaemonEvent)) {
         let path = self.directory.path().display();
         let (severity, message) = match self.writing.volume().check_space(&self.directory) {
-            Ok(Some(SpaceChange::Scarce(words))) => {
-                let message = format!("the disk with {path} is nearly full: {words}; make room");
+            Ok(Some(SpaceChange::Scarce(remaining))) => {
+                let message =
+                    format!("the disk with {path} is nearly full: {remaining}; make room");
                 (Severity::Warning, message)
             }
             Ok(Some(SpaceChange::Enough)) => {
                 (Severity::Info, format!("the disk with {path} has room again"))
             }
-            // If the disk has a problem, the next write detects it.
+            // An error is ignored here. If the disk has a problem, the next write will detect it.
             Ok(None) | Err(_) => return,
         };
         report(DaemonEvent::new(Code::StorageScarce, message).with_severity(severity));
     }
 }
 
-/// The queue to the store thread. At most one record waits: a newer one replaces it.
+/// The sending side of the queue to the store thread. The queue holds at most one record, and a
+/// newer record replaces a waiting one.
 #[derive(Debug)]
 pub struct StateWriter {
     sender: Sender<Durable>,
@@ -419,21 +506,25 @@ pub struct StateWriter {
 }
 
 impl StateWriter {
-    /// The queue, and its receiver for the store thread.
+    /// Creates the queue. The returned receiver is for the store thread.
     pub fn new() -> (Self, Receiver<Durable>) {
         let (sender, receiver) = bounded(1);
         (Self { sender, receiver: receiver.clone() }, receiver)
     }
 
-    /// Passes `record` to the store thread, in place of any that waits. Never blocks: the only
-    /// producer holds the core lock, so the slot that it just emptied stays empty.
+    /// Queues `record` for the store thread, replacing any record that is still waiting. This never
+    /// blocks.
+    ///
+    /// If the queue is full, the loop discards the waiting record and sends again. The second
+    /// attempt always succeeds, because all callers hold the driver's lock, so no other thread can
+    /// refill the queue.
     pub fn put(&self, record: Durable) {
         let mut next = Some(record);
         while let Some(record) = next.take() {
             match self.sender.try_send(record) {
                 Ok(()) => {}
                 Err(TrySendError::Full(record)) => {
-                    // Either we take the older record, or the store thread just did.
+                    // Discard the older record, unless the store thread has just taken it.
                     drop(self.receiver.try_recv());
                     next = Some(record);
                 }
@@ -443,8 +534,9 @@ impl StateWriter {
     }
 }
 
-/// A damaged state means that this disk has forgotten its votes; no older copy may replace it
-/// (R52).
+/// Returns the advice to append to an error about an unreadable state file. The advice warns
+/// against restoring an older copy of the file, because the node would forget the votes that it has
+/// cast since that copy was made (R52).
 fn advice(error: &RecordError) -> &'static str {
     match error {
         RecordError::NewerVersion(_) => "; the file is left as it is",
@@ -459,6 +551,7 @@ fn advice(error: &RecordError) -> &'static str {
     }
 }
 
+/// Returns the error for a missing state file, with advice on how to create one.
 fn no_state(directory: &StateDir, path: &Path) -> Failure {
     let path = path.display();
     let message = if directory.has(STORAGE_FILE) {
@@ -478,5 +571,6 @@ fn no_state(directory: &StateDir, path: &Path) -> Failure {
     Failure::new(Exit::NoInput, message)
 }
 
-/// Contains the storage id until a state does.
+/// The file that holds this disk's storage id until the state file is created, which then contains
+/// the id.
 pub(crate) const STORAGE_FILE: &str = "storage.id";

@@ -1,7 +1,8 @@
-//! What a failed write of the state says about the disk and the record on it (R4).
+//! Classifies errors in writing the state file, to decide whether the disk can be trusted with
+//! another attempt (R4).
 //!
-//! The current record is never overwritten, so it stays complete whatever happens to the new file.
-//! The question is whether the disk can be trusted with another attempt.
+//! The current record is never overwritten in place, so it stays intact whatever happens to the new
+//! file.
 //!
 //! | step | ENOSPC, EDQUOT | EROFS | EMFILE, ENFILE, ENOMEM | EIO and all others |
 //! |---|---|---|---|---|
@@ -10,55 +11,57 @@
 //! | rename it | refused | refused | refused | failed |
 //! | fsync the directory | refused | failed | failed | failed |
 //!
-//! *Refused*: nothing was lost, and the next attempt may succeed. After a rename or an fsync of the
-//! directory, the disk has either the old record or the new one, both complete; reading it tells
-//! which.
+//! *Refused* means that nothing was lost, and the next attempt may succeed. If the rename or the
+//! fsync of the directory was refused, the disk has either the complete old record or the complete
+//! new one. Reading the file shows which.
 //!
-//! *Failed*: something that was written may be lost, and a later success would prove nothing. After
-//! a failed fsync the kernel drops the pages that it could not write, or marks them clean, and
-//! reports the error once: the next fsync of that file succeeds (fsync(2), and
-//! <https://lwn.net/Articles/752063/> on the consequences for databases). A file is therefore not
-//! used again once its fsync has failed, not even for lack of space, which file systems with
-//! delayed allocation and thin volumes notice only then. EROFS from an fsync means that the file
-//! system became read-only after an error (ext4, btrfs).
+//! *Failed* means that written data may be lost, and a later success would prove nothing. After a
+//! failed fsync, the kernel drops the pages that it could not write, or marks them clean. It
+//! reports the error only once, so the next fsync of that file succeeds (see fsync(2), and
+//! <https://lwn.net/Articles/752063/> on the consequences for databases).
+//!
+//! A file is therefore never reused after its fsync has failed. This holds even if the cause was a
+//! lack of space, which thin volumes and file systems with delayed allocation detect only at the
+//! fsync. EROFS from an fsync means that the file system became read-only after an error (ext4,
+//! btrfs).
 
 use std::io;
 
 use quorate_system::failure::{Exit, Failure};
 use rustix::io::Errno;
 
-/// One step of a write.
+/// One step of atomically replacing a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Create or open the file.
+    /// Creating or opening the new file.
     Create,
-    /// Write its content.
+    /// Writing the file's content.
     Write,
-    /// Wait until its content is on disk.
+    /// The fsync of the file's content.
     SyncFile,
-    /// Give it its final name.
+    /// Renaming the file to its final name.
     Rename,
-    /// Wait until that name is on disk.
+    /// The fsync of the directory, which makes the new name durable.
     SyncDirectory,
 }
 
 impl Step {
-    /// Whether the disk may have the new record after this step failed.
+    /// Returns whether the new record may have replaced the old one even though this step failed.
     pub(crate) fn may_have_replaced(self) -> bool {
         matches!(self, Self::Rename | Self::SyncDirectory)
     }
 }
 
-/// What a failed step says about the disk.
+/// What a failed write step implies about the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskVerdict {
-    /// It currently accepts no data; what is on it is intact.
+    /// The disk currently accepts no writes, but its existing data is intact.
     Refused,
-    /// It may have lost data.
+    /// The disk may have lost data.
     Failed,
 }
 
-/// Implements the table above.
+/// Classifies the error `errno` at `step`, according to the table in the module documentation.
 pub fn verdict(step: Step, errno: Errno) -> DiskVerdict {
     let has_no_room = matches!(errno, Errno::NOSPC | Errno::DQUOT);
     let was_not_tried = matches!(errno, Errno::ROFS | Errno::MFILE | Errno::NFILE | Errno::NOMEM);
@@ -72,15 +75,16 @@ pub fn verdict(step: Step, errno: Errno) -> DiskVerdict {
 /// A failed write of a record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WriteError {
-    /// What the failure says about the disk.
+    /// Whether the disk only refused the write, or may have lost data.
     pub verdict: DiskVerdict,
-    /// Whether the disk may have the new record nevertheless.
+    /// Whether the new record may have replaced the old one despite the error.
     pub may_have_replaced: bool,
     pub failure: Failure,
 }
 
 impl WriteError {
-    /// The error of the system at `step`; `what` names the step and the file.
+    /// Creates the error for a system call that failed at `step`. `what` describes the step and the
+    /// file for the error message.
     pub(crate) fn of_step(step: Step, what: &str, error: &io::Error) -> Self {
         let errno = error.raw_os_error().map(Errno::from_raw_os_error);
         Self {
@@ -90,7 +94,7 @@ impl WriteError {
         }
     }
 
-    /// The disk, or its content, can no longer be relied on.
+    /// Creates a permanent error, after which the disk or its content cannot be trusted.
     pub(crate) fn lasting(failure: Failure) -> Self {
         Self { verdict: DiskVerdict::Failed, may_have_replaced: false, failure }
     }

@@ -1,4 +1,4 @@
-//! How long recent writes of the state file took, for people.
+//! Statistics on how long writes of the state file take, for status reports and metrics.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -8,47 +8,57 @@ use quorate_system::thread::lock;
 
 use crate::storage::histogram::Histogram;
 
-/// How many writes are remembered.
+/// The number of recent writes whose durations are kept.
 const KEPT: usize = 64;
 
-/// Buckets of the duration of writes, in microseconds.
+/// The upper bounds of the histogram's buckets, in microseconds.
 const STEPS_US: &[u64] = &[
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 5_000_000,
 ];
 
-/// The latest durations, in microseconds, and a histogram of all.
+/// The durations of the writes of the state file.
 #[derive(Debug)]
-pub struct WriteLatency(Mutex<(VecDeque<u64>, Histogram)>);
+pub struct WriteLatency(Mutex<Durations>);
+
+#[derive(Debug)]
+struct Durations {
+    /// The durations of the last `KEPT` writes, in microseconds.
+    recent: VecDeque<u64>,
+    /// The durations of all writes.
+    all: Histogram,
+}
 
 impl Default for WriteLatency {
     fn default() -> Self {
-        Self(Mutex::new((VecDeque::new(), Histogram::new(STEPS_US))))
+        Self(Mutex::new(Durations { recent: VecDeque::new(), all: Histogram::new(STEPS_US) }))
     }
 }
 
 impl WriteLatency {
     /// Adds a write that took `taken_ns` nanoseconds.
     pub fn note(&self, taken_ns: u64) {
-        let (kept, all) = &mut *lock(&self.0);
+        let Durations { recent, all } = &mut *lock(&self.0);
         all.note(taken_ns / 1_000);
-        if kept.len() == KEPT {
-            kept.pop_front();
+        if recent.len() == KEPT {
+            recent.pop_front();
         }
-        kept.push_back(taken_ns / 1_000);
+        recent.push_back(taken_ns / 1_000);
     }
 
-    /// All durations since the daemon started.
+    /// Returns the histogram of all writes since the daemon started.
     pub fn all(&self) -> Histogram {
-        lock(&self.0).1.clone()
+        lock(&self.0).all.clone()
     }
 
-    /// The report for `status`, without a write in progress.
+    /// Returns the statistics of recent writes for `quorate doctor`. If a write is still in
+    /// progress, the caller adds its duration as `under_way_ms`.
     pub fn report(&self) -> WritesReport {
-        let kept = lock(&self.0).0.clone();
-        let last_us = kept.back().copied().unwrap_or_default();
-        let mut sorted = Vec::from(kept);
+        let recent = lock(&self.0).recent.clone();
+        let last_us = recent.back().copied().unwrap_or_default();
+        let mut sorted = Vec::from(recent);
         sorted.sort();
+
         WritesReport {
             count: sorted.len(),
             last_us,

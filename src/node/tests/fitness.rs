@@ -1,5 +1,5 @@
-//! How fit a node is to be master: consecutive health checks, objections from every source, and
-//! freshness of data.
+//! Tests of how a node determines its fitness to be master: from consecutive health checks, from
+//! objections (reasons why it should not be master), and from the freshness of its data.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,97 +16,123 @@ use quorate_protocol::types::Moment;
 
 use test_common::documents::saved;
 
-/// What a node was told, in order.
-type Told = Arc<Mutex<Vec<Fitness>>>;
+/// The fitness updates that were delivered to the node, in order.
+type Updates = Arc<Mutex<Vec<Fitness>>>;
 
-fn objections() -> (Arc<Objections>, Told) {
-    let told = Told::default();
-    let teller = Arc::clone(&told);
-    let tell = move |fitness| teller.lock().unwrap().push(fitness);
-    (Arc::new(Objections::new(tell)), told)
+/// Returns an empty set of objections, and the list that collects its fitness updates.
+fn objections() -> (Arc<Objections>, Updates) {
+    let updates = Updates::default();
+    let sink = Arc::clone(&updates);
+    let deliver = move |fitness| sink.lock().unwrap().push(fitness);
+    (Arc::new(Objections::new(deliver)), updates)
 }
 
-fn told(told: &Told) -> Vec<(bool, Option<u64>)> {
-    told.lock().unwrap().iter().map(|one| (one.is_fit(), one.freshness)).collect()
+/// Returns each update as a pair of whether the node is fit and the position of its data.
+fn summarize(updates: &Updates) -> Vec<(bool, Option<u64>)> {
+    updates.lock().unwrap().iter().map(|update| (update.is_fit(), update.freshness)).collect()
 }
 
-/// `+` is a good run and `-` a bad one; gives the health after each: `h`, `u` or `?`.
-fn after(rise: u32, fall: u32, runs: &str) -> String {
-    let mut tally = RiseFall::new(rise, fall);
-    let letter = |run| {
-        let before = tally.health();
-        let turned = tally.count(run == '+');
-        assert_eq!(turned.is_some(), before != tally.health());
-        match tally.health() {
+/// Feeds health check results into a `RiseFall`, and returns the health after each one. In `runs`,
+/// `+` is a success and `-` is a failure. In the result, `h` is healthy, `u` is unhealthy, and `?`
+/// is unknown.
+fn health_after(rise: u32, fall: u32, runs: &str) -> String {
+    let mut rise_fall = RiseFall::new(rise, fall);
+    let mut letters = String::new();
+
+    for run in runs.chars() {
+        let before = rise_fall.health();
+        let change = rise_fall.count(run == '+');
+        assert_eq!(change.is_some(), before != rise_fall.health());
+
+        letters.push(match rise_fall.health() {
             Health::Healthy => 'h',
             Health::Unhealthy => 'u',
             Health::Unknown => '?',
-        }
-    };
-    runs.chars().map(letter).collect()
+        });
+    }
+    letters
 }
 
 #[test]
-fn the_first_run_decides_alone() {
+fn the_first_health_check_alone_determines_the_health() {
     assert_eq!(RiseFall::new(9, 9).health(), Health::Unknown);
-    assert_eq!(after(9, 9, "+"), "h");
-    assert_eq!(after(9, 9, "-"), "u");
+    assert_eq!(health_after(9, 9, "+"), "h");
+    assert_eq!(health_after(9, 9, "-"), "u");
 }
 
 #[test]
-fn health_turns_after_so_many_runs_in_a_row_and_not_before() {
-    assert_eq!(after(2, 3, "+--+---"), "hhhhhhu");
-    assert_eq!(after(2, 3, "-+-++-"), "uuuuhh");
-    assert_eq!(after(1, 1, "+-+-"), "huhu");
-    assert_eq!(after(100, 100, &"+-".repeat(50)), "h".repeat(100));
+fn health_changes_only_after_rise_or_fall_consecutive_results() {
+    assert_eq!(health_after(2, 3, "+--+---"), "hhhhhhu");
+    assert_eq!(health_after(2, 3, "-+-++-"), "uuuuhh");
+    assert_eq!(health_after(1, 1, "+-+-"), "huhu");
+    assert_eq!(health_after(100, 100, &"+-".repeat(50)), "h".repeat(100));
 }
 
 #[test]
-fn a_tally_says_how_far_it_is_from_turning() {
-    let mut tally = RiseFall::new(2, 3);
-    assert_eq!(tally.against(), (0, 1));
-    tally.count(true);
-    assert_eq!(tally.against(), (0, 3));
-    tally.count(false);
-    tally.count(false);
-    assert_eq!(tally.against(), (2, 3));
-    tally.count(false);
-    assert_eq!(tally.against(), (0, 2));
+fn rise_fall_reports_the_contrary_results_so_far_and_the_number_needed() {
+    // `contrary_streak` returns two numbers: how many consecutive results have contradicted the
+    // current health, and how many are needed to change it. At the start the health is unknown, and
+    // a single result decides it.
+    let mut rise_fall = RiseFall::new(2, 3);
+    assert_eq!(rise_fall.contrary_streak(), (0, 1));
+
+    rise_fall.count(true);
+    assert_eq!(rise_fall.contrary_streak(), (0, 3));
+
+    rise_fall.count(false);
+    rise_fall.count(false);
+    assert_eq!(rise_fall.contrary_streak(), (2, 3));
+
+    rise_fall.count(false);
+    assert_eq!(rise_fall.contrary_streak(), (0, 2));
 }
 
 #[test]
-fn one_objection_is_enough_and_the_node_hears_of_changes_only() {
-    let (objections, heard) = objections();
+fn one_objection_makes_the_node_unfit_and_only_changes_are_delivered() {
+    let (objections, updates) = objections();
     objections.withdraw(ObjectionSource::Hooks);
-    assert_eq!(told(&heard), []);
-    objections.object(ObjectionSource::Hooks, "not undone");
-    objections.object(ObjectionSource::Health, "exit code 1");
-    objections.object(ObjectionSource::Health, "exit code 2");
+    assert_eq!(summarize(&updates), []);
+
+    objections.raise(ObjectionSource::Hooks, "not undone");
+    objections.raise(ObjectionSource::Health, "exit code 1");
+    objections.raise(ObjectionSource::Health, "exit code 2");
     assert_eq!(objections.objections(), ["health: exit code 2", "hooks: not undone"]);
+
+    // Withdraw one of the two objections. The node stays unfit, so there is no new fitness update.
+    // The single update in the list dates from when the node became unfit.
     objections.withdraw(ObjectionSource::Hooks);
-    assert_eq!(told(&heard), [(false, None)]);
+    assert_eq!(summarize(&updates), [(false, None)]);
+
     objections.set_freshness(Some(0));
     objections.withdraw(ObjectionSource::Health);
     objections.set_freshness(None);
     let wanted = [(false, None), (false, Some(0)), (true, Some(0)), (true, None)];
-    assert_eq!(told(&heard), wanted);
+    assert_eq!(summarize(&updates), wanted);
 }
 
 #[test]
-fn a_node_with_a_health_command_is_not_healthy_until_that_said_so() {
-    let (objections, heard) = objections();
+fn a_node_with_a_health_command_is_unfit_until_the_command_succeeds() {
+    let (objections, updates) = objections();
     let watch = HealthWatch::new("/ok".into(), RiseFall::new(2, 2), Arc::clone(&objections));
     assert_eq!(objections.objections(), ["health: not checked yet"]);
-    let daemon_event = watch.record_result(None).expect("the first run decides");
+
+    // `record_result` takes the error of a run, so `None` is a success.
+    let daemon_event = watch.record_result(None).expect("the first result determines the health");
     assert_eq!(
         (daemon_event.code.name(), daemon_event.message.as_str()),
         ("health-changed", "healthy: /ok succeeded")
     );
-    assert_eq!(told(&heard), [(false, None), (true, None)]);
+    assert_eq!(summarize(&updates), [(false, None), (true, None)]);
+
+    // With `fall` set to 2, it takes two failures to become unhealthy.
     assert_eq!(watch.record_result(Some("exit code 1".into())), None);
     assert!(objections.objections().is_empty());
-    let daemon_event = watch.record_result(Some("exit code 2".into())).expect("it fell");
+    let daemon_event = watch
+        .record_result(Some("exit code 2".into()))
+        .expect("the second failure makes the node unhealthy");
     assert_eq!(daemon_event.message, "unhealthy: /ok: exit code 2");
+
+    // With `rise` set to 2, it takes two successes to become healthy again. This is only the first.
     assert_eq!(watch.record_result(None), None);
     assert_eq!(objections.objections(), ["health: exit code 2"]);
     let report = watch.report(Moment { boot_ns: u64::MAX, raw_ns: u64::MAX });
@@ -115,13 +141,17 @@ fn a_node_with_a_health_command_is_not_healthy_until_that_said_so() {
 
 /// F95
 #[test]
-fn a_position_is_one_whole_number_and_nothing_else() {
+fn a_position_must_be_a_single_whole_number() {
     for (printed, number) in [("42", 42), (" 0\n", 0), ("18446744073709551615\n", u64::MAX)] {
         assert_eq!(freshness::parse_position(printed.as_bytes()), Ok(number), "{printed}");
     }
+
+    // The number may be quoted, and may come in any encoding and with any line ending that editors
+    // use.
     for (how, bytes) in saved("42\n").into_iter().chain(saved("\"42\"\n")) {
         assert_eq!(freshness::parse_position(&bytes), Ok(42), "{how}");
     }
+
     let cases = [
         ("", "it printed nothing"),
         ("\"42", "not a whole number"),
@@ -133,49 +163,56 @@ fn a_position_is_one_whole_number_and_nothing_else() {
         ("0/16B3748\n", "it printed `0/16B3748`"),
         ("18446744073709551616", "larger than 18446744073709551615"),
     ];
-    for (printed, words) in cases {
+    for (printed, expected) in cases {
         let refusal = freshness::parse_position(printed.as_bytes()).unwrap_err();
-        assert!(refusal.contains(words), "{printed}: {refusal}");
+        assert!(refusal.contains(expected), "{printed}: {refusal}");
     }
+
     assert!(freshness::parse_position(b"\xff\xfe").unwrap_err().contains("not a whole number"));
 }
 
 #[test]
-fn what_programs_push_counts_unless_a_command_says_it() {
-    let (objections, heard) = objections();
+fn a_pushed_position_is_accepted_unless_a_position_command_is_configured() {
+    let (objections, updates) = objections();
     let pushed = Freshness::new(None, Arc::clone(&objections));
     let at = Moment::default();
     assert_eq!(pushed.report(at), None);
+
     pushed.push(7).unwrap();
     pushed.push(7).unwrap();
-    assert_eq!(told(&heard), [(true, Some(7))]);
+    assert_eq!(summarize(&updates), [(true, Some(7))]);
     let report = pushed.report(at).unwrap();
     assert_eq!((report.value, report.from.as_str()), (Some(7), "set-position"));
 
-    let asked = Freshness::new(Some("/lsn".into()), Arc::clone(&objections));
-    assert!(asked.push(8).unwrap_err().contains("`position` command in node.yaml, /lsn"));
-    asked.record_result(Ok(9));
-    asked.record_result(Err("exit code 1".into()));
-    assert_eq!(told(&heard)[1..], [(true, Some(9)), (true, None)]);
-    let report = asked.report(at).unwrap();
+    // If a `position` command is configured, a client cannot set the data position with `push`. A
+    // failed run of the command clears the position.
+    let with_command = Freshness::new(Some("/lsn".into()), Arc::clone(&objections));
+    assert!(with_command.push(8).unwrap_err().contains("`position` command in node.yaml, /lsn"));
+    with_command.record_result(Ok(9));
+    with_command.record_result(Err("exit code 1".into()));
+    assert_eq!(summarize(&updates)[1..], [(true, Some(9)), (true, None)]);
+    let report = with_command.report(at).unwrap();
     assert_eq!((report.value, report.reason.as_deref()), (None, Some("exit code 1")));
 }
 
 #[test]
-fn a_node_without_commands_is_healthy_and_says_nothing() {
+fn a_node_without_commands_has_no_objections_and_delivers_no_updates() {
     let settings = node::parse("id: alpha\n", "node.yaml").unwrap();
-    let told = Told::default();
-    let teller = Arc::clone(&told);
-    let fitness = NodeHealth::new(&settings, move |said| teller.lock().unwrap().push(said));
+    let updates = Updates::default();
+    let sink = Arc::clone(&updates);
+    let fitness = NodeHealth::new(&settings, move |update| sink.lock().unwrap().push(update));
+
     let report = fitness.report(Moment::default());
     assert!(report.objections.is_empty() && report.health.is_none() && report.freshness.is_none());
-    assert!(told.lock().unwrap().is_empty());
+    assert!(updates.lock().unwrap().is_empty());
 }
 
 #[test]
-fn the_runs_of_a_probe_do_not_drift_and_what_was_missed_is_not_made_up_for() {
+fn the_probe_schedule_does_not_drift_and_skips_missed_runs() {
     let at = |ms: u64| Moment { boot_ns: ms * 1_000_000, raw_ns: ms * 1_000_000 };
     let interval = Duration::from_millis(100);
+
+    // The arguments are the time at which the last run was due, the current time, and the interval.
     assert_eq!(schedule::next_due(at(1_000), at(1_030), interval), at(1_100));
     assert_eq!(schedule::next_due(at(1_000), at(1_100), interval), at(1_100));
     assert_eq!(schedule::next_due(at(1_000), at(9_000), interval), at(9_000));
@@ -184,15 +221,21 @@ fn the_runs_of_a_probe_do_not_drift_and_what_was_missed_is_not_made_up_for() {
 /// R175
 #[test]
 fn leaving_outweighs_every_other_objection_and_broken_outweighs_the_rest() {
-    let (objections, told) = objections();
+    let (objections, updates) = objections();
     let failing = Unfitness::Failing { services: ["web".into()].into() };
     let object = |source, unfitness| {
-        objections.object_as(source, Objection { unfitness, reason: String::new() });
+        objections.raise_as(source, Objection { unfitness, reason: String::new() });
     };
+
+    // Raise four objections to this node being master, from the mildest to the most severe:
+    // `Failing`, `Starting`, `Broken` (a failed health check) and `Leaving`. The node reports only
+    // its most severe objection, so each of the four must cause an update.
     object(ObjectionSource::Services, failing.clone());
     object(ObjectionSource::ServiceRunner, Unfitness::Starting);
-    objections.object(ObjectionSource::Health, "exit code 1");
+    objections.raise(ObjectionSource::Health, "exit code 1");
     object(ObjectionSource::ServiceRunner, Unfitness::Leaving);
-    let told: Vec<_> = told.lock().unwrap().iter().filter_map(|it| it.unfitness.clone()).collect();
-    assert_eq!(told, [failing, Unfitness::Starting, Unfitness::Broken, Unfitness::Leaving]);
+
+    let updates: Vec<_> =
+        updates.lock().unwrap().iter().filter_map(|update| update.unfitness.clone()).collect();
+    assert_eq!(updates, [failing, Unfitness::Starting, Unfitness::Broken, Unfitness::Leaving]);
 }

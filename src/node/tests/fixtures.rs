@@ -1,4 +1,5 @@
-//! The common fixtures, and the state of a node in the directory of a test.
+//! Re-exports the common test fixtures, and adds helpers that create a node's state in a test
+//! directory.
 
 use quorate_config::wire::state_metadata::StateMetadata;
 use quorate_protocol::durable::Durable;
@@ -7,11 +8,12 @@ pub(crate) use test_common::fixtures::*;
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
 
+/// Creates the files of a node's state in a test directory.
 pub(crate) trait NodeStorage {
-    /// The state directory, made and locked.
+    /// Creates and locks the state directory.
     fn directory(&self) -> StateDir;
 
-    /// A store that holds `record`.
+    /// Creates a state file that contains `record`.
     fn store(&self, record: Durable) -> StateFile;
 }
 

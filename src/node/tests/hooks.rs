@@ -1,4 +1,4 @@
-//! What a hook receives, and which programs are never started as one.
+//! Tests of hooks: when they run, what they receive, and how their outcomes are reported.
 
 mod scheduler;
 mod context;

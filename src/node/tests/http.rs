@@ -1,4 +1,5 @@
-//! Which host names HTTP requests may use, and the yes-or-no endpoints, without a socket.
+//! Tests of the HTTP server that need no socket: the allowed `Host` names, and the yes-or-no
+//! endpoints for load balancers.
 
 mod hosts;
 mod role_check;

@@ -1,4 +1,4 @@
-//! The parts of the daemon, in the same folders as their code.
+//! Tests of the daemon's components. The folders mirror those of the code under test.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]

@@ -1,4 +1,11 @@
-//! Two real networks over TLS on the loopback interface, with strangers and broken peers.
+//! Tests of the peer network. They run real `Network` instances over TLS on the loopback interface,
+//! and include unknown clients and misbehaving peers.
+//!
+//! This file has the basic tests, and the fixtures that the submodules share. A `Station` is one
+//! node's network, and its `Inbox` stands in for the rest of the daemon. Two nodes connect once
+//! each has been given the other as a member, with `knows`.
+//!
+//! The `hostile` module tests how the network treats clients that are not members (P10, P12).
 
 pub(crate) mod keys;
 pub(crate) mod outbox;
@@ -35,24 +42,31 @@ use rustls::{ClientConnection, ServerConnection, StreamOwned};
 use test_common::loopback::unused_address;
 use test_common::sample::{document, id, parse_config};
 
-/// Whatever does not happen within this does not happen.
+/// The byte from which the id of the test cluster is derived, unless a test chooses another.
+const CLUSTER: u8 = 3;
+/// How long a test waits for an event before it fails.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Looks again and again until `holds`; never for longer than [`PATIENCE`].
+/// Polls until `holds` returns true. Panics with the description `what` after [`PATIENCE`].
 #[track_caller]
 fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Deadline::after(PATIENCE);
     while !holds() {
-        assert!(!deadline.has_passed(), "waited in vain: {what}");
+        assert!(!deadline.has_passed(), "timed out waiting for: {what}");
         std::thread::park_timeout(Duration::from_millis(2));
     }
 }
 
+/// Stands in for the core of a node, and records everything that the network delivers.
 #[derive(Default)]
 struct Inbox {
     inputs: Mutex<Vec<Input>>,
-    remarks: Mutex<Vec<DaemonEvent>>,
+    /// The events that the network has reported.
+    events: Mutex<Vec<DaemonEvent>>,
+    /// Notified whenever an input is added.
     arrived: Condvar,
+    /// The cluster configuration that this stand-in reports to the network as accepted and
+    /// committed.
     document: Mutex<Option<Document>>,
 }
 
@@ -63,7 +77,7 @@ impl InputSink for Inbox {
     }
 
     fn report_event(&self, daemon_event: DaemonEvent) {
-        self.remarks.lock().unwrap().push(daemon_event);
+        self.events.lock().unwrap().push(daemon_event);
     }
 
     fn cluster_state(&self) -> Option<ClusterState> {
@@ -75,50 +89,58 @@ impl InputSink for Inbox {
 }
 
 impl Inbox {
-    /// Waits for that many remarks of that code, and for no more of them.
+    /// Waits for `count` events with the code `code`, asserts that there are no more, and returns
+    /// them.
     #[track_caller]
     fn wait_for_remarks(&self, code: &str, count: usize) -> Vec<DaemonEvent> {
-        let all = || -> Vec<DaemonEvent> {
-            let remarks = self.remarks.lock().unwrap();
-            remarks
-                .iter()
-                .filter(|daemon_event| daemon_event.code.name() == code)
-                .cloned()
-                .collect()
+        let matching = || -> Vec<DaemonEvent> {
+            let events = self.events.lock().unwrap();
+            events.iter().filter(|daemon_event| daemon_event.code.name() == code).cloned().collect()
         };
-        wait_until(code, || all().len() >= count);
-        assert_eq!(all().len(), count, "{:?}", all());
-        all()
+
+        wait_until(code, || matching().len() >= count);
+        assert_eq!(matching().len(), count, "{:?}", matching());
+        matching()
     }
 
+    /// Waits until the delivered inputs satisfy `holds`.
     #[track_caller]
     fn wait_for(&self, what: &str, holds: impl Fn(&[Input]) -> bool) {
         let inputs = self.inputs.lock().unwrap();
         let waited = self.arrived.wait_timeout_while(inputs, PATIENCE, |inputs| !holds(inputs));
-        assert!(!waited.unwrap().1.timed_out(), "waited in vain: {what}");
+        let (inputs, outcome) = waited.unwrap();
+        drop(inputs);
+        assert!(!outcome.timed_out(), "timed out waiting for: {what}");
     }
 
+    /// Returns the messages that have arrived from the node `from`, in order.
     fn received(&self, from: &str) -> Vec<Message> {
         let inputs = self.inputs.lock().unwrap();
-        let of_peer = |input: &Input| match input {
-            Input::Received { from: peer, message } if peer.as_str() == from => {
-                Some(message.clone())
+        let mut messages = Vec::new();
+        for input in inputs.iter() {
+            if let Input::Received { from: peer, message } = input
+                && peer.as_str() == from
+            {
+                messages.push(message.clone());
             }
-            _ => None,
-        };
-        inputs.iter().filter_map(of_peer).collect()
+        }
+        messages
     }
 }
 
-/// One node: its key, its line in the document, its network.
+/// A node under test, with its key, its member entry in cluster.yaml, and its running network.
 struct Station {
     name: NodeId,
     keys_dir: tempfile::TempDir,
+    /// The entry that other nodes get for this node. A test may change it to give them a wrong key,
+    /// another address or another role.
     member: Member,
     network: Arc<Network>,
     inbox: Arc<Inbox>,
 }
 
+/// Returns the identity of the node `name`. Its storage id is derived from the first letter of the
+/// name, and the cluster id from the byte `cluster`.
 fn identity(name: &NodeId, cluster: u8) -> Identity {
     Identity {
         cluster: ClusterId([cluster; 16]),
@@ -128,6 +150,8 @@ fn identity(name: &NodeId, cluster: u8) -> Identity {
     }
 }
 
+/// Starts the network of a node that has no peers yet. The node listens at `listen`, and tells its
+/// peers to reach it at `advertise`, if that is given.
 fn network(
     name: &NodeId,
     cluster: u8,
@@ -147,26 +171,35 @@ fn network(
         parse_config: patches::parse_slowly,
         dead_after: Duration::from_secs(1),
     };
-    // A child that another test is starting holds closed sockets until its exec. So the port is
-    // asked by connecting: binding it here would only open it again.
+
+    // Wait until the port is free. The closed listener may live on for a moment: if another test
+    // forks, the child process holds copies of all sockets until it calls `exec`.
+    //
+    // Test the port by connecting to it. If the test bound the port instead, a child process could
+    // inherit that socket too, and keep the port in use.
     wait_until("the port is closed", || std::net::TcpStream::connect(listen).is_err());
+
     let delivery: Arc<dyn InputSink> = Arc::clone(inbox) as _;
     Network::start(options, delivery, || {}).unwrap()
 }
 
 impl Station {
+    /// Starts a voter called `name` that has no peers yet.
     fn new(name: &str) -> Self {
-        Self::in_cluster(name, 3)
+        Self::in_cluster(name, CLUSTER)
     }
 
+    /// Like `new`, but the cluster id is derived from the byte `cluster`.
     fn in_cluster(name: &str, cluster: u8) -> Self {
         let name = id(name);
         let keys_dir = tempfile::tempdir().unwrap();
         let keys = Keys::generate(&name);
         keys.save(keys_dir.path()).unwrap();
         let pin = keys.pin();
+
         let inbox = Arc::<Inbox>::default();
         let network = network(&name, cluster, keys, (&unused_address(), None), &inbox);
+
         let member = Member {
             id: name.clone(),
             address: network.local_addr().to_string().into(),
@@ -178,6 +211,7 @@ impl Station {
             is_in_sync: true,
             standby: None,
         };
+
         Self { name, keys_dir, member, network, inbox }
     }
 
@@ -185,42 +219,52 @@ impl Station {
         Keys::load(self.keys_dir.path()).unwrap()
     }
 
+    /// Restarts the network at the address in `member`, with an empty inbox and no peers.
     fn restart(&mut self) {
         self.network.stop(Duration::ZERO);
         self.inbox = Arc::default();
         let address = self.member.address.to_string();
-        self.network = network(&self.name, 3, self.keys(), (&address, None), &self.inbox);
+        self.network = network(&self.name, CLUSTER, self.keys(), (&address, None), &self.inbox);
     }
 
+    /// Makes `others` the members that this node connects to and trusts.
     fn knows(&self, others: &[&Station]) {
         self.network.set_members(others.iter().map(|other| other.member.clone()).collect());
     }
 
-    /// Starts anew where it listened, and says that it listens there.
+    /// Restarts the network on the same listening address, and advertises `address` to peers.
     fn moves_to(&mut self, address: &str) {
         let listen = self.network.local_addr().to_string();
         self.network.stop(Duration::ZERO);
-        let says = (listen.as_str(), Some(address));
-        self.network = network(&self.name, 3, self.keys(), says, &self.inbox);
+        let addresses = (listen.as_str(), Some(address));
+        self.network = network(&self.name, CLUSTER, self.keys(), addresses, &self.inbox);
     }
 
-    fn sighting_of(&self, to: &Station) -> Option<ConnectionStatus> {
+    /// Returns the status of this node's connections with the peer `to`.
+    fn connection_status_of(&self, to: &Station) -> Option<ConnectionStatus> {
         self.network.connections().remove(&to.name)
     }
 
+    /// Returns the text that describes the state of this node's connection to `to`.
     fn link(&self, to: &Station) -> String {
-        self.sighting_of(to).map_or_else(String::new, |seen| seen.link)
+        self.connection_status_of(to).map_or_else(String::new, |status| status.link)
     }
 
+    /// Waits until the description of the connection to `to` contains `expected`.
     #[track_caller]
-    fn wait_for_link(&self, to: &Station, words: &str) {
+    fn wait_for_link(&self, to: &Station, expected: &str) {
         let deadline = Deadline::after(PATIENCE);
-        while !self.link(to).contains(words) {
-            assert!(!deadline.has_passed(), "{words:?} in vain; it is {:?}", self.link(to));
+        while !self.link(to).contains(expected) {
+            assert!(
+                !deadline.has_passed(),
+                "expected {expected:?}, but the link is {:?}",
+                self.link(to)
+            );
             std::thread::park_timeout(Duration::from_millis(2));
         }
     }
 
+    /// Queues `message` for the peer `to`, without waiting for its delivery.
     fn send(&self, to: &Station, message: Message) {
         self.network.send(Envelope { to: to.name.clone(), message });
     }
@@ -232,54 +276,67 @@ impl Drop for Station {
     }
 }
 
+/// Returns alpha and bravo, connected in both directions.
 fn pair() -> (Station, Station) {
     let alpha = Station::new("alpha");
     let bravo = Station::new("bravo");
     alpha.knows(&[&alpha, &bravo]);
     bravo.knows(&[&alpha, &bravo]);
+
     alpha.wait_for_link(&bravo, "connected");
     bravo.wait_for_link(&alpha, "connected");
     (alpha, bravo)
 }
 
+/// Returns a small message that can be recognized by its `version`.
 fn fetch(version: u64) -> Message {
     Message::Fetch(Fetch { have: Position { term: Term(1), version } })
 }
 
+/// Returns a message with a document of `size` bytes.
 fn offer(size: usize) -> Message {
     Message::Offer(Offer { document: document(&"#".repeat(size)) })
 }
 
 #[test]
-fn two_nodes_hear_each_other_in_order() {
+fn messages_between_two_nodes_arrive_in_order() {
     let (alpha, bravo) = pair();
     let connected = Input::Connected { to: bravo.name.clone() };
     alpha.inbox.wait_for("connected", |inputs| inputs.contains(&connected));
+
     let mut sent: Vec<_> = (0..20).map(fetch).collect();
     sent.push(offer(1 << 20));
     sent.iter().for_each(|message| alpha.send(&bravo, message.clone()));
     bravo.send(&alpha, fetch(7));
-    wait_until("all mail at bravo", || bravo.inbox.received("alpha") == sent);
-    wait_until("mail at alpha", || alpha.inbox.received("bravo") == [fetch(7)]);
+
+    wait_until("bravo receives all messages", || bravo.inbox.received("alpha") == sent);
+    wait_until("alpha receives the message", || alpha.inbox.received("bravo") == [fetch(7)]);
 }
 
 #[test]
-fn only_a_text_that_the_node_does_not_have_is_parsed() {
+fn a_received_document_is_parsed_only_if_the_node_does_not_have_its_text() {
     let (alpha, bravo) = pair();
-    // No parse of this text has this result.
-    let mut known = document("#");
-    Arc::make_mut(&mut known.config).generation += 1;
-    *bravo.inbox.document.lock().unwrap() = Some(known.clone());
+
+    // Give bravo a cached document, and mark it by raising the generation in its parsed form but
+    // not in its text. If a received document has that mark, bravo has taken it from the cache
+    // instead of parsing the text again.
+    let mut cached = document("#");
+    Arc::make_mut(&mut cached.config).generation += 1;
+    *bravo.inbox.document.lock().unwrap() = Some(cached.clone());
+
+    // `offer(1)` has the text `#`, like bravo's cached document. `offer(2)` has the text `##`,
+    // which bravo must parse.
     for size in [1, 2] {
         alpha.send(&bravo, offer(size));
         wait_until("the offer", || bravo.inbox.received("alpha").len() == size);
     }
-    let expected = [Message::Offer(Offer { document: known }), offer(2)];
+
+    let expected = [Message::Offer(Offer { document: cached }), offer(2)];
     assert_eq!(bravo.inbox.received("alpha"), expected);
 }
 
 #[test]
-fn mail_for_nobody_is_dropped() {
+fn a_message_to_an_unknown_node_is_dropped() {
     let alpha = Station::new("alpha");
     alpha.network.send(Envelope { to: id("nobody"), message: fetch(1) });
     assert!(alpha.network.connections().is_empty());
@@ -287,35 +344,40 @@ fn mail_for_nobody_is_dropped() {
 
 /// F02, F111, H24
 #[test]
-fn a_peer_that_vanishes_is_noticed_without_mail_and_reached_again() {
+fn a_stopped_peer_is_noticed_on_an_idle_link_and_reconnected_after_its_restart() {
     let (alpha, mut bravo) = pair();
     bravo.network.stop(Duration::ZERO);
     alpha.wait_for_link(&bravo, "connection refused");
+
     bravo.restart();
     bravo.knows(&[&alpha]);
     alpha.wait_for_link(&bravo, "connected");
+
     alpha.send(&bravo, fetch(1));
-    wait_until("mail", || bravo.inbox.received("alpha") == [fetch(1)]);
+    wait_until("bravo receives the message", || bravo.inbox.received("alpha") == [fetch(1)]);
 }
 
 #[test]
-fn stopping_sends_what_was_posted_before() {
+fn stopping_the_network_sends_the_queued_messages_first() {
     let (alpha, bravo) = pair();
     let sent: Vec<_> = (0..50).map(fetch).collect();
     sent.iter().for_each(|message| alpha.send(&bravo, message.clone()));
     alpha.network.stop(PATIENCE);
-    wait_until("all mail", || bravo.inbox.received("alpha") == sent);
+    wait_until("bravo receives all messages", || bravo.inbox.received("alpha") == sent);
 }
 
 /// F24, F66
 #[test]
-fn a_peer_with_another_key_is_refused_and_told() {
+fn a_peer_with_the_wrong_key_is_refused_and_both_sides_report_it() {
     let alpha = Station::new("alpha");
     let mut bravo = Station::new("bravo");
     let real_pin = bravo.member.pin;
+    // Alpha is given a pin for bravo that does not match bravo's key.
     bravo.member.pin = Keys::generate(&bravo.name).pin();
+
     alpha.knows(&[&bravo]);
     bravo.knows(&[&alpha]);
+
     alpha.wait_for_link(&bravo, &format!("wrong key: it presented SHA256:{real_pin}"));
     bravo.wait_for_link(&alpha, "does not trust this node's key");
     assert!(bravo.inbox.inputs.lock().unwrap().is_empty());
@@ -323,11 +385,13 @@ fn a_peer_with_another_key_is_refused_and_told() {
 
 /// F66
 #[test]
-fn a_key_of_one_member_does_not_speak_for_another() {
+fn the_key_of_one_member_is_not_accepted_for_another_member() {
     let alpha = Station::new("alpha");
     let bravo = Station::new("bravo");
     let mut charlie = Station::new("charlie");
+    // Alpha dials charlie, but bravo answers at that address.
     charlie.member.address = bravo.member.address.clone();
+
     alpha.knows(&[&bravo, &charlie]);
     alpha.wait_for_link(&charlie, "wrong key");
 }
@@ -339,14 +403,15 @@ fn a_node_of_another_cluster_is_refused_with_both_ids() {
     let bravo = Station::in_cluster("bravo", 4);
     alpha.knows(&[&bravo]);
     bravo.knows(&[&alpha]);
+
     alpha.wait_for_link(&bravo, "refused: other cluster");
-    let words = alpha.link(&bravo);
-    assert!(words.contains(&"03".repeat(16)) && words.contains(&"04".repeat(16)), "{words}");
+    let link = alpha.link(&bravo);
+    assert!(link.contains(&"03".repeat(16)) && link.contains(&"04".repeat(16)), "{link}");
 }
 
 /// F72, H10
 #[test]
-fn a_removed_member_is_neither_heard_nor_reached() {
+fn a_removed_member_is_disconnected_in_both_directions() {
     let (alpha, bravo) = pair();
     alpha.knows(&[]);
     assert!(alpha.network.connections().is_empty());
@@ -355,31 +420,40 @@ fn a_removed_member_is_neither_heard_nor_reached() {
 
 /// F66, F111
 #[test]
-fn a_member_that_moves_is_followed() {
+fn a_member_is_dialed_at_its_new_address_when_the_configuration_changes() {
     let (alpha, bravo) = pair();
     let mut moved = Station::new("charlie");
     alpha.knows(&[&bravo, &moved]);
     moved.knows(&[&alpha]);
     alpha.wait_for_link(&moved, "connected");
-    // A hello that arrived after the move would lead alpha back to the old address.
+
+    // The test is about to change the address of charlie (`moved`). Charlie's first message (its
+    // hello) contains the old address, so it must reach alpha before the change. Make sure of that
+    // by waiting for a later message.
     moved.wait_for_link(&alpha, "connected");
     moved.send(&alpha, fetch(1));
-    wait_until("mail after the hello", || alpha.inbox.received("charlie") == [fetch(1)]);
+    wait_until("a message that follows the hello", || {
+        alpha.inbox.received("charlie") == [fetch(1)]
+    });
+
+    // The configuration moves charlie to the address of a plain listener, which alpha must then
+    // dial.
     let elsewhere = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = elsewhere.local_addr().unwrap().to_string();
     moved.member.address = address.as_str().into();
     alpha.knows(&[&bravo, &moved]);
+
     elsewhere.set_nonblocking(true).unwrap();
-    wait_until("a call at the new address", || elsewhere.accept().is_ok());
+    wait_until("a connection to the new address", || elsewhere.accept().is_ok());
     alpha.wait_for_link(&bravo, "connected");
 }
 
 /// F110
 #[test]
-fn a_port_in_use_is_named() {
+fn the_error_for_a_port_in_use_names_the_address() {
     let alpha = Station::new("alpha");
     let options = NetworkOptions {
-        identity: identity(&alpha.name, 3),
+        identity: identity(&alpha.name, CLUSTER),
         sequence: 1,
         disk_metadata: Arc::default(),
         keys: alpha.keys(),
@@ -390,9 +464,8 @@ fn a_port_in_use_is_named() {
         parse_config: patches::parse_slowly,
         dead_after: Duration::from_secs(1),
     };
+
     let on_bound = || panic!("the port is in use");
     let error = Network::start(options, Arc::<Inbox>::default(), on_bound).unwrap_err().to_string();
     assert!(error.contains("another program") && error.contains(&*alpha.member.address));
 }
-
-// What strangers do (P10, P12).

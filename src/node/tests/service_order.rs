@@ -1,4 +1,18 @@
-//! Which definition of a service the record wants, after the reports of the nodes.
+//! Tests of how the cluster decides which definition of a service all nodes should have. That is
+//! called the *wanted* definition.
+//!
+//! Each node reports a digest of its file for the service `web`. The reports are merged into the
+//! replicated `ServiceRecord`. The tests use short strings such as `"1"` as digests, and `None` for
+//! a missing file. Alpha is the master unless a test elects another node.
+//!
+//! A report has one of three causes. The cause decides whether the cluster *adopts* the node's file
+//! as the wanted definition:
+//!
+//! | method | cause | the file is adopted |
+//! |---|---|---|
+//! | `choose` | an operator's `service` command | unless the node is a witness |
+//! | `reload` | a reload | if the node's previous file was the wanted definition |
+//! | `restart` | a start of the node | as for `reload`, unless the file is an earlier definition |
 
 use quorate_config::settings::service::SERVICES_MAX;
 use quorate_config::wire::markers::FILE_UNREAD;
@@ -8,77 +22,101 @@ use quorate_protocol::membership::Membership;
 
 use test_common::documents::{SHOP, parse_config};
 
-/// The record of three voters, of which `master` acts in `term`.
-struct World {
+/// A simulated cluster of three voters. `record` says which service definitions the nodes should
+/// have, and `master` names the node that is master in the current `term`.
+struct Cluster {
     record: ServiceRecord,
     members: Membership,
     master: &'static str,
     term: u64,
 }
 
-impl World {
-    /// Every node has the definition `1` of `web`.
+impl Cluster {
+    /// Creates a cluster in which every node has the definition `1` of the service `web`.
     fn new() -> Self {
         let members = members(SHOP);
-        let mut world =
+        let mut cluster =
             Self { record: ServiceRecord::default(), members, master: "alpha", term: 1 };
-        ["bravo", "alpha", "charlie"].iter().for_each(|node| world.reload(node, Some("1")));
-        world
+        for node in ["bravo", "alpha", "charlie"] {
+            cluster.reload(node, Some("1"));
+        }
+        cluster
     }
 
+    /// Makes `node` the master in the next term.
     fn elect(&mut self, node: &'static str) {
-        (self.master, self.term) = (node, self.term + 1);
+        self.master = node;
+        self.term += 1;
     }
 
+    /// Replaces charlie by a machine with the same name and another storage id.
     fn replace_charlie(&mut self) {
+        // In the sample cluster.yaml, charlie's storage id consists of the digit `c`.
         let storage = format!("storage: \"{}", "c".repeat(32));
         self.members = members(&SHOP.replace(&storage, &storage.replace('c', "d")));
     }
 
-    /// The report of a node that has read its files just now.
-    fn read(&self, node: &str, digest: Option<&str>) -> NodeServices {
+    /// Returns the report of `node` after it has reloaded its service files. `digest` identifies
+    /// its definition of `web`.
+    fn reload_report(&self, node: &str, digest: Option<&str>) -> NodeServices {
+        // Only the master reports a term.
         let term = if node == self.master { self.term } else { 0 };
-        let service = |it: &str| LocalService { digest: Some(it.into()), ..Default::default() };
-        NodeServices {
-            term,
-            services: digest.map(|it| ("web".to_owned(), service(it))).into_iter().collect(),
-            is_reloaded: true,
-            ..NodeServices::default()
+        let mut report = NodeServices { term, is_reloaded: true, ..NodeServices::default() };
+
+        if let Some(digest) = digest {
+            let service = LocalService { digest: Some(digest.into()), ..Default::default() };
+            report.services.insert("web".to_owned(), service);
         }
+        report
     }
 
+    /// Merges a report into the record, and asserts that merging it again changes nothing.
     fn report(&mut self, node: &str, report: &NodeServices) {
         self.record = merged(self.record.clone(), node, report, &self.members);
         assert_eq!(merged(self.record.clone(), node, report, &self.members), self.record);
     }
 
+    /// Merges the report that `node` sends when a reload finds the file with `digest`.
     fn reload(&mut self, node: &str, digest: Option<&str>) {
-        self.report(node, &self.read(node, digest));
+        self.report(node, &self.reload_report(node, digest));
     }
 
+    /// Merges the report that `node` sends when it starts and finds the file with `digest`.
     fn restart(&mut self, node: &str, digest: Option<&str>) {
-        let read = self.read(node, digest);
-        let found_at_start = read.services.keys().cloned().collect();
-        self.report(node, &NodeServices { found_at_start, is_reloaded: false, ..read });
+        let report = self.reload_report(node, digest);
+        let found_at_start = report.services.keys().cloned().collect();
+        self.report(node, &NodeServices { found_at_start, is_reloaded: false, ..report });
     }
 
-    /// As `service add`, `set` and `remove` do.
+    /// Merges the report that `node` sends after an operator has run `service add`, `service set`
+    /// or `service remove` on it.
     fn choose(&mut self, node: &str, digest: Option<&str>) {
-        self.report(node, &NodeServices { chosen: Some("web".into()), ..self.read(node, digest) });
+        self.report(
+            node,
+            &NodeServices { chosen: Some("web".into()), ..self.reload_report(node, digest) },
+        );
     }
 
+    /// Returns the digest of the wanted definition of `web`, or `"removed"` or `"unknown"`.
     fn wanted(&self) -> &str {
-        self.record
-            .wanted
-            .get("web")
-            .map_or("unknown", |it| it.digest.as_deref().unwrap_or("removed"))
+        match self.record.wanted.get("web") {
+            Some(wanted) => wanted.digest.as_deref().unwrap_or("removed"),
+            None => "unknown",
+        }
     }
 
+    /// Returns the names of the nodes whose definition of `web` conflicts with the wanted one.
     fn conflicts(&self) -> Vec<&str> {
-        let conflicts = |it: &NodeServices| self.record.conflicts("web", &it.services["web"]);
-        self.record.nodes.iter().filter(|it| conflicts(it.1)).map(|it| it.0.as_str()).collect()
+        let mut names = Vec::new();
+        for (name, report) in &self.record.nodes {
+            if self.record.conflicts("web", &report.services["web"]) {
+                names.push(name.as_str());
+            }
+        }
+        names
     }
 
+    /// Returns whether a node that lacks the service `web` is unfit to be master.
     fn is_required(&self) -> bool {
         self.record.required.contains("web")
     }
@@ -90,226 +128,295 @@ fn members(document: &str) -> Membership {
 
 /// R230
 #[test]
-fn a_change_of_the_wanted_definition_is_wanted_on_whichever_node_it_is_made() {
-    let mut world = World::new();
+fn an_edit_of_the_wanted_definition_is_adopted_from_any_node() {
+    let mut cluster = Cluster::new();
     for (node, digest) in [("alpha", "2"), ("bravo", "3"), ("charlie", "4"), ("charlie", "1")] {
-        let pulled = world.wanted().to_owned();
-        world.reload(node, Some(&pulled));
-        world.reload(node, Some(digest));
-        assert_eq!((world.wanted(), world.conflicts()), (digest, vec![]));
+        // The node first gets the wanted definition, and then edits it.
+        let current = cluster.wanted().to_owned();
+        cluster.reload(node, Some(&current));
+        cluster.reload(node, Some(digest));
+        assert_eq!((cluster.wanted(), cluster.conflicts()), (digest, vec![]));
     }
 }
 
 /// R230
 #[test]
-fn a_change_on_a_node_that_has_missed_a_change_or_a_removal_is_a_conflict() {
+fn an_edit_on_a_node_that_has_missed_a_change_or_a_removal_is_a_conflict() {
     for (chosen, wanted) in [(Some("2"), "2"), (None, "removed")] {
-        let mut world = World::new();
-        world.choose("alpha", chosen);
-        world.reload("bravo", Some("3"));
-        assert_eq!((world.wanted(), world.conflicts()), (wanted, vec!["bravo"]));
-        world.choose("bravo", Some("3"));
-        assert_eq!((world.wanted(), world.conflicts()), ("3", vec![]));
+        let mut cluster = Cluster::new();
+        cluster.choose("alpha", chosen);
+        cluster.reload("bravo", Some("3"));
+        assert_eq!((cluster.wanted(), cluster.conflicts()), (wanted, vec!["bravo"]));
+
+        // An operator resolves the conflict in favor of bravo's file.
+        cluster.choose("bravo", Some("3"));
+        assert_eq!((cluster.wanted(), cluster.conflicts()), ("3", vec![]));
     }
 }
 
 #[test]
-fn a_rollout_ends_its_conflicts_and_a_node_that_has_missed_many_changes_has_none() {
-    let mut world = World::new();
-    (2..20).for_each(|number| world.reload("alpha", Some(&number.to_string())));
-    ["bravo", "alpha"].iter().for_each(|node| world.reload(node, Some("20")));
-    assert_eq!((world.wanted(), world.conflicts()), ("20", vec![]));
+fn a_rollout_resolves_conflicts_even_on_a_node_that_has_missed_many_changes() {
+    let mut cluster = Cluster::new();
+    for number in 2..20 {
+        cluster.reload("alpha", Some(&number.to_string()));
+    }
+
+    // Bravo has missed many changes of the definition. The same new file is then installed on bravo
+    // and on alpha.
+    for node in ["bravo", "alpha"] {
+        cluster.reload(node, Some("20"));
+    }
+    assert_eq!((cluster.wanted(), cluster.conflicts()), ("20", vec![]));
 }
 
 /// R230
 #[test]
-fn a_file_that_follows_a_deleted_one_replaces_that_unless_it_is_an_earlier_one() {
-    for (placed, wanted) in [("3", "3"), ("1", "2")] {
-        let mut world = World::new();
-        world.reload("bravo", Some("2"));
-        world.reload("bravo", None);
-        world.reload("bravo", Some(placed));
-        assert_eq!(world.wanted(), wanted);
+fn a_file_that_replaces_a_deleted_one_is_adopted_unless_it_is_an_earlier_version() {
+    // Bravo changes the service's definition from 1 to 2, and then loses its service file. Later
+    // the file comes back, with one of two contents. If it holds a new definition (3), the cluster
+    // adopts that. If it holds the outdated definition 1, the cluster stays with 2.
+    for (replacement, wanted) in [("3", "3"), ("1", "2")] {
+        let mut cluster = Cluster::new();
+        cluster.reload("bravo", Some("2"));
+        cluster.reload("bravo", None);
+        cluster.reload("bravo", Some(replacement));
+        assert_eq!(cluster.wanted(), wanted);
     }
 }
 
 /// R230
 #[test]
-fn a_node_that_catches_up_in_steps_takes_no_change_back() {
-    let mut world = World::new();
-    world.reload("alpha", Some("2"));
-    world.reload("alpha", Some("3"));
-    world.reload("bravo", Some("2"));
-    assert_eq!(world.wanted(), "3");
+fn a_node_that_catches_up_step_by_step_does_not_revert_a_change() {
+    let mut cluster = Cluster::new();
+    cluster.reload("alpha", Some("2"));
+    cluster.reload("alpha", Some("3"));
+    cluster.reload("bravo", Some("2"));
+    assert_eq!(cluster.wanted(), "3");
 }
 
 /// R230
 #[test]
 fn an_old_file_is_not_wanted_because_its_node_returns_joins_or_is_elected() {
-    let mut world = World::new();
-    let unreported = world.read("bravo", Some("made without a master"));
-    world.reload("alpha", Some("2"));
-    world.reload("charlie", Some("2"));
-    world.report("bravo", &unreported);
-    world.replace_charlie();
-    world.reload("charlie", Some("0"));
-    world.elect("charlie");
-    world.reload("charlie", Some("0"));
-    assert_eq!(world.wanted(), "2");
+    let mut cluster = Cluster::new();
+    // Bravo edits its file while it is cut off, so its report is delayed. Meanwhile the other nodes
+    // move to definition 2.
+    let unreported = cluster.reload_report("bravo", Some("made without a master"));
+    cluster.reload("alpha", Some("2"));
+    cluster.reload("charlie", Some("2"));
+
+    // Bravo returns.
+    cluster.report("bravo", &unreported);
+
+    // A replacement for charlie joins with an old file.
+    cluster.replace_charlie();
+    cluster.reload("charlie", Some("0"));
+
+    // The replacement is elected.
+    cluster.elect("charlie");
+    cluster.reload("charlie", Some("0"));
+
+    assert_eq!(cluster.wanted(), "2");
 }
 
 /// R230
 #[test]
-fn a_change_is_found_across_a_restart_and_a_mistake() {
+fn a_change_is_detected_even_after_a_report_of_an_unread_or_invalid_file() {
     let unread = LocalService { obstacle: Some(FILE_UNREAD.into()), ..LocalService::default() };
     let invalid = LocalService { mistake: Some("line 1".into()), ..LocalService::default() };
-    for between in [unread, invalid] {
-        let mut world = World::new();
-        let services = [("web".to_owned(), between)].into();
-        world.report("alpha", &NodeServices { services, ..world.read("alpha", None) });
-        assert_eq!((world.wanted(), world.is_required()), ("1", true));
-        world.reload("alpha", Some("2"));
-        assert_eq!(world.wanted(), "2");
+
+    for unusable in [unread, invalid] {
+        let mut cluster = Cluster::new();
+        let services = [("web".to_owned(), unusable)].into();
+        cluster.report("alpha", &NodeServices { services, ..cluster.reload_report("alpha", None) });
+        assert_eq!((cluster.wanted(), cluster.is_required()), ("1", true));
+
+        cluster.reload("alpha", Some("2"));
+        assert_eq!(cluster.wanted(), "2");
     }
 }
 
 #[test]
-fn a_command_makes_any_file_of_a_voter_the_wanted_one() {
-    let mut world = World::new();
-    world.reload("alpha", Some("2"));
-    world.choose("bravo", Some("1"));
-    world.reload("alpha", Some("2"));
-    assert_eq!(world.wanted(), "1");
-    world.members = members(&SHOP.replace("- id: charlie", "- id: charlie\n    role: witness"));
-    world.choose("charlie", Some("3"));
-    assert_eq!(world.wanted(), "1");
+fn a_service_command_adopts_any_file_of_a_voter_but_not_of_a_witness() {
+    let mut cluster = Cluster::new();
+    cluster.reload("alpha", Some("2"));
+    // The cluster wants definition 2. A `service` command on bravo (`choose`) switches the cluster
+    // back to definition 1. Alpha then reloads its unchanged file with definition 2, which must not
+    // undo the switch.
+    cluster.choose("bravo", Some("1"));
+    cluster.reload("alpha", Some("2"));
+    assert_eq!(cluster.wanted(), "1");
+
+    cluster.members = members(&SHOP.replace("- id: charlie", "- id: charlie\n    role: witness"));
+    cluster.choose("charlie", Some("3"));
+    assert_eq!(cluster.wanted(), "1");
 }
 
 /// R292
 #[test]
 fn a_service_is_removed_only_when_the_last_voter_has_deleted_its_file() {
     for [first, second, last] in [["alpha", "bravo", "charlie"], ["charlie", "bravo", "alpha"]] {
-        let mut world = World::new();
-        world.reload(first, None);
-        world.choose(second, None);
-        assert_eq!((world.wanted(), world.is_required()), ("1", true));
-        world.reload(last, None);
-        assert_eq!((world.wanted(), world.is_required()), ("removed", false));
-        world.restart(second, Some("1"));
-        assert_eq!(world.wanted(), "removed");
-        world.reload(first, Some("1"));
-        assert_eq!(world.wanted(), "1");
+        let mut cluster = Cluster::new();
+        // Two of the three voters delete their file for the service, which is not enough to remove
+        // the service from the cluster. `first` deletes the file by hand. `second` runs `service
+        // remove`, but on a node that is not master this command only deletes the local file.
+        cluster.reload(first, None);
+        cluster.choose(second, None);
+        assert_eq!((cluster.wanted(), cluster.is_required()), ("1", true));
+
+        cluster.reload(last, None);
+        assert_eq!((cluster.wanted(), cluster.is_required()), ("removed", false));
+
+        // Put the file of the removed service back. A node that finds the file at startup does not
+        // add the service again. A node that finds it at a reload does.
+        cluster.restart(second, Some("1"));
+        assert_eq!(cluster.wanted(), "removed");
+
+        cluster.reload(first, Some("1"));
+        assert_eq!(cluster.wanted(), "1");
     }
 }
 
 /// R292
 #[test]
-fn files_that_all_voters_lack_at_one_start_are_wanted_at_the_next() {
-    let mut world = World::new();
-    ["alpha", "bravo", "charlie"].iter().for_each(|node| world.restart(node, None));
-    world.restart("alpha", Some("1"));
-    assert_eq!((world.wanted(), world.is_required()), ("1", true));
+fn files_that_all_voters_lack_at_one_start_are_wanted_again_when_they_reappear() {
+    let mut cluster = Cluster::new();
+    for node in ["alpha", "bravo", "charlie"] {
+        cluster.restart(node, None);
+    }
+    cluster.restart("alpha", Some("1"));
+    assert_eq!((cluster.wanted(), cluster.is_required()), ("1", true));
 }
 
 /// R292
 #[test]
-fn an_earlier_definition_that_is_found_at_a_start_is_outdated_and_a_new_one_is_wanted() {
+fn a_definition_found_at_startup_is_adopted_only_if_it_is_not_an_earlier_one() {
+    // Each case is `(chosen, found, wanted)`. First, an operator replaces the initial definition 1
+    // by `chosen`, or removes the service (`None`). Then alpha restarts, and finds the definition
+    // `found` in its file. Afterwards, the cluster must want the definition `wanted`.
     for (chosen, found, wanted) in
         [(Some("2"), "1", "2"), (None, "1", "removed"), (Some("2"), "3", "3")]
     {
-        let mut world = World::new();
-        world.choose("alpha", chosen);
-        world.restart("alpha", Some(found));
-        world.reload("alpha", Some(found));
-        assert_eq!((world.wanted(), world.conflicts()), (wanted, vec![]));
+        let mut cluster = Cluster::new();
+        cluster.choose("alpha", chosen);
+        cluster.restart("alpha", Some(found));
+        cluster.reload("alpha", Some(found));
+        assert_eq!((cluster.wanted(), cluster.conflicts()), (wanted, vec![]));
     }
 }
 
 #[test]
-fn a_change_on_a_follower_is_a_trial_until_a_master_has_it() {
-    let mut world = World::new();
+fn a_change_on_a_follower_counts_as_a_trial_until_the_master_has_it() {
+    let mut cluster = Cluster::new();
+    // The nodes get definition 2 one after the other. Until the master (alpha) has it, the change
+    // counts as a trial, and `tried_on` names the follower that had it first (bravo).
     for (node, tried_on) in [("bravo", Some("bravo")), ("charlie", Some("bravo")), ("alpha", None)]
     {
-        world.reload(node, Some("2"));
-        assert_eq!(world.record.wanted["web"].tried_on.as_deref(), tried_on);
+        cluster.reload(node, Some("2"));
+        assert_eq!(cluster.record.wanted["web"].tried_on.as_deref(), tried_on);
     }
 }
 
 #[test]
 fn a_service_stays_removed_until_it_is_added_again() {
-    let mut world = World::new();
-    world.choose("alpha", None);
-    world.elect("bravo");
-    world.reload("bravo", Some("1"));
-    assert_eq!((world.wanted(), world.is_required()), ("removed", false));
-    ["bravo", "charlie"].iter().for_each(|node| world.reload(node, None));
-    world.replace_charlie();
-    world.reload("charlie", Some("1"));
-    assert_eq!(world.wanted(), "removed");
-    world.reload("bravo", Some("1"));
-    assert_eq!((world.wanted(), world.is_required()), ("1", true));
+    let mut cluster = Cluster::new();
+    // The service is removed on the master. The next master still has the old file.
+    cluster.choose("alpha", None);
+    cluster.elect("bravo");
+    cluster.reload("bravo", Some("1"));
+    assert_eq!((cluster.wanted(), cluster.is_required()), ("removed", false));
+
+    // The remaining nodes delete their files too. Then a replacement for charlie joins with the old
+    // file.
+    for node in ["bravo", "charlie"] {
+        cluster.reload(node, None);
+    }
+    cluster.replace_charlie();
+    cluster.reload("charlie", Some("1"));
+    assert_eq!(cluster.wanted(), "removed");
+
+    // The file is deliberately added again on bravo.
+    cluster.reload("bravo", Some("1"));
+    assert_eq!((cluster.wanted(), cluster.is_required()), ("1", true));
 }
 
 #[test]
 fn the_record_keeps_a_bounded_number_of_removals() {
-    let mut world = World::new();
-    world.choose("alpha", None);
+    let mut cluster = Cluster::new();
+    cluster.choose("alpha", None);
+
+    // Add services called x0, x1 and so on, and remove each of them again.
     for number in 0..2 * SERVICES_MAX {
-        let mut report = world.read("alpha", Some("1"));
+        let mut report = cluster.reload_report("alpha", Some("1"));
         report.services =
-            report.services.into_values().map(|it| (format!("x{number}"), it)).collect();
-        world.report("alpha", &report);
-        world.reload("alpha", None);
+            report.services.into_values().map(|service| (format!("x{number}"), service)).collect();
+        cluster.report("alpha", &report);
+        cluster.reload("alpha", None);
     }
-    assert_eq!((world.record.wanted.len(), world.wanted()), (SERVICES_MAX, "removed"));
+
+    assert_eq!((cluster.record.wanted.len(), cluster.wanted()), (SERVICES_MAX, "removed"));
 }
 
 /// R230
 #[test]
 fn a_service_that_only_a_follower_has_is_wanted_and_makes_no_node_unfit() {
-    let mut world = World { record: ServiceRecord::default(), ..World::new() };
-    world.choose("bravo", Some("1"));
-    world.reload("alpha", None);
-    assert_eq!((world.wanted(), world.is_required()), ("1", false));
-    world.reload("bravo", None);
-    assert_eq!(world.record, ServiceRecord::default());
+    let mut cluster = Cluster { record: ServiceRecord::default(), ..Cluster::new() };
+    cluster.choose("bravo", Some("1"));
+    cluster.reload("alpha", None);
+    assert_eq!((cluster.wanted(), cluster.is_required()), ("1", false));
+
+    cluster.reload("bravo", None);
+    assert_eq!(cluster.record, ServiceRecord::default());
 }
 
 /// R230
 #[test]
-fn the_order_begins_anew_with_the_first_master_after_one_that_has_dropped_it() {
-    let mut world = World::new();
-    world.record.wanted.clear();
-    world.reload("bravo", Some("2"));
-    assert_eq!((world.wanted(), world.is_required()), ("unknown", true));
-    world.elect("bravo");
-    world.reload("bravo", Some("2"));
-    assert_eq!(world.wanted(), "2");
-    // A node of 0.10 does not report what it knew.
-    world.report(
+fn the_next_master_sets_the_wanted_definitions_after_a_master_has_dropped_them() {
+    let mut cluster = Cluster::new();
+    // Simulate a master that runs quorate 0.10. That release does not know the field `wanted`, and
+    // so drops it when it rewrites the service record.
+    cluster.record.wanted.clear();
+    cluster.reload("bravo", Some("2"));
+    assert_eq!((cluster.wanted(), cluster.is_required()), ("unknown", true));
+
+    cluster.elect("bravo");
+    cluster.reload("bravo", Some("2"));
+    assert_eq!(cluster.wanted(), "2");
+
+    // A node of release 0.10 does not set `is_reloaded`. Its changes are detected nevertheless.
+    cluster.report(
         "charlie",
-        &NodeServices { is_reloaded: false, ..world.read("charlie", Some("2")) },
+        &NodeServices { is_reloaded: false, ..cluster.reload_report("charlie", Some("2")) },
     );
-    world.report(
+    cluster.report(
         "charlie",
-        &NodeServices { is_reloaded: false, ..world.read("charlie", Some("3")) },
+        &NodeServices { is_reloaded: false, ..cluster.reload_report("charlie", Some("3")) },
     );
-    assert_eq!(world.wanted(), "3");
+    assert_eq!(cluster.wanted(), "3");
 }
 
 /// R98
 #[test]
-fn a_position_is_removed_with_its_service_or_its_key_but_not_with_a_lost_file() {
-    let is_removed_after = |change: fn(&mut World)| {
-        let mut world = World::new();
+fn the_position_command_is_removed_with_its_service_or_key_but_not_by_a_lost_file() {
+    // In this test, the service `web` defines the `position` command, which reports how recent a
+    // node's data is. The closure applies `change` to a new cluster, and returns whether the
+    // service record then marks that command as removed.
+    let is_removed_after = |change: fn(&mut Cluster)| {
+        let mut cluster = Cluster::new();
         let position = Some("web".to_owned());
-        world.report("alpha", &NodeServices { position, ..world.read("alpha", Some("1")) });
-        change(&mut world);
-        world.record.position.unwrap().is_removed
+        cluster.report(
+            "alpha",
+            &NodeServices { position, ..cluster.reload_report("alpha", Some("1")) },
+        );
+        change(&mut cluster);
+        cluster.record.position.unwrap().is_removed
     };
-    assert!(is_removed_after(|world| world.choose("alpha", None)));
-    assert!(is_removed_after(|world| world.choose("alpha", Some("without the key"))));
 
-    assert!(!is_removed_after(|world| world.reload("alpha", None)));
-    assert!(!is_removed_after(|world| world.choose("bravo", None)));
+    // An operator removes the service on the master, or removes its `position` key.
+    assert!(is_removed_after(|cluster| cluster.choose("alpha", None)));
+    assert!(is_removed_after(|cluster| cluster.choose("alpha", Some("without the key"))));
+
+    // The service's `position` command does not count as removed if the master merely loses the
+    // service file, or if the service is removed only on a follower.
+    assert!(!is_removed_after(|cluster| cluster.reload("alpha", None)));
+    assert!(!is_removed_after(|cluster| cluster.choose("bravo", None)));
 }

@@ -1,9 +1,16 @@
-//! The control connection of a program that runs while this node follows a master
-//! (`--while backup`).
+//! The daemon's side of the control connection with a program that runs while this node follows a
+//! master (`quorate run --while backup`).
 //!
-//! No lease guards such a program, so nothing waits for it. It is told to end as soon as this node
-//! sees another master, none, or itself, and may still be ending when mastership begins here. It is
-//! started only while this node hears a majority, and ends soon after the daemon does.
+//! Such a program holds no lease, so a change of master never waits for it. It is started only
+//! while this node can reach a majority. It is ordered to stop as soon as the master changes, the
+//! master is lost, or this node becomes master. The program may therefore still be stopping when
+//! this node starts to act as master. It also stops soon after the daemon exits.
+//!
+//! | state | `granted_under` | `stopping_term` | next message |
+//! |---|---|---|---|
+//! | waiting | `None` | `None` | `Granted`, once this node follows a master |
+//! | granted | set | `None` | `Extended`, or `Stop` if that master is not followed any more |
+//! | stopping | `None` | set | none, until the client sends `Gone` |
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -20,101 +27,139 @@ use quorate_system::procfs;
 
 use crate::core::driver::Driver;
 use crate::core::lease_holders::HolderId;
-use crate::workload::connection::{Limited, send};
+use crate::workload::connection::{FrameTimeout, send};
 
 /// The interval at which this node's role is checked.
 const POLL_AGAIN: Duration = Duration::from_millis(250);
-/// A running program is told that it may continue after this many checks.
+/// The number of checks of this node's role between two extensions of a program's grant.
 const POLLS_TO_EXTEND: u32 = 4;
-/// A program that hears nothing continues for this long.
-const UNTOLD: Duration = Duration::from_secs(4);
-/// The longest grace period: no lease is at stake.
+/// How long a program may keep running without a further message from the daemon.
+const GRANT_VALID_FOR: Duration = Duration::from_secs(4);
+/// The longest time that a program gets to stop. It is generous, because a program of `quorate run
+/// --while backup` holds no lease, and so cannot delay a failover.
 const GRACE_MAX: Duration = Duration::from_secs(60);
 
-/// A place among the holders, released when dropped.
+/// The session of one `quorate run --while backup`. It occupies one of the driver's client slots
+/// until it is dropped.
 #[derive(Debug)]
 pub(crate) struct BackupSession {
     driver: Arc<Driver>,
     id: HolderId,
-    follows: Option<(Term, String)>,
-    /// The term of the last stop, until the program reports its end.
-    ends: Option<Term>,
-    looks: u32,
+    /// The term and name of the master under which the program is allowed to run.
+    granted_under: Option<(Term, String)>,
+    /// The term for which a `Stop` was sent, until the program reports that it has exited.
+    stopping_term: Option<Term>,
+    /// The number of role checks since the last grant.
+    polls: u32,
 }
 
 impl BackupSession {
-    /// A place, if there is room for one more.
+    /// Opens a session. Returns `None` if the daemon has no room for another client.
     pub(crate) fn of(driver: &Arc<Driver>) -> Option<Self> {
-        let id = driver.join_backup()?;
-        Some(Self { driver: Arc::clone(driver), id, follows: None, ends: None, looks: 0 })
+        let id = driver.register_backup_program()?;
+        Some(Self {
+            driver: Arc::clone(driver),
+            id,
+            granted_under: None,
+            stopping_term: None,
+            polls: 0,
+        })
     }
 
     /// Serves the client until it disconnects.
     pub(crate) fn serve(&mut self, stream: &UnixStream) -> Result<(), ControlFrameError> {
-        if !self.poll(stream)? {
+        // The client expects an answer to its request, even if its program may not run yet.
+        let may_run = self.poll(stream)?;
+        if !may_run {
             send(stream, &Response::NotMaster)?;
         }
+
         loop {
-            let heard = wait(stream, Interest::Reading, Deadline::after(POLL_AGAIN));
-            if heard.map_err(ControlFrameError::Stream)? {
-                match control_frame::read(&mut Limited::new(stream)) {
+            let is_readable = wait(stream, Interest::Reading, Deadline::after(POLL_AGAIN));
+            if is_readable.map_err(ControlFrameError::Stream)? {
+                match control_frame::read(&mut FrameTimeout::new(stream)) {
                     Ok(Request::Gone { term }) => self.gone(Term(term)),
+                    // Ignore `Kept`, which describes the program that was started. The daemon needs
+                    // those details only for programs that run on the master.
                     Ok(Request::Kept(_)) => {}
+                    // Any other request is invalid here, and ends the session like a disconnect.
                     Ok(_) | Err(ControlFrameError::Closed) => return Ok(()),
                     Err(error) => return Err(error),
                 }
             }
+
             self.poll(stream)?;
         }
     }
 
-    /// A program that ended by itself waits for the next master; one that was told to end, for any.
+    /// Handles the client's report that its program, which was started in `term`, has exited.
+    ///
+    /// If the daemon had ordered the stop, the program may be started again. If the program exited
+    /// on its own, it is not started again until the master changes.
     fn gone(&mut self, term: Term) {
-        self.ends = self.ends.filter(|ends| *ends != term);
+        if self.stopping_term == Some(term) {
+            self.stopping_term = None;
+        }
     }
 
-    /// Tells the client what changed. Returns whether the program may run.
+    /// Checks this node's role, and sends the client a `Stop`, a grant or an extension as needed.
+    /// Returns whether the program may run.
     fn poll(&mut self, stream: &UnixStream) -> Result<bool, ControlFrameError> {
         let status = self.driver.status();
         let follows = followed(&status);
-        if self.follows != follows
-            && let Some((term, _)) = self.follows.take()
+
+        // Withdraw the grant if the master or the term has changed, or if this node has stopped
+        // following a master.
+        if self.granted_under != follows
+            && let Some((term, _)) = self.granted_under.take()
         {
             let kill = clock::now().after(GRACE_MAX).into();
             send(stream, &Response::Stop { term: term.0, kill })?;
-            self.ends = Some(term);
+            self.stopping_term = Some(term);
         }
-        if self.ends.is_some() {
+
+        // Send no new grant before the previous program has exited.
+        if self.stopping_term.is_some() {
             return Ok(false);
         }
         let Some((term, master)) = follows else { return Ok(false) };
-        self.looks += 1;
-        if self.follows.is_none() {
-            self.looks = 0;
+
+        // Send a grant if the client has none. Otherwise extend its grant once every
+        // `POLLS_TO_EXTEND` checks.
+        self.polls += 1;
+        if self.granted_under.is_none() {
+            self.polls = 0;
             let grant = grant(&status, term, master.clone());
             send(stream, &Response::Granted(Box::new(grant)))?;
-        } else if self.looks.is_multiple_of(POLLS_TO_EXTEND) {
+        } else if self.polls.is_multiple_of(POLLS_TO_EXTEND) {
             send(stream, &Response::Extended(span(clock::now(), term)))?;
         }
-        self.follows = Some((term, master));
+
+        self.granted_under = Some((term, master));
         Ok(true)
     }
 }
 
 impl Drop for BackupSession {
     fn drop(&mut self) {
-        self.driver.left_holder(self.id);
+        self.driver.unregister_program(self.id);
     }
 }
 
-/// The master that a node follows, with its term.
+/// Returns the term and name of the master that the node follows. Returns `None` unless the node is
+/// a follower and can reach a majority.
 pub(crate) fn followed(status: &Status) -> Option<(Term, String)> {
-    let master = status.master.as_ref().filter(|master| master.id != status.node)?;
-    let is_backup =
-        status.current_role == CurrentRole::Follower && status.quorum_have >= status.quorum_need;
-    is_backup.then(|| (master.term, master.id.to_string()))
+    let master = status.master.as_ref()?;
+    let is_follower = status.current_role == CurrentRole::Follower && master.id != status.node;
+    let has_majority = status.quorum_have >= status.quorum_need;
+    if !is_follower || !has_majority {
+        return None;
+    }
+
+    Some((master.term, master.id.to_string()))
 }
 
+/// Builds the message that allows the program to run while this node follows `master` in `term`.
 fn grant(status: &Status, term: Term, master: String) -> GrantReport {
     let now = clock::now();
     GrantReport {
@@ -129,7 +174,8 @@ fn grant(status: &Status, term: Term, master: String) -> GrantReport {
     }
 }
 
+/// Returns the deadlines for a grant or an extension that is sent at `now`.
 fn span(now: Moment, term: Term) -> SpanReport {
-    let until = now.after(UNTOLD);
+    let until = now.after(GRANT_VALID_FOR);
     SpanReport { term: term.0, until: until.into(), kill: until.after(GRACE_MAX).into() }
 }

@@ -1,5 +1,5 @@
-//! Frames to and from a local client, each with an absolute deadline, however slowly the bytes
-//! arrive (H43).
+//! Reads and writes frames on the control connection of a local client. Each frame has an absolute
+//! deadline, so a client cannot hold a thread by trickling bytes (H43).
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -10,17 +10,20 @@ use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_system::clock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// A stream on which one frame has to be complete by a fixed time, however slowly the bytes arrive.
-pub(crate) struct Limited<'a> {
+/// A stream wrapper that limits the transfer of one frame to `FRAME_WITHIN` in total, however
+/// slowly the bytes arrive.
+pub(crate) struct FrameTimeout<'a> {
     stream: &'a UnixStream,
     until_boot_ns: u64,
 }
 
-impl<'a> Limited<'a> {
+impl<'a> FrameTimeout<'a> {
+    /// Starts the deadline for one frame on `stream`.
     pub(crate) fn new(stream: &'a UnixStream) -> Self {
         Self { stream, until_boot_ns: clock::now().after(FRAME_WITHIN).boot_ns }
     }
 
+    /// Returns the time until the deadline, or a `TimedOut` error if it has passed.
     fn left(&self) -> io::Result<Duration> {
         match self.until_boot_ns.saturating_sub(clock::now().boot_ns) {
             0 => Err(io::Error::new(
@@ -33,14 +36,14 @@ impl<'a> Limited<'a> {
     }
 }
 
-impl Read for Limited<'_> {
+impl Read for FrameTimeout<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.stream.set_read_timeout(Some(self.left()?))?;
         self.stream.read(buffer)
     }
 }
 
-impl Write for Limited<'_> {
+impl Write for FrameTimeout<'_> {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         self.stream.set_write_timeout(Some(self.left()?))?;
         self.stream.write(buffer)
@@ -51,26 +54,29 @@ impl Write for Limited<'_> {
     }
 }
 
+/// Sends `response` to the client. Fails if that takes longer than `FRAME_WITHIN`.
 pub(crate) fn send(stream: &UnixStream, response: &Response) -> Result<(), ControlFrameError> {
-    control_frame::write(&mut Limited::new(stream), response)
+    control_frame::write(&mut FrameTimeout::new(stream), response)
 }
 
-/// Sends the reason, if the socket accepts it at once: a refused client is not waited for.
+/// Sends `why`, the reason for a refusal, but only if that is possible without blocking.
 pub(crate) fn refuse_client(stream: &UnixStream, why: &Response) {
     if stream.set_nonblocking(true).is_ok() {
-        // A client that cannot accept one line is gone, or will see the end of the stream.
+        // Ignore a failed write. Either the client has disconnected, or it learns of the refusal
+        // when the connection is closed.
         control_frame::write(&mut &*stream, why).ok();
     }
 }
 
-/// Whether the client has disconnected.
+/// Returns whether the client has disconnected. Does not wait, and reads no data.
 pub(crate) fn has_left(stream: &UnixStream) -> bool {
     let gone = PollFlags::RDHUP | PollFlags::HUP | PollFlags::ERR;
-    let mut one = [PollFd::new(stream, gone)];
+    let mut poll_fds = [PollFd::new(stream, gone)];
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
-    // If poll fails, the next write will show it.
-    poll(&mut one, Some(&at_once)).is_ok_and(|ready| ready > 0)
+    // If `poll` fails, assume that the client is still connected. The next write will detect a
+    // broken connection.
+    poll(&mut poll_fds, Some(&at_once)).is_ok_and(|ready| ready > 0)
 }
 
-/// How long a request may take to arrive completely, and a reply to be accepted.
+/// The time limit for receiving one complete request from a client, or for sending it one reply.
 pub(crate) const FRAME_WITHIN: Duration = Duration::from_secs(5);

@@ -1,9 +1,11 @@
-//! The thread of the hardware watchdog in node.yaml: arms it before this node acts, pings it while
-//! the node is healthy, and disarms it once nothing under mastership is alive.
+//! The thread that operates the hardware watchdog configured in node.yaml. It arms the device
+//! before this node acts as master, pings it while the node is healthy, and disarms it once all of
+//! the master's processes have exited. [`crate::workload::watchdog_policy`] decides when each of
+//! these happens.
 //!
-//! [`crate::workload::watchdog_policy`] decides when. The device is never touched under the
-//! driver's lock. The thread takes that lock to see what it has to do, so a core that hangs gets no
-//! pings.
+//! To read the state of the election loop (the *core*), the thread takes that loop's lock. If the
+//! loop hangs while holding the lock, the pings therefore stop. The thread releases the lock before
+//! it accesses the device.
 
 use std::io;
 use std::path::PathBuf;
@@ -25,41 +27,45 @@ use crate::events::DaemonEvent;
 use crate::events::logger::repeated;
 use crate::workload::watchdog_policy::{TIMEOUT_UNKNOWN, WatchdogAction, WatchdogPolicy};
 
-/// The pause after the device failed to do what it was told.
+/// The pause before a failed ping or disarm is retried.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// The state of the hardware watchdog, for other threads.
+/// The state of the hardware watchdog, which the watchdog thread publishes for other threads.
 #[derive(Debug)]
 pub struct HardwareWatchdog {
     path: PathBuf,
-    seen: Mutex<Seen>,
+    device_state: Mutex<DeviceState>,
+    /// Notified whenever the watchdog thread publishes `device_state`.
     changed: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct DeviceState {
     is_armed: bool,
+    /// Whether the device cannot be disarmed once it is armed (`nowayout`).
     is_for_good: bool,
+    /// The timeout of the device, if the kernel reports it.
     timeout: Option<Duration>,
 }
 
 impl HardwareWatchdog {
-    /// The device at `path`, which has not been checked yet.
+    /// Creates the state for the device at `path`. The device is not accessed yet.
     pub fn new(path: PathBuf) -> Self {
-        Self { path, seen: Mutex::default(), changed: Condvar::new() }
+        Self { path, device_state: Mutex::default(), changed: Condvar::new() }
     }
 
-    /// Whether it would reset this machine.
+    /// Returns whether the device is armed, so that it resets this machine unless it is pinged.
     pub(crate) fn is_armed(&self) -> bool {
         self.lock().is_armed
     }
 
-    /// The text for `status`.
+    /// Returns the description of the watchdog that `quorate status` shows.
     pub fn describe(&self) -> String {
-        let seen = self.lock();
-        let state = if seen.is_armed { "armed" } else { "not armed" };
+        let device_state = self.lock();
+        let state = if device_state.is_armed { "armed" } else { "not armed" };
         let path = self.path.display();
-        match seen.timeout {
+
+        match device_state.timeout {
             Some(timeout) => {
                 let seconds = timeout.as_secs();
                 format!("{state}; {path} resets this machine {seconds} s after the last ping")
@@ -68,49 +74,76 @@ impl HardwareWatchdog {
         }
     }
 
-    /// Waits until the device is disarmed, if it can be, at most `timeout`. Returns whether it is.
+    /// Waits up to `timeout` for the device to be disarmed, and returns whether it is. Returns at
+    /// once if the device cannot be disarmed.
     pub(crate) fn await_disarmed(&self, timeout: Duration) -> bool {
-        let seen = self.lock();
-        let is_busy = |seen: &mut Seen| seen.is_armed && !seen.is_for_good;
-        let waited = self.changed.wait_timeout_while(seen, timeout, is_busy);
-        !waited.expect("a panic under the lock ends the process").0.is_armed
+        let device_state = self.lock();
+        let must_wait =
+            |device_state: &mut DeviceState| device_state.is_armed && !device_state.is_for_good;
+        let waited = self.changed.wait_timeout_while(device_state, timeout, must_wait);
+        let (device_state, _) = waited.expect("a panic under the lock ends the process");
+        !device_state.is_armed
     }
 
-    fn lock(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().expect("a panic under the lock ends the process")
+    fn lock(&self) -> MutexGuard<'_, DeviceState> {
+        self.device_state.lock().expect("a panic under the lock ends the process")
     }
 }
 
 /// The state of the watchdog thread.
+///
+/// `device` is `Some` exactly while `policy.is_armed()` is true. `publish_state` copies that value
+/// to `DeviceState::is_armed` after each action.
+///
+/// `refuse` sets both `policy.is_refused()` and `fault`, and a successful `inspect` clears both:
+///
+/// | `policy.is_refused()` | `fault` | meaning |
+/// |---|---|---|
+/// | true | `None` | the device has not been checked yet |
+/// | true | set | the last check, or the last attempt to arm the device, has failed |
+/// | false | `None` | the device has passed its last check |
 #[derive(Debug)]
 pub(crate) struct WatchdogThread {
-    reset: Arc<HardwareWatchdog>,
+    watchdog: Arc<HardwareWatchdog>,
     driver: Arc<Driver>,
+    /// The reasons why this node should not be master. An unusable device adds one.
     objections: Arc<Objections>,
+    /// The driver triggers this waker when the phase of the mastership changes.
     waker: Arc<Waker>,
     policy: WatchdogPolicy,
+    /// The open device, while it is armed.
     device: Option<WatchdogDevice>,
     /// Why the device cannot be used, as last reported.
     fault: Option<String>,
-    is_known: bool,
+    /// Whether a check of the device has succeeded before. It ensures that the warning about a long
+    /// timeout is logged only once.
+    was_inspected: bool,
 }
 
 impl WatchdogThread {
-    /// From now on, this node acts only while the device is armed. Called before the first tick.
+    /// Creates the thread's state, and registers it with the driver so that this node acts as
+    /// master only while the device is armed. Must be called before the driver's first tick.
     ///
     /// # Errors
     /// The system has no file descriptor left.
     pub(crate) fn new(
-        reset: Arc<HardwareWatchdog>,
+        watchdog: Arc<HardwareWatchdog>,
         driver: Arc<Driver>,
         objections: Arc<Objections>,
     ) -> io::Result<Self> {
         let waker = Arc::new(Waker::new()?);
-        driver.hold_back(ActivationGate::Watchdog, &waker);
-        let policy = WatchdogPolicy::default();
-        let device = None;
-        let fault = None;
-        Ok(Self { reset, driver, objections, waker, policy, device, fault, is_known: false })
+        driver.add_gate(ActivationGate::Watchdog, &waker);
+
+        Ok(Self {
+            watchdog,
+            driver,
+            objections,
+            waker,
+            policy: WatchdogPolicy::default(),
+            device: None,
+            fault: None,
+            was_inspected: false,
+        })
     }
 
     /// Runs the thread; never returns.
@@ -123,7 +156,9 @@ impl WatchdogThread {
                 WatchdogAction::Inspect => self.inspect(now, &core_state),
                 WatchdogAction::Arm => self.arm(now),
                 WatchdogAction::Ping => self.ping(now),
-                WatchdogAction::Grant(term) => self.driver.let_act(ActivationGate::Watchdog, term),
+                WatchdogAction::Grant(term) => {
+                    self.driver.open_gate(ActivationGate::Watchdog, term)
+                }
                 WatchdogAction::Disarm => self.disarm(),
                 WatchdogAction::End(term) => {
                     log::error!(
@@ -133,68 +168,93 @@ impl WatchdogThread {
                     self.driver.end_acting(term);
                 }
             }
-            self.show();
+
+            self.publish_state();
         }
     }
 
+    /// Sleeps for `span`, or until the driver wakes this thread.
     fn pause(&self, span: Duration) {
         wait_for_waker(&self.waker, Deadline::after(span))
             .expect("our own eventfd can be waited for");
     }
 
-    /// Checks whether the device can be armed, by arming it if that does no harm.
+    /// Checks whether the device can be armed, and passes the result to the policy.
     fn inspect(&mut self, now: Moment, core_state: &CoreState) {
         let facts = match self.try_out(now) {
             Ok(facts) => facts,
             Err(fault) => return self.refuse(now, fault),
         };
+
         let timeout = facts.timeout.unwrap_or(TIMEOUT_UNKNOWN);
         self.policy.allow(now, timeout, facts.is_for_good);
-        let mut seen = self.reset.lock();
-        (seen.timeout, seen.is_for_good) = (facts.timeout, facts.is_for_good);
-        drop(seen);
+
+        let mut device_state = self.watchdog.lock();
+        device_state.timeout = facts.timeout;
+        device_state.is_for_good = facts.is_for_good;
+        drop(device_state);
+
         self.objections.withdraw(ObjectionSource::Watchdog);
         if self.fault.take().is_some() {
-            log::info!("{} can be armed", self.reset.path.display());
+            log::info!("{} can be armed", self.watchdog.path.display());
         }
-        if !self.is_known && !self.policy.is_in_time(core_state) {
+
+        // Warn once if the device would fire only after the lease has ended, because its timeout is
+        // too long. The device is used nevertheless.
+        if !self.was_inspected && !self.policy.is_in_time(core_state) {
             log::warn!(
                 "{} fires {} s after the last ping, or after twice that if the daemon dies in \
                  between, but a lease covers only {} ms: another node may act before it fires",
-                self.reset.path.display(),
+                self.watchdog.path.display(),
                 timeout.as_secs(),
                 core_state.reach.as_millis(),
             );
         }
-        self.is_known = true;
+        self.was_inspected = true;
     }
 
-    /// Arms the device as a trial. One that cannot be disarmed then stays armed.
+    /// Reads the attributes of the device. Unless the device is already known to work, also arms
+    /// and disarms it as a trial. A device that cannot be disarmed stays armed afterwards.
     fn try_out(&mut self, now: Moment) -> Result<quorate_system::watchdog_device::Facts, String> {
-        let facts = quorate_system::watchdog_device::read_attributes(&self.reset.path)?;
-        let is_unproven = self.policy.is_refused();
-        match facts.is_armed {
-            _ if !is_unproven => return Ok(facts),
-            _ if facts.is_for_good => {}
-            Some(true) => return Err("another program has armed it".into()),
-            // If the kernel does not report whether it is armed, the first trial is the real one: a
-            // device that a killed daemon left armed must not be disarmed.
-            None if self.fault.is_none() => return Ok(facts),
-            Some(false) | None => {}
+        let facts = quorate_system::watchdog_device::read_attributes(&self.watchdog.path)?;
+
+        let is_known_to_work = !self.policy.is_refused();
+        if is_known_to_work {
+            return Ok(facts);
         }
-        let device = WatchdogDevice::arm(&self.reset.path).map_err(|error| error.to_string())?;
+
+        // The trial below arms the device and then disarms it. If another process has armed the
+        // device, the trial would switch its watchdog off, so check for that first. The check is
+        // not needed if the device can never be disarmed (`is_for_good`).
+        if !facts.is_for_good {
+            match facts.is_armed {
+                Some(true) => return Err("another program has armed it".into()),
+                // The kernel does not say whether the device is armed. A killed daemon may have
+                // left it armed, so that a reset of the machine is pending. The trial would disarm
+                // the device, and cancel that reset. So skip the trial and assume that the device
+                // works, unless it has failed before.
+                None if self.fault.is_none() => return Ok(facts),
+                Some(false) | None => {}
+            }
+        }
+
+        let device = WatchdogDevice::arm(&self.watchdog.path).map_err(|error| error.to_string())?;
         if facts.is_for_good {
             self.device = Some(device);
             self.policy.pinged(now);
             return Ok(facts);
         }
+
         device.disarm().map(|()| facts).map_err(|(_, error)| error.to_string())
     }
 
+    /// Records that the device cannot be armed, which makes this node unfit to be master. Reports
+    /// an event if the reason has changed.
     fn refuse(&mut self, now: Moment, fault: String) {
         self.policy.refuse(now);
-        let message = format!("{} cannot be armed: {fault}", self.reset.path.display());
-        self.objections.object(ObjectionSource::Watchdog, &message);
+        let message = format!("{} cannot be armed: {fault}", self.watchdog.path.display());
+        self.objections.raise(ObjectionSource::Watchdog, &message);
+
         if self.fault.as_ref() != Some(&fault) {
             self.driver.report_event(DaemonEvent::new(Code::WatchdogUnusable, message));
             self.fault = Some(fault);
@@ -202,11 +262,11 @@ impl WatchdogThread {
     }
 
     fn arm(&mut self, now: Moment) {
-        match WatchdogDevice::arm(&self.reset.path) {
+        match WatchdogDevice::arm(&self.watchdog.path) {
             Ok(device) => {
                 self.device = Some(device);
                 self.policy.pinged(now);
-                log::info!("{} is armed", self.reset.path.display());
+                log::info!("{} is armed", self.watchdog.path.display());
             }
             Err(error) => self.refuse(now, error.to_string()),
         }
@@ -218,7 +278,7 @@ impl WatchdogThread {
             Ok(()) => self.policy.pinged(now),
             Err(error) => {
                 self.policy.not_pinged();
-                let path = self.reset.path.display();
+                let path = self.watchdog.path.display();
                 repeated(Level::Error, format!("cannot ping {path}: {error}"));
                 self.pause(AGAIN_AFTER);
             }
@@ -230,19 +290,20 @@ impl WatchdogThread {
         match device.disarm() {
             Ok(()) => {
                 self.policy.disarmed();
-                log::info!("{} is disarmed", self.reset.path.display());
+                log::info!("{} is disarmed", self.watchdog.path.display());
             }
             Err((device, error)) => {
                 self.device = Some(device);
-                let path = self.reset.path.display();
+                let path = self.watchdog.path.display();
                 repeated(Level::Error, format!("cannot disarm {path}: {error}"));
                 self.pause(AGAIN_AFTER);
             }
         }
     }
 
-    fn show(&self) {
-        self.reset.lock().is_armed = self.policy.is_armed();
-        self.reset.changed.notify_all();
+    /// Makes the armed state visible to other threads, and wakes those in `await_disarmed`.
+    fn publish_state(&self) {
+        self.watchdog.lock().is_armed = self.policy.is_armed();
+        self.watchdog.changed.notify_all();
     }
 }

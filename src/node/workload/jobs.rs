@@ -1,9 +1,29 @@
-//! Jobs of `quorate run --once` on this node: commits their starts and results, by the rules of
-//! [`quorate_protocol::jobs`].
+//! The daemon's handling of jobs (`quorate run --once`) on this node. It commits their starts and
+//! results to the replicated job record, by the rules of [`quorate_protocol::jobs`].
 //!
-//! A commit can take seconds, while a session has to pass on the end of its lease at once. So a
-//! session only leaves its claim in [`LocalJobs`] and reads the committed record, and the thread of
-//! automatic edits commits all claims together.
+//! A job runs at most once per *slot*, which is a period of time. A client's request to run the job
+//! in a slot is called a *claim*.
+//!
+//! The thread that serves a client must never block, because it has to pass on the end of the lease
+//! at once. A commit can take seconds, so this thread only stores the claim in [`LocalJobs`], and
+//! answers `Wait`. Another thread commits all stored claims together, through `JobUpkeep`. The
+//! client repeats its request until it gets a different answer.
+//!
+//! An entry in `LocalJobs` goes through these states:
+//!
+//! | state | entered in | when |
+//! |---|---|---|
+//! | `Wanted` | `JobSession::claim` | the client claims an open slot |
+//! | `Proposed` | `LocalJobs::apply` | the start is put into the next version of the record |
+//! | `Started` | `LocalJobs::resolve_proposal` | the client finds its start committed |
+//! | `Ended` | `JobSession::end` | the client reports the result |
+//! | removed | `JobUpkeep::poll` | the result is committed |
+//!
+//! There are three departures from this sequence:
+//!
+//! - `LocalJobs::apply` turns `Proposed` back into `Wanted` if the record does not take the run.
+//! - `JobSession::delays_planned_end` removes a `Wanted` entry when a planned stop begins.
+//! - `JobSession::release` removes an entry in any state except `Ended`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -27,34 +47,46 @@ use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::events::DaemonEvent;
 use crate::events::logger::repeated;
 
+/// The pause after an attempt to commit, before the record is checked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// The error message with which a job is refused while some voter runs a quorate release that is
+/// too old to store the job record.
 const OLD_VOTER: &str = "a voter runs a release that would drop the record of jobs: upgrade it";
 
 /// The claims and runs of this daemon's clients.
 #[derive(Debug)]
 pub(crate) struct LocalJobs {
     table: Mutex<Table>,
+    /// Wakes the thread that commits the changes of `table`.
     change_sender: Sender<()>,
     changes: Receiver<()>,
 }
 
 #[derive(Debug, Default)]
 struct Table {
+    /// The number of claims so far. It makes each `RunId` unique within a term.
     count: u64,
     entries: BTreeMap<RunId, Entry>,
 }
 
+/// The progress of one claim on this node.
 #[derive(Debug)]
 enum Entry {
+    /// The client has asked to run the job, but this node has not yet proposed to the cluster that
+    /// the job be started.
     Wanted(Claim),
-    /// Its start is committed, or may be.
+    /// The start of the job has been proposed for the replicated job record, and may already be
+    /// committed.
     Proposed(Claim),
+    /// The start is committed, and the client was allowed to run the job.
     Started,
-    /// Kept until the record has a result, even if its client has left.
+    /// The run has ended. The entry is kept until the record contains the result, even if the
+    /// client has disconnected.
     Ended(RunEnd),
 }
 
 impl Table {
+    /// Adds `claim`, which was made in `term`, and returns its new id.
     fn add_claim(&mut self, claim: &Claim, term: Term) -> RunId {
         self.count += 1;
         let id = (term.0, self.count);
@@ -69,6 +101,7 @@ impl Table {
 }
 
 impl Entry {
+    /// Returns the result of the run, if the run has ended.
     fn end(&self) -> Option<&RunEnd> {
         match self {
             Self::Ended(end) => Some(end),
@@ -85,43 +118,61 @@ impl Default for LocalJobs {
 }
 
 impl LocalJobs {
-    /// Holds one message if there may be something to commit.
+    /// Returns a channel that holds a message whenever there may be something to commit.
     pub(crate) fn changes(&self) -> &Receiver<()> {
         &self.changes
     }
 
+    /// Applies `change` to the table, and wakes the thread that commits.
     fn change<T>(&self, change: impl FnOnce(&mut Table) -> T) -> T {
         let result = change(&mut lock(&self.table));
-        // One slot: the next pass sees all changes so far.
+        // If the channel is full, a wake-up is already pending, and will cover this change too.
         self.change_sender.try_send(()).ok();
         result
     }
 
-    /// `record` with all results, and with the claims of the term in which this node acts.
+    /// Returns `record` with this node's pending changes added: the results of finished jobs, and
+    /// the starts of waiting jobs that are allowed to run. Each job whose start is added is marked
+    /// locally as `Entry::Proposed`.
     fn apply(&self, driver: &Driver, mut record: JobRecord) -> JobRecord {
         let entries = &mut lock(&self.table).entries;
-        // Read under the lock, so that a claim which came after a planned end began is not started.
+        // Check that this node is still master only after locking the table. If the check came
+        // first, a planned stop could begin while this thread waits for the lock. A job could then
+        // start on a master that is already stopping.
         let acting = driver.acting().term_at(clock::now());
         let node = driver.name().as_str().into();
+
+        // Copy the results of this node's jobs into `record`. If `record` shows a job as running,
+        // but this node has no entry for it, `settle` marks the job as interrupted.
         let ends = entries.iter().map(|(id, entry)| (*id, entry.end().cloned())).collect();
         record.settle(&ends);
+
         for (id, entry) in entries {
             let claim = match entry {
                 Entry::Wanted(claim) | Entry::Proposed(claim) => claim.clone(),
                 Entry::Started | Entry::Ended(_) => continue,
             };
-            let (term, _) = *id;
-            // A planned end waits for a claim that was proposed before it began.
-            if acting == Some(Term(term)) || matches!(entry, Entry::Proposed(_)) {
+
+            // Record the start of the job that the client has asked for (its *claim*). A new claim
+            // is accepted only while this node acts as master in the claim's term, which excludes a
+            // master that is stopping. A claim that was already proposed is always accepted,
+            // because a planned stop waits for its job.
+            let (claim_term, _) = *id;
+            if acting == Some(Term(claim_term)) || matches!(entry, Entry::Proposed(_)) {
                 record.claim(&claim, *id, &node, wall_now());
             }
+
+            // `record.claim` adds the run only if the job may still run in the claimed time slot,
+            // so check whether it did.
             let is_proposed = record.run(*id).is_some();
             *entry = if is_proposed { Entry::Proposed(claim) } else { Entry::Wanted(claim) };
         }
         record
     }
 
-    /// The verdict on the proposed claim `id`, if the `committed` record has started or skipped it.
+    /// Checks whether the cluster has decided on `id`, a request to run a job that this node has
+    /// proposed. Returns the answer for the client if the `committed` job record shows the job as
+    /// started or skipped. A started job is also marked as `Entry::Started`.
     fn resolve_proposal(&self, id: RunId, committed: &JobRecord) -> Option<JobVerdict> {
         let run = committed.run(id)?;
         let mut table = lock(&self.table);
@@ -129,21 +180,27 @@ impl LocalJobs {
         if !matches!(entry, Entry::Proposed(_)) {
             return None;
         }
+
         match run.failure() {
             None => {
                 *entry = Entry::Started;
                 Some(JobVerdict::Start)
             }
             Some(why) if run.outcome == JobOutcome::Skipped => Some(JobVerdict::Refused(why)),
+            // The cluster has recorded this run as failed before the client could start it. Return
+            // no verdict, so that the caller checks afresh whether the job may still run in its
+            // time slot.
             Some(_) => None,
         }
     }
 }
 
-/// The job of one control connection, if it has one.
+/// The job state of one control connection.
 #[derive(Debug)]
 pub(super) struct JobSession {
     local: Arc<LocalJobs>,
+    /// The id of the connection's claim or run, if it has one. `claim` sets it, and `release` or
+    /// `delays_planned_end` clears it. After `end`, it can outlive its entry in the table.
     id: Option<RunId>,
     record: CachedRecord<JobRecord>,
 }
@@ -153,7 +210,9 @@ impl JobSession {
         Self { local: Arc::clone(local), id: None, record: CachedRecord::default() }
     }
 
-    /// Answers a claim. `granted` is the term in which the client may act, if any.
+    /// Answers a *claim*, which is a client's request to run a job in a time slot. If the job may
+    /// still run in that slot, queues the claim to be committed. `granted` is the term in which the
+    /// client holds the master's lease, or `None` if it holds no lease.
     pub(super) fn claim(
         &mut self,
         driver: &Driver,
@@ -163,14 +222,20 @@ impl JobSession {
         if let Err(why) = jobs::check_name(&claim.job) {
             return JobVerdict::Refused(why);
         }
+
+        // A client that gets `Wait` repeats its request. If this is such a repetition (`self.id` is
+        // set), check whether the cluster has meanwhile committed the start of the job.
         let record = self.record.read(&driver.committed(), JOB_RECORD);
         if let Some(id) = self.id
             && let Some(verdict) = self.local.resolve_proposal(id, record)
         {
             return verdict;
         }
+
         match record.state_of(claim, wall_now()) {
             SlotState::Closed => {
+                // The job may not run in this time slot. Either it has already run in the slot, or
+                // it has run in an overlapping slot of another length (`--per`).
                 let Some(slot) = record.displacing(claim) else { return JobVerdict::Done };
                 JobVerdict::Refused(format!(
                     "not started: it has a run with another --per, for the time from {} to {}. \
@@ -180,9 +245,15 @@ impl JobSession {
                     claim.job
                 ))
             }
+            // The replicated record says that the job is running. If the cluster has no master,
+            // that may be outdated, because losing the master can interrupt a job. The client then
+            // has to wait until there is a master again.
             SlotState::Running if driver.status().master.is_some() => JobVerdict::Running,
             SlotState::Running => JobVerdict::Wait,
             SlotState::Open => {
+                // A client without the master's lease (`granted`) has to wait. If the client has
+                // the lease, queue its request. The answer is still `Wait`, until the cluster has
+                // committed the start of the job.
                 let Some(term) = granted else { return JobVerdict::Wait };
                 if !driver.voters_keep_records() {
                     return JobVerdict::Refused(OLD_VOTER.to_owned());
@@ -204,7 +275,8 @@ impl JobSession {
         }
     }
 
-    /// Takes the result of the run, and answers whether it is committed.
+    /// Stores the result of the job's run. The client repeats this call until the cluster has
+    /// committed the result. It gets `Wait` until then, and `Done` afterwards.
     pub(super) fn end(&mut self, driver: &Driver, end: RunEnd) -> JobVerdict {
         let Some(id) = self.id else { return JobVerdict::Done };
         self.local.change(|table| {
@@ -212,17 +284,21 @@ impl JobSession {
                 *entry = Entry::Ended(end.bounded());
             }
         });
+
         let record = self.record.read(&driver.committed(), JOB_RECORD);
         if is_running(record, id) { JobVerdict::Wait } else { JobVerdict::Done }
     }
 
-    /// Whether this connection has a run, or has asked for one.
+    /// Returns whether this connection has a run, or has asked for one.
     pub(super) fn has_claim(&self) -> bool {
         self.id.is_some()
     }
 
-    /// A planned end of mastership has begun. Returns whether that has to wait for this job;
-    /// if not, its claim is left to the next master.
+    /// Returns whether a planned stop of the master must wait for this job. Call this when the stop
+    /// begins.
+    ///
+    /// The stop need not wait if the job's start has not yet been proposed to the cluster. The
+    /// client's request is then withdrawn, so that the next master can run the job.
     pub(super) fn delays_planned_end(&mut self) -> bool {
         let entries = &mut lock(&self.local.table).entries;
         if let Some(id) = self.id
@@ -231,10 +307,13 @@ impl JobSession {
             self.id = None;
             entries.remove(&id);
         }
+
         self.id.is_some()
     }
 
-    /// None of the client's processes is alive. A run without a result was interrupted.
+    /// Drops this client's request to run a job. Call this once none of the client's processes is
+    /// alive. If the job has started but has reported no result, it will be recorded as
+    /// interrupted.
     pub(super) fn release(&mut self) {
         let Some(id) = self.id.take() else { return };
         self.local.change(|table| {
@@ -245,54 +324,77 @@ impl JobSession {
     }
 }
 
-/// The part of the thread of automatic edits.
+/// Commits the starts and results of this node's jobs, and logs every change of the replicated job
+/// record. Its `poll` is called by the thread that makes automatic edits to the replicated state.
 #[derive(Default)]
 pub(crate) struct JobUpkeep {
     record: CachedRecord<JobRecord>,
-    /// The last change that was logged; none before the first pass.
+    /// The value of the job record's change counter at the last poll. All changes up to that value
+    /// have been logged. `None` before the first poll.
     logged: Option<u64>,
 }
 
 impl JobUpkeep {
-    /// Logs the changes of the record, and commits what is due. Returns the time until the next
-    /// pass, if neither the document nor the local jobs change.
+    /// Logs the changes of the job record, and commits pending starts and results. Returns the time
+    /// until the next poll. The caller must poll earlier if the replicated state or the local jobs
+    /// change.
     pub(crate) fn poll(&mut self, driver: &Driver, local: &LocalJobs) -> Duration {
-        // A run ends after its start is committed, so a record that is read later has that start.
+        // Collect the ended runs before reading the committed job record. A run's start is always
+        // committed before the run ends, so `record` then lists every run in `ended`.
         let ended = lock(&local.table).ended_runs();
         let record = self.record.read(&driver.committed(), JOB_RECORD);
+
+        // On the first poll, treat all earlier changes as already logged.
         let logged = self.logged.unwrap_or(record.changes);
         self.logged = Some(record.changes);
         for (name, run) in record.changed_since(logged) {
             log(driver, name, run);
         }
+
+        // Forget the ended runs whose results are committed.
         lock(&local.table).entries.retain(|id, _| !ended.contains(id) || is_running(record, *id));
+
+        // Only the master commits, and only if the local claims and results change the record.
+        //
+        // Holding the lease is enough here, so that a master that has stopped acting still commits
+        // results. `apply` has the stricter test for new starts. Even this trial call of `apply`
+        // can mark entries as `Proposed`.
         let is_master = driver.snapshot().lease_holder.as_ref() == Some(driver.name());
         if !is_master || local.apply(driver, record.clone()) == *record {
             return Duration::MAX;
         }
+
+        // `update_record` passes in the latest job record, which another commit may have changed
+        // since the check above. Apply this node's job starts and results to that version.
         let outcome = driver.update_record(JOB_RECORD, |old: Option<JobRecord>| {
             let old = old.unwrap_or_default();
             let new = local.apply(driver, old.clone());
             if new == old { None } else { Some(new) }
         });
         if let Err(error) = outcome {
+            // The error `TooLarge` persists until an operator intervenes, so log it as an error.
+            // All other errors are temporary, and the commit is retried.
             let is_lasting = matches!(error, RecordUpdateError::TooLarge(_));
             let level = if is_lasting { Level::Error } else { Level::Debug };
             repeated(level, format!("cannot record the start or result of a job: {error}"));
         }
+
         RETRY_AFTER
     }
 }
 
-/// Commits `change` for `node`, if this node is master.
+/// Commits `change`, which was requested on `node`, if this node is master.
 ///
 /// # Errors
-/// The outer error may pass, the inner one will not.
+/// The outer error is a failed commit, which may succeed when retried. The inner error is the
+/// reason why the change itself is refused.
 pub(crate) fn commit(
     driver: &Driver,
     node: &Name,
     change: &JobChange,
 ) -> Result<Result<(), String>, RecordUpdateError> {
+    // `update_record` calls the closure again after a concurrent update. The verdict of the last
+    // call counts.
     let mut verdict = Ok(());
     driver.update_record(JOB_RECORD, |old: Option<JobRecord>| {
         let mut record = old.unwrap_or_default();
@@ -302,6 +404,8 @@ pub(crate) fn commit(
     Ok(verdict)
 }
 
+/// Applies `change`, which was requested on `node`, to `record`. Returns the reason if the change
+/// is refused.
 fn apply_change(
     driver: &Driver,
     record: &mut JobRecord,
@@ -311,6 +415,7 @@ fn apply_change(
     if !driver.voters_keep_records() {
         return Err(OLD_VOTER.to_owned());
     }
+
     match change {
         JobChange::Missed(claim) => {
             if record.has_started(&claim.job, claim.slot) {
@@ -328,6 +433,8 @@ fn is_running(record: &JobRecord, id: RunId) -> bool {
     record.run(id).is_some_and(|run| run.outcome == JobOutcome::Running)
 }
 
+/// Logs the start or success of `run`, or reports its failure as an event. `name` is the name of
+/// the job.
 fn log(driver: &Driver, name: &str, run: &JobRun) {
     let code = match run.outcome {
         JobOutcome::Running | JobOutcome::Succeeded => {
@@ -340,6 +447,7 @@ fn log(driver: &Driver, name: &str, run: &JobRun) {
         JobOutcome::Skipped => Code::JobSkipped,
         JobOutcome::Missed => Code::JobMissed,
     };
+
     let message = format!("job {name}: {}", run.failure().unwrap_or_default());
     driver.report_event(DaemonEvent::new(code, message));
 }
@@ -348,7 +456,8 @@ fn wall_now() -> WallTime {
     WallTime(clock::read().wall_ns / 1_000_000)
 }
 
-/// RFC 3339 in whole seconds.
+/// Formats `time` as RFC 3339, in whole seconds.
 pub(crate) fn time(time: WallTime) -> String {
+    // Clamp the time, because a date in the very distant future cannot be formatted.
     clock::wall_text_of_seconds(time.0.min(u64::MAX / 1_000_000))
 }

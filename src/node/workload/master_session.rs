@@ -1,9 +1,29 @@
-//! The control connection of a program that acts under this node's mastership: sends it what its
-//! mailbox holds, and receives the confirmation that none of its processes is alive. See
-//! [`quorate_config::wire::run_session`]. A slow program delays only its own thread.
+//! The daemon's side of the control connection with a client whose program runs only while this
+//! node is master. The client is a `quorate run` or the service runner. See
+//! [`quorate_config::wire::run_session`] for the protocol.
+//!
+//! Each connection is served by a *session* with its own thread, so a slow client delays no other.
+//! The session tells the client when the lease is granted or extended, and when to stop. The client
+//! answers with `Gone` once all of its processes have exited. If the client disconnects or misses
+//! its deadline instead, the session kills those processes itself (see `lost_client`).
+//!
+//! | state | `acts_in` | `stop_deadline` | `is_stopping` | entered by |
+//! |---|---|---|---|---|
+//! | waiting | `None` | `None` | any | connecting, or the client's `Gone` |
+//! | acting | set | `None` | false | a grant |
+//! | finishing a job | set | set | false | a planned stop (`Drain`) while a job runs |
+//! | stopping | set | set | true | any other stop |
+//!
+//! There are two kill deadlines. `Driver::kill_deadline` is set from the grant until `Gone`, and
+//! moves as the lease is renewed. The session's own `stop_deadline` is set only while mastership is
+//! ending, and only that deadline can make a connected client overdue.
+//!
+//! A client is *tracked* if this daemon can see its processes and may kill them. For an untracked
+//! client, such as one in a container, the daemon can kill only the control groups.
+
+mod lost_client;
 
 use std::io::{self, ErrorKind};
-use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,57 +33,63 @@ use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::jobs::JobStep;
 use quorate_config::wire::run_session::{GrantReport, KeptRun, SpanReport};
-use quorate_protocol::durable::Identity;
 use quorate_protocol::types::{Moment, Term};
-use quorate_system::cgroup::{Cgroup, PopulatedCgroup};
-use quorate_system::clock;
 use quorate_system::pidfd::PidFd;
-use quorate_system::poll::{Deadline, Interest, wait, wait_for_waker, wait_with_waker};
-use quorate_system::procfs;
+use quorate_system::poll::{Deadline, Interest, wait_with_waker};
+use quorate_system::{clock, procfs};
 
 use crate::core::driver::Driver;
 use crate::core::lease_holders::{
     HolderId, KillDeadline, LeaseSpan, LeaseUpdate, Mailbox, StopTime,
 };
 use crate::events::logger::repeated;
-use crate::workload::connection::{Limited, send};
+use crate::workload::connection::{FrameTimeout, send};
 use crate::workload::jobs::JobSession;
 use crate::workload::process_search;
-use crate::workload::reaper::{Reaper, TrackedRun};
+use crate::workload::reaper::TrackedRun;
 use crate::workload::run_record::{ClientId, RecordedRun};
 use crate::workload::survivors::Survivors;
 
-/// The interval between checks of a program whose processes cannot be seen.
-const UNSEEN_CHECK_EVERY: Duration = Duration::from_secs(1);
-/// How long an address with the fixed lifetime of two seconds may outlive the service runner.
-const ADDRESS_OUTLIVES: Duration = Duration::from_millis(3100);
-/// The interval between checks of control groups, which cost some milliseconds.
-const GROUPS_CHECK_EVERY: Duration = Duration::from_millis(100);
-/// The warning when a program whose processes cannot be seen begins to act.
+/// The warning that is logged when a client may start its program although this daemon cannot see
+/// the client's processes.
 const UNSEEN: &str = "cannot see the processes of a `quorate run`: if its supervisors are killed, \
                       the rest can be found only by its control group";
 
-/// The session of one client, which is among the lease holders until the session is dropped.
+/// The session of one client. The client is registered as a holder of this node's lease until the
+/// session is dropped.
 #[derive(Debug)]
 pub(crate) struct MasterSession {
+    /// The driver of the election loop, with which the client is registered as a lease holder.
     driver: Arc<Driver>,
     survivors: Arc<Survivors>,
     id: HolderId,
+    /// The client's pid and start time. They are saved to a file, so that the next daemon can find
+    /// the client after a crash.
     client_id: ClientId,
+    /// The latest lease update that has not been sent to the client yet.
     mailbox: Arc<Mailbox>,
     /// The client and its processes, if they are visible and this daemon may kill them.
+    /// `handle_lost_client` takes this value out when the session ends.
     tracked_run: Option<TrackedRun>,
-    /// Why they are not.
-    unseen: Option<io::Error>,
-    /// The term in which it may act, from `Granted` to `Gone`.
+    /// The reason why this daemon cannot track the client's processes. This and `tracked_run` are
+    /// both `None` for a client that is no subreaper, because tracking is then not attempted.
+    tracking_error: Option<io::Error>,
+    /// The term in which the client may run its program. It is set when the session sends
+    /// `Granted`, and cleared when the client sends `Gone`.
     acts_in: Option<Term>,
-    /// Its kill deadline, from `Stop` to `Gone`.
-    due: Option<KillDeadline>,
+    /// The deadline at which the client's processes are killed. The lease updates `Stop` and
+    /// `Drain` set it. `Granted` and `Extended` clear it, and so does the client's `Gone`.
+    stop_deadline: Option<KillDeadline>,
+    /// Whether the client is the service runner. This is known only after its first `Kept` message.
     is_service_runner: bool,
-    /// Whether the client was sent a `Stop` since its grant.
+    /// Whether the client was sent a `Stop` since its grant. Only the next grant clears this, so it
+    /// is still set after `Gone`. A job that may finish has a `stop_deadline`, but no `Stop`.
     is_stopping: bool,
-    /// Until when the messages that precede a `Stop` allow the client to start something.
+    /// The time until which the client may still start its program. This is the latest end of the
+    /// lease (`until`) that the client was sent. Sending `Stop` does not reset this time, because
+    /// the client may start the program before it reads the `Stop`.
     may_start_until: Moment,
+    /// The client's request to run a job (`quorate run --once`), if it has made one.
     job: JobSession,
 }
 
@@ -72,14 +98,14 @@ pub(crate) struct MasterSession {
 enum SessionEnd {
     /// The client disconnected, or sent something invalid.
     Closed,
-    /// The client no longer reads.
+    /// The client has stopped reading, so a write to it timed out.
     NotReading,
-    /// The client should have reported its end.
+    /// The client has not sent `Gone` by its deadline.
     Overdue,
 }
 
 impl SessionEnd {
-    /// A client that is only late can still report its end.
+    /// Returns whether the client can still send messages. An overdue client may yet send `Gone`.
     fn incoming(self) -> Incoming {
         match self {
             Self::Overdue => Incoming::Open,
@@ -96,8 +122,39 @@ enum Incoming {
     Ended,
 }
 
+/// What the client is told after a lease update.
+///
+/// | lease update | condition | order | message | `stop_deadline` |
+/// |---|---|---|---|---|
+/// | `Granted` | | `Grant` | `Granted` | cleared |
+/// | `Extended` | | `Extend` | `Extended` | cleared |
+/// | `Drain` | a job runs, and no `Stop` was sent | `FinishJob` | `Extended` | set |
+/// | `Drain` | the client is stopping | `PostponeKill` | `Extended` | set |
+/// | `Drain` | otherwise | `Stop` | `Stop` | set |
+/// | `Stop` | | `Stop` | `Stop` | set |
+#[derive(Clone, Copy)]
+enum ClientOrder {
+    Grant(LeaseSpan),
+    Extend(LeaseSpan),
+    /// Lets a running job finish during a planned stop of the master, so that its work is not lost.
+    /// The job is stopped only if the lease runs out.
+    FinishJob(LeaseSpan),
+    /// Gives a client that is already stopping a new kill deadline. In the `LeaseSpan`, `until` is
+    /// set to the current time, so that the client does not take the message as permission to keep
+    /// running.
+    PostponeKill(LeaseSpan),
+    Stop {
+        term: Term,
+        kill: Moment,
+    },
+}
+
 impl MasterSession {
-    /// Opens a session, if there is room for one more lease holder.
+    /// Starts serving a newly connected client. Returns `None` if the maximum number of lease
+    /// holders has been reached.
+    ///
+    /// `gathers` is true if the client is a subreaper. Only then can the daemon track the client's
+    /// descendants.
     pub(crate) fn of(
         driver: &Arc<Driver>,
         survivors: &Arc<Survivors>,
@@ -111,20 +168,27 @@ impl MasterSession {
                 return None;
             }
         };
+
         let mut client = None;
-        let mut unseen = None;
+        let mut tracking_error = None;
         if gathers {
             match PidFd::peer_of(stream) {
                 Ok(peer) => client = Some(peer),
-                Err(why) => unseen = Some(why),
+                Err(why) => tracking_error = Some(why),
             }
         }
+
+        // Add the client to the process list on disk before it can be allowed to start its program.
+        // If this daemon crashes, its successor then knows about the client.
         let client_id = client.as_ref().map(PidFd::id);
         survivors.record().add_client(client_id);
-        let Some(id) = driver.join(&mailbox) else {
+        let Some(id) = driver.register_program(&mailbox) else {
             survivors.record().remove_client(client_id);
             return None;
         };
+
+        // Add the client to the list of connected programs. Its name is not known yet, and arrives
+        // later in its `Kept` message.
         survivors.programs().set(id, None);
         let tracked_run = client.map(TrackedRun::of);
         let job = JobSession::new(survivors.jobs());
@@ -137,9 +201,9 @@ impl MasterSession {
             client_id,
             mailbox,
             tracked_run,
-            unseen,
+            tracking_error,
             acts_in: None,
-            due: None,
+            stop_deadline: None,
             is_service_runner: false,
             is_stopping: false,
             may_start_until: Moment::default(),
@@ -147,7 +211,8 @@ impl MasterSession {
         })
     }
 
-    /// Serves the client until none of its processes is alive, or all must be dead by time.
+    /// Serves the client until the session ends. If the client may still have processes by then,
+    /// this waits until they are known to be dead.
     pub(crate) fn serve(&mut self, stream: &UnixStream) -> Result<(), ControlFrameError> {
         let outcome = self.serve_events(stream);
         let end = match &outcome {
@@ -155,36 +220,47 @@ impl MasterSession {
             Err(ControlFrameError::Stream(error)) if is_timeout(error) => SessionEnd::NotReading,
             Err(_) => SessionEnd::Closed,
         };
-        if let Some(due) = self.due.or_else(|| self.driver.due(self.id)) {
+
+        // A client has a kill deadline for as long as it may have a program: from the grant of the
+        // lease until it confirms that the program has exited. If the deadline is still set when
+        // the session ends, the client's processes may be alive.
+        if let Some(due) = self.stop_deadline.or_else(|| self.driver.kill_deadline(self.id)) {
             self.handle_lost_client(stream, end, due);
         }
         outcome.map(|_| ())
     }
 
+    /// Forwards lease updates and handles requests, until the client disconnects or is overdue.
     fn serve_events(&mut self, stream: &UnixStream) -> Result<SessionEnd, ControlFrameError> {
+        // The client expects an immediate answer to its request: a grant, or else `NotMaster`.
         match self.mailbox.take() {
-            Some(lease_update) => self.pass_on(stream, lease_update)?,
+            Some(lease_update) => self.forward_update(stream, lease_update)?,
             None => send(stream, &Response::NotMaster)?,
         }
+
         loop {
             if let Some(lease_update) = self.mailbox.take() {
-                self.pass_on(stream, lease_update)?;
+                self.forward_update(stream, lease_update)?;
                 continue;
             }
-            let end = self.due.map(|due| due.kill.after(due.kill_time));
-            if end.is_some_and(|end| clock::now().has_surely_reached(end)) {
+
+            // The client is overdue `kill_time` after the kill deadline. `kill_time` is how long
+            // its own supervisor may take to kill the processes.
+            let overdue_at = self.stop_deadline.map(|due| due.kill.after(due.kill_time));
+            if overdue_at.is_some_and(|at| clock::now().has_surely_reached(at)) {
                 return Ok(SessionEnd::Overdue);
             }
+
             self.observe_processes();
-            let next_poll = self.tracked_run.as_ref().and_then(TrackedRun::next_poll);
-            let left = [end, next_poll].into_iter().flatten().map(left_until).min();
-            // The clocks may differ; the one that is behind is read again soon.
-            let wake = left.map(|left| Deadline::after(left.max(process_search::CHECK_EVERY)));
+
+            // Sleep until a request or a lease update arrives, or until `wake`.
+            let wake = self.next_wake(overdue_at);
             let woken = wait_with_waker(stream, Interest::Reading, self.mailbox.waker(), wake)
                 .map_err(ControlFrameError::Stream)?;
             if !woken.socket {
                 continue;
             }
+
             match self.receive(stream)? {
                 Incoming::Open => {}
                 Incoming::Ended => return Ok(SessionEnd::Closed),
@@ -192,49 +268,127 @@ impl MasterSession {
         }
     }
 
+    /// Returns when the session has to wake up next: when the client has missed its deadline for
+    /// stopping (`overdue_at`), or when the next scan of its processes is due. Returns `None` if
+    /// neither is pending.
+    fn next_wake(&self, overdue_at: Option<Moment>) -> Option<Deadline> {
+        let next_poll = self.tracked_run.as_ref().and_then(TrackedRun::next_poll);
+        let left = [overdue_at, next_poll].into_iter().flatten().map(left_until).min()?;
+
+        // Sleep for at least `CHECK_EVERY`, to avoid a busy loop. A deadline counts as reached only
+        // when two clocks have passed it, but `left` is computed from just one of them. So `left`
+        // can be zero for a while before the deadline is reached.
+        Some(Deadline::after(left.max(process_search::CHECK_EVERY)))
+    }
+
+    /// Records the client's current processes, if an observation is due.
     fn observe_processes(&mut self) {
         let Some(tracked_run) = &mut self.tracked_run else { return };
         let has_observed = tracked_run.observe(self.survivors.processes(), clock::now());
         if has_observed {
-            self.record();
+            self.update_record();
         }
     }
 
-    fn pass_on(
+    /// Sends `lease_update` to the client, and updates the session's state to match.
+    fn forward_update(
         &mut self,
         stream: &UnixStream,
         lease_update: LeaseUpdate,
     ) -> Result<(), ControlFrameError> {
-        let response = self.response(lease_update);
-        if matches!(response, Response::Stop { .. }) {
-            self.is_stopping = true;
-        }
-        // The client acts on the response, and a job is sent a `Drain` as an extension.
-        if let Response::Granted(grant) = &response {
-            self.may_start_until = self.may_start_until.latest(grant.span.until.into());
-        } else if let Response::Extended(span) = &response {
-            self.may_start_until = self.may_start_until.latest(span.until.into());
-        }
-        self.due = match lease_update {
-            LeaseUpdate::Stop { kill, .. } | LeaseUpdate::Drain { kill, .. } => {
-                self.driver.due(self.id).map(|due| KillDeadline { kill, ..due })
+        let order = self.choose_order(lease_update);
+        let response = self.response(order);
+
+        match order {
+            ClientOrder::Grant(span) => {
+                self.allow_start_until(span.until);
+                self.begin_acting(span.term);
             }
-            LeaseUpdate::Granted(span) => {
-                self.acts_in = Some(span.term);
-                self.is_stopping = false;
-                self.record();
-                if let Some(why) = &self.unseen {
-                    repeated(Level::Warn, format!("{UNSEEN} ({why})"));
-                }
-                None
+            ClientOrder::Extend(span) => {
+                self.allow_start_until(span.until);
+                self.stop_deadline = None;
             }
-            LeaseUpdate::Extended(_) => None,
-        };
+            ClientOrder::FinishJob(span) | ClientOrder::PostponeKill(span) => {
+                self.allow_start_until(span.until);
+                self.set_stop_deadline(span.kill);
+            }
+            ClientOrder::Stop { kill, .. } => {
+                self.is_stopping = true;
+                self.set_stop_deadline(kill);
+            }
+        }
+
         send(stream, &response)
     }
 
-    /// Updates the record for the next daemon.
-    fn record(&self) {
+    /// Chooses the order for `lease_update`, by the table at [`ClientOrder`].
+    fn choose_order(&mut self, lease_update: LeaseUpdate) -> ClientOrder {
+        match lease_update {
+            LeaseUpdate::Granted(span) => ClientOrder::Grant(span),
+            LeaseUpdate::Extended(span) => ClientOrder::Extend(span),
+            LeaseUpdate::Drain { term, kill } => self.choose_drain_order(term, kill),
+            LeaseUpdate::Stop { term, kill } => ClientOrder::Stop { term, kill },
+        }
+    }
+
+    /// Chooses what to tell the client during a planned stop of the master.
+    ///
+    /// A job that is running, or whose start has already been proposed to the cluster, may finish.
+    /// If the client has merely asked to run a job, that request is withdrawn.
+    fn choose_drain_order(&mut self, term: Term, kill: Moment) -> ClientOrder {
+        // The client was sent `Stop`, and has not answered with `Gone` yet.
+        if self.is_stopping && self.stop_deadline.is_some() {
+            return ClientOrder::PostponeKill(LeaseSpan { term, until: clock::now(), kill });
+        }
+
+        // `delays_planned_end` returns whether the stop must wait for a job, and also withdraws a
+        // mere request. The job may run until the usual time for stopping a program (`timing.stop`)
+        // is all that is left before `kill`.
+        if !self.is_stopping && self.job.delays_planned_end() {
+            let until = kill.before(self.driver.committed().config.timing.stop());
+            return ClientOrder::FinishJob(LeaseSpan { term, until, kill });
+        }
+        ClientOrder::Stop { term, kill }
+    }
+
+    /// Builds the message that conveys `order` to the client.
+    fn response(&self, order: ClientOrder) -> Response {
+        match order {
+            ClientOrder::Grant(span) => Response::Granted(Box::new(self.grant(span))),
+            ClientOrder::Extend(span)
+            | ClientOrder::FinishJob(span)
+            | ClientOrder::PostponeKill(span) => Response::Extended(span_report(span)),
+            ClientOrder::Stop { term, kill } => Response::Stop { term: term.0, kill: kill.into() },
+        }
+    }
+
+    /// Records that the client is sent the deadline `until`. `may_start_until` never decreases.
+    fn allow_start_until(&mut self, until: Moment) {
+        self.may_start_until = self.may_start_until.latest(until);
+    }
+
+    /// Sets the time at which the client's processes are killed to `kill`. If the client cannot
+    /// have a running program, there is nothing to kill, and the deadline is cleared instead.
+    fn set_stop_deadline(&mut self, kill: Moment) {
+        let due = self.driver.kill_deadline(self.id);
+        self.stop_deadline = due.map(|due| KillDeadline { kill, ..due });
+    }
+
+    /// Records that the client may run its program in `term`.
+    fn begin_acting(&mut self, term: Term) {
+        self.acts_in = Some(term);
+        self.is_stopping = false;
+        self.stop_deadline = None;
+        self.update_record();
+
+        if let Some(why) = &self.tracking_error {
+            repeated(Level::Warn, format!("{UNSEEN} ({why})"));
+        }
+    }
+
+    /// Updates the list of this client's processes, which the next daemon needs after a crash. Also
+    /// updates whether the program is reported as having no control group.
+    fn update_record(&self) {
         let run = if let Some(tracked_run) = &self.tracked_run
             && let Some(term) = self.acts_in
         {
@@ -246,164 +400,19 @@ impl MasterSession {
             None
         };
         self.survivors.record().put(self.id, run);
+
         let uncontained = if self.acts_in.is_some() { self.uncontained() } else { None };
         self.survivors.set_uncontained(self.id, uncontained);
     }
 
-    /// The program, if this daemon knows of no control group that contains it.
+    /// Returns a description of the program if this daemon knows of no control group that contains
+    /// it.
     fn uncontained(&self) -> Option<String> {
         if let Some(tracked_run) = &self.tracked_run {
             return tracked_run.uncontained();
         }
-        let why = self.unseen.as_ref()?;
+        let why = self.tracking_error.as_ref()?;
         Some(format!("a program that this daemon cannot see ({why})"))
-    }
-
-    /// Handles a client that acted and did not report its end.
-    fn handle_lost_client(&mut self, stream: &UnixStream, end: SessionEnd, due: KillDeadline) {
-        let lost = clock::now();
-        let Some(tracked_run) = self.tracked_run.take() else {
-            if end != SessionEnd::Closed {
-                self.await_unseen_program(stream, end, due);
-            }
-            self.end_groups(due);
-            self.await_addresses(lost);
-            return;
-        };
-        self.driver.disconnected(self.id);
-        if end == SessionEnd::NotReading {
-            // If the client continues, it sees that the connection has ended.
-            stream.shutdown(Shutdown::Both).ok();
-        }
-        let mut reaper = Reaper::new(&tracked_run, due, &self.identity());
-        let mut incoming = end.incoming();
-        loop {
-            // A planned stop can be over before the lease. A client that has stood still would then
-            // find a valid grant, and start its program before it reads the `Stop` (R34).
-            let could_start =
-                end != SessionEnd::Closed && !clock::now().has_surely_reached(self.may_start_until);
-            if reaper.kill_and_check() && !could_start {
-                break;
-            }
-            if incoming == Incoming::Open {
-                incoming = self.receive_for(stream, reaper.pause());
-            }
-            if incoming == Incoming::Ended {
-                // Nothing will wake this; it only lets some time pass.
-                wait_for_waker(self.mailbox.waker(), Deadline::after(reaper.pause())).ok();
-            }
-            // What acts in the current term of this very master does no harm yet.
-            let is_over = self.driver.acting().term_at(clock::now()) != Some(due.term);
-            if let Some(message) = reaper.survivors()
-                && is_over
-            {
-                self.survivors.report(self.id, Some(message));
-            }
-            if self.driver.due(self.id).is_none() {
-                // The client reported it itself.
-                return;
-            }
-        }
-        log::info!("all processes of term {} have exited", due.term.0);
-        self.await_addresses(lost);
-        self.driver.gone(self.id, due.term);
-    }
-
-    /// The addresses of a service runner that was `lost` stay until their lifetime is over: by the
-    /// end of its last lease, or after a fixed time where leases are shorter than that.
-    fn await_addresses(&self, lost: Moment) {
-        if !self.is_service_runner {
-            return;
-        }
-        let Some(due) = self.driver.due(self.id) else { return };
-        let lease_end =
-            due.kill.after(due.kill_time + self.driver.committed().config.timing.margin());
-        let end = lease_end.latest(lost.after(ADDRESS_OUTLIVES));
-        while !clock::now().has_surely_reached(end) {
-            clock::pause(left_until(end).max(process_search::CHECK_EVERY));
-        }
-    }
-
-    fn identity(&self) -> Identity {
-        let status = self.driver.status();
-        Identity {
-            cluster: status.cluster,
-            generation: status.generation,
-            node: status.node.clone(),
-            storage: status.storage,
-        }
-    }
-
-    /// Receives a message, if one arrives within `span`.
-    fn receive_for(&mut self, stream: &UnixStream, span: Duration) -> Incoming {
-        match wait(stream, Interest::Reading, Deadline::after(span)) {
-            Ok(true) => self.receive(stream).unwrap_or(Incoming::Ended),
-            Ok(false) => Incoming::Open,
-            Err(_) => Incoming::Ended,
-        }
-    }
-
-    /// A program whose processes cannot be seen counts as alive until it reports its end or
-    /// disconnects.
-    fn await_unseen_program(&mut self, stream: &UnixStream, end: SessionEnd, due: KillDeadline) {
-        let message = format!(
-            "a `quorate run` of term {} has not reported its end, and this daemon cannot see its \
-             processes (in a container?): kill them by hand",
-            due.term.0
-        );
-        log::error!("{message}; this node will not vote until they have exited");
-        self.survivors.report(self.id, Some(message));
-        let mut incoming = end.incoming();
-        while self.driver.due(self.id).is_some() {
-            let what = match incoming {
-                Incoming::Open => Interest::Reading,
-                Incoming::Ended => Interest::Ending,
-            };
-            match wait(stream, what, Deadline::after(UNSEEN_CHECK_EVERY)) {
-                Ok(true) if incoming == Incoming::Open => {
-                    incoming = self.receive(stream).unwrap_or(Incoming::Ended);
-                }
-                Ok(true) | Err(_) => return,
-                Ok(false) => {}
-            }
-        }
-    }
-
-    /// Ends what outlived the supervisors of such a program, if it has a control group. Without
-    /// one, it counts as dead after a time.
-    fn end_groups(&self, due: KillDeadline) {
-        self.driver.disconnected(self.id);
-        let owner = process_search::cgroup_label(&self.identity());
-        while self.driver.due(self.id).is_some() {
-            let mut groups = Cgroup::populated(&owner);
-            groups.retain(PopulatedCgroup::is_left_behind);
-            let mut refused = None;
-            for found in &groups {
-                if let Err(error) = found.group.kill() {
-                    refused = Some(error);
-                }
-            }
-            let now = clock::now();
-            if groups.is_empty() && now.has_surely_reached(due.kill.after(due.kill_time)) {
-                return;
-            }
-            let is_over = self.driver.acting().term_at(now) != Some(due.term);
-            if is_over && let Some(found) = groups.first() {
-                let refused =
-                    refused.map(|error| format!("; cannot kill them ({error}): kill them by hand"));
-                let message = format!(
-                    "processes of an earlier term are still alive: {}{}",
-                    found.group,
-                    refused.unwrap_or_default()
-                );
-                repeated(
-                    Level::Error,
-                    format!("{message}; this node will not vote until they have exited"),
-                );
-                self.survivors.report(self.id, Some(message));
-            }
-            wait_for_waker(self.mailbox.waker(), Deadline::after(GROUPS_CHECK_EVERY)).ok();
-        }
     }
 
     /// Receives and handles one message.
@@ -412,60 +421,79 @@ impl MasterSession {
             Ok(Request::Gone { term }) => self.handle_gone(Term(term)),
             Ok(Request::Job { step }) => self.answer_job(stream, step)?,
             Ok(Request::Kept(run)) => self.handle_kept(&run),
+            // Any other request is invalid here, and ends the session like a disconnect.
             Ok(_) | Err(ControlFrameError::Closed) => return Ok(Incoming::Ended),
             Err(error) => return Err(error),
         }
         Ok(Incoming::Open)
     }
 
-    /// All processes of the client that acted in `term` have ended.
+    /// Handles `Gone`, the client's report that all its processes of `term` have exited.
     fn handle_gone(&mut self, term: Term) {
-        self.driver.gone(self.id, term);
-        if self.due.is_some_and(|due| due.term == term) {
-            self.due = None;
+        self.driver.report_processes_dead(self.id, term);
+
+        if self.stop_deadline.is_some_and(|due| due.term == term) {
+            self.stop_deadline = None;
         }
         if self.acts_in == Some(term) {
             self.acts_in = None;
             self.job.release();
         }
-        self.record();
+
+        self.update_record();
     }
 
-    /// The client has started a supervisor for its program.
+    /// Handles `Kept`, the client's report that it has started a supervisor for its program.
     fn handle_kept(&mut self, run: &KeptRun) {
         let grace = run.grace_ms.map(Duration::from_millis);
-        // A job has announced its grace with its claim.
+        // Register the time that the client needs to stop its program (`grace`). For a job, this
+        // was already done when the client asked to start the job.
+        // `has_claim` is true if the client runs a job, or has asked to run one.
         if !self.job.has_claim() {
             let kind = if run.is_service_runner { StopTime::Services } else { StopTime::Program };
             self.driver.set_stop_time(self.id, grace.map(kind));
         }
+
+        // Add the program's name to this client's entry in the list of connected `quorate run`
+        // programs. Every client gets an entry when it connects. If this one turns out to be the
+        // service runner, it does not belong in the list, so remove the entry.
         self.survivors.programs().set(self.id, run.restarted.as_deref());
         self.is_service_runner = run.is_service_runner;
         if run.is_service_runner {
             self.survivors.programs().remove(self.id);
         }
-        // A runner without steps has no processes to observe.
+
+        // Look for the client's supervisor process. Skip that for a service runner that has nothing
+        // to run, and therefore no supervisors. Such a runner reports no `grace` period.
         let has_processes = !run.is_service_runner || grace.is_some();
         if has_processes && let Some(tracked_run) = &mut self.tracked_run {
             tracked_run.find_supervisor();
         }
-        self.record();
+
+        self.update_record();
     }
 
+    /// Handles a request about a job (`quorate run --once`), and sends the answer.
     fn answer_job(&mut self, stream: &UnixStream, step: JobStep) -> Result<(), ControlFrameError> {
         let verdict = match step {
             JobStep::Claim { claim, grace_ms } => {
-                // Set before the start is committed, since a planned end may begin at any time.
-                // From here on no failback begins (R180).
+                // Tell the driver how long a planned stop of the master must wait for the job. Do
+                // this before the job's start is committed, because a stop may begin at any time.
+                // While this stop time is set, the node also does not hand mastership back to a
+                // preferred node (R180).
                 let grace = StopTime::Job(Duration::from_millis(grace_ms));
                 self.driver.set_stop_time(self.id, Some(grace));
-                let acts_in = if self.due.is_none() { self.acts_in } else { None };
-                self.job.claim(&self.driver, &claim, acts_in)
+
+                // A client that has been ordered to stop may not start a job.
+                let granted = if self.stop_deadline.is_none() { self.acts_in } else { None };
+                self.job.claim(&self.driver, &claim, granted)
             }
             JobStep::Ended(end) => self.job.end(&self.driver, end),
         };
+
         match send(stream, &Response::Job { verdict }) {
-            // A client that has left may have sent its `Gone` first, which is read next.
+            // The client has disconnected, but may have sent `Gone` before it did. Ignore the
+            // error, so that the session reads the remaining messages.
             Err(ControlFrameError::Stream(error)) if error.kind() == ErrorKind::BrokenPipe => {
                 Ok(())
             }
@@ -473,38 +501,18 @@ impl MasterSession {
         }
     }
 
-    /// A client that disconnects without reading everything resets the stream; its last messages
-    /// follow the reset.
+    /// Reads one request, and retries once after a connection reset. A client that disconnects with
+    /// unread data causes a reset, but its last messages can still be read afterwards.
     fn read(stream: &UnixStream) -> Result<Request, ControlFrameError> {
-        match control_frame::read(&mut Limited::new(stream)) {
+        match control_frame::read(&mut FrameTimeout::new(stream)) {
             Err(ControlFrameError::Stream(error)) if error.kind() == ErrorKind::ConnectionReset => {
-                control_frame::read(&mut Limited::new(stream))
+                control_frame::read(&mut FrameTimeout::new(stream))
             }
             outcome => outcome,
         }
     }
 
-    fn response(&mut self, lease_update: LeaseUpdate) -> Response {
-        match lease_update {
-            LeaseUpdate::Granted(span) => Response::Granted(Box::new(self.grant(span))),
-            LeaseUpdate::Extended(span) => Response::Extended(span_report(span)),
-            // A job is not asked to end: it runs on, and is stopped like any program whose lease
-            // runs out. Unlike a server, a job that is stopped halfway is lost.
-            LeaseUpdate::Drain { term, kill }
-                if !self.is_stopping && self.job.delays_planned_end() =>
-            {
-                let until = kill.before(self.driver.committed().config.timing.stop());
-                Response::Extended(span_report(LeaseSpan { term, until, kill }))
-            }
-            LeaseUpdate::Drain { term, kill } if self.is_stopping && self.due.is_some() => {
-                Response::Extended(span_report(LeaseSpan { term, until: clock::now(), kill }))
-            }
-            LeaseUpdate::Stop { term, kill } | LeaseUpdate::Drain { term, kill } => {
-                Response::Stop { term: term.0, kill: kill.into() }
-            }
-        }
-    }
-
+    /// Builds the message that allows the program to run within `span`.
     fn grant(&self, span: LeaseSpan) -> GrantReport {
         let status = self.driver.status();
         GrantReport {
@@ -528,7 +536,7 @@ impl Drop for MasterSession {
         self.survivors.record().remove_client(self.client_id);
         self.survivors.set_uncontained(self.id, None);
         self.survivors.programs().remove(self.id);
-        self.driver.left_holder(self.id);
+        self.driver.unregister_program(self.id);
     }
 }
 
@@ -536,7 +544,7 @@ fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock)
 }
 
-/// The time until `moment`, by boot time.
+/// Returns the time until `moment` on the boot clock.
 fn left_until(moment: Moment) -> Duration {
     Duration::from_nanos(moment.boot_ns.saturating_sub(clock::now().boot_ns))
 }

@@ -1,4 +1,5 @@
-//! Programs that act under this node's mastership, and what is left of them.
+//! The programs that run on this node while it is master (or follows one), and the safeguards that
+//! ensure that their processes end in time.
 
 pub(crate) mod backup_session;
 pub mod connection;

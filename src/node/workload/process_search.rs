@@ -1,9 +1,16 @@
-//! Finds and kills the processes of a mastership that their supervisors have not ended.
+//! Finds and kills processes that ran as master, and that their supervisors have not ended.
 //!
-//! A process is found by its environment, by what was recorded while its supervisors lived
-//! (`system::run_processes`), or because it descends from such a process. The callers decide when
-//! to kill, and what to spare: `reaper` for one run of this daemon, `leftovers` for everything that
-//! an earlier daemon left.
+//! A *run* is the process tree of one client, which is a `quorate run` or the service runner. Its
+//! *supervisors* are the client itself and the helper processes that watch its programs.
+//!
+//! A process is found in one of three ways:
+//!
+//! - by its environment variables,
+//! - by the ids that were recorded while its supervisors were alive (`system::run_processes`),
+//! - as a descendant of a process that was already found.
+//!
+//! The callers decide when to kill and what to spare. `reaper` handles one run of this daemon, and
+//! `leftovers` handles everything that an earlier daemon left behind.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
@@ -22,219 +29,294 @@ use quorate_system::run_processes::{RunProcesses, supervisors_of};
 
 use crate::workload::run_record::RecordedRun;
 
-/// The interval between checks while anything is alive.
+/// The interval between checks while processes are alive.
 pub(super) const CHECK_EVERY: Duration = Duration::from_millis(20);
-/// The interval between checks for processes that do not die.
+/// The interval between checks once the processes count as stuck.
 pub(super) const CHECK_STUCK_EVERY: Duration = Duration::from_millis(500);
 /// The interval between log lines about the same processes.
 pub(super) const LOG_EVERY: Duration = Duration::from_secs(10);
 
+/// The pid and the start time of a process. Both are needed, because the kernel reuses pids.
+type ProcessId = (i32, u64);
 /// Which processes to find.
 pub(super) enum Selector {
-    /// Everything that ran as master of the node, with the runs that an earlier daemon recorded.
+    /// Selects all processes that the node ran as master. The value lists the runs that an earlier
+    /// daemon has recorded.
     Node(Vec<RecordedRun>),
-    /// One run of this daemon, and other processes of its term that have no supervisor.
-    Run { term: Term, spared: Vec<(i32, u64)>, processes: RunProcesses },
+    /// Selects the processes of one `quorate run` that is connected to this daemon, except for the
+    /// processes in `spared`. Also selects every other process that was started in `term` and has
+    /// lost its supervisor.
+    Run { term: Term, spared: Vec<ProcessId>, processes: RunProcesses },
 }
 
 /// A repeated search for the same processes.
 #[derive(Debug)]
 pub(super) struct ProcessSearch {
+    /// Finds processes by the environment variables that quorate gives to the master's programs.
     scan: EnvironmentScan,
-    /// Runs whose process ids may have been reused; the first snapshot shows which were.
+    /// The process trees that an earlier daemon has recorded. The kernel may have reused their pids
+    /// since then. They are checked against the first snapshot of /proc, and then moved to `runs`.
     unverified: Vec<RecordedRun>,
     runs: Vec<KnownRun>,
-    /// The processes that were killed, until the kernel reports that they have ended.
-    killed: BTreeMap<(i32, u64), Arc<PidFd>>,
+    /// The processes that were killed. `kill` adds them, and drops the dead ones at the start of
+    /// its next round. `dying` therefore has to filter out those that have ended since.
+    killed: BTreeMap<ProcessId, Arc<PidFd>>,
 }
 
+/// A run whose processes the search follows.
 #[derive(Debug)]
 struct KnownRun {
-    supervisors: Vec<(i32, u64)>,
-    spared: Vec<(i32, u64)>,
+    /// The processes that would normally end the run: the client and its supervisor.
+    supervisors: Vec<ProcessId>,
+    /// Processes that do not belong to the run, and must not be killed.
+    spared: Vec<ProcessId>,
+    /// The processes that were observed below the supervisors.
     processes: RunProcesses,
     is_service_runner: bool,
 }
 
-/// What one search found alive.
+/// The living processes that one search has found.
 #[derive(Default)]
 pub(super) struct Found {
-    /// Processes whose own supervisors are dead.
+    /// Processes whose own supervisors are dead, and also the recorded processes of every known
+    /// run, even if its supervisor is alive (see `KnownRun::find`).
     pub(super) orphaned: Vec<Process>,
-    /// Processes below a supervisor that is alive, or may be. Some may also be `orphaned`.
+    /// Processes below a supervisor that is or may be alive. Some of them may also be listed in
+    /// `orphaned`.
     pub(super) supervised: Vec<Process>,
+    /// The pids of the living supervisors. A pid may be listed more than once.
     pub(super) supervisors: Vec<i32>,
     /// Processes that hang in the kernel, so that their environment cannot be read.
     pub(super) unread: Vec<Process>,
-    /// What /proc showed.
+    /// The snapshot of /proc on which the search was based.
     pub(super) snapshot: Snapshot,
 }
 
 impl ProcessSearch {
+    /// Prepares a search for the processes of `node` that `selector` describes.
     pub(super) fn of(node: &Identity, selector: Selector) -> Self {
         let mut variables = vec![
             format!("{}={}", environment::CLUSTER_ID, node.cluster),
             format!("{}={}", environment::NODE, node.node),
             format!("{}=master", environment::ROLE),
         ];
-        let (unverified, runs) = match selector {
-            Selector::Node(recorded) => (recorded, Vec::new()),
+
+        let mut unverified = Vec::new();
+        let mut runs = Vec::new();
+        match selector {
+            Selector::Node(recorded) => unverified = recorded,
             Selector::Run { term, spared, processes } => {
                 variables.push(format!("{}={}", environment::TERM, term.0));
-                (
-                    Vec::new(),
-                    vec![KnownRun {
-                        supervisors: Vec::new(),
-                        spared,
-                        processes,
-                        is_service_runner: false,
-                    }],
-                )
+                // Leave the list of supervisors empty, because the caller (`Reaper`) watches them
+                // itself.
+                let supervisors = Vec::new();
+                runs.push(KnownRun { supervisors, spared, processes, is_service_runner: false });
             }
-        };
+        }
+
         Self { scan: EnvironmentScan::new(variables), unverified, runs, killed: BTreeMap::new() }
     }
 
-    /// Searches /proc once. The process groups of runs without a supervisor are killed on the way,
-    /// which also ends a program that forks and exits faster than /proc can be read.
+    /// Searches /proc once. As a side effect, kills the process groups of runs that have no
+    /// supervisor. Killing a whole group also ends a program that forks and exits too fast to be
+    /// found in /proc.
     pub(super) fn find(&mut self) -> io::Result<Found> {
         let snapshot = self.snapshot()?;
         let marks = self.scan.read_all(&snapshot);
         let mut found = Found { unread: marks.unread.clone(), ..Found::default() };
-        self.runs.iter().for_each(|run| run.find(&snapshot, &mut found));
+
+        for run in &self.runs {
+            run.find(&snapshot, &mut found);
+        }
         find_marked(&snapshot, &marks, &mut found);
-        let roots: Vec<i32> = found.orphaned.iter().map(|one| one.pid).collect();
+
+        // The descendants of orphaned processes are orphaned too.
+        let roots: Vec<i32> = found.orphaned.iter().map(|process| process.pid).collect();
         found.orphaned.extend(snapshot.below(&roots, is_this_daemon));
+
         for list in [&mut found.orphaned, &mut found.supervised] {
-            list.retain(|one| !one.is_dead());
+            list.retain(|process| !process.is_dead());
             // One process may have been found in several ways.
             list.sort_by_key(Process::id);
-            list.dedup_by_key(|one| one.id());
+            list.dedup_by_key(|process| process.id());
         }
+
         Ok(Found { snapshot, ..found })
     }
 
-    /// The living descendants of the subreaper `root`, except those that are spared.
+    /// Returns the living descendants of the subreaper `root`, except the spared ones.
     pub(super) fn find_below(&mut self, root: i32) -> io::Result<Vec<Process>> {
         let snapshot = self.snapshot()?;
-        let mut below = snapshot.below(&[root], |one| self.runs.iter().any(|run| run.spares(one)));
-        below.retain(|one| !one.is_dead());
+        let mut below =
+            snapshot.below(&[root], |process| self.runs.iter().any(|run| run.spares(process)));
+        below.retain(|process| !process.is_dead());
         Ok(below)
     }
 
+    /// Takes a snapshot of /proc, and updates the known runs from it.
     fn snapshot(&mut self) -> io::Result<Snapshot> {
         let snapshot = match Snapshot::take() {
-            // Without /proc nothing runs here at all: the supervisors refuse to start.
+            // If /proc is not mounted, no program can be running, because a supervisor refuses to
+            // start without /proc.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Snapshot::default(),
             outcome => outcome?,
         };
+
         self.runs.extend(self.unverified.drain(..).map(|run| KnownRun {
             processes: RunProcesses::restored(&run.processes, &snapshot),
             supervisors: run.supervisors,
             spared: run.spared,
             is_service_runner: run.is_service_runner,
         }));
-        // The search may go on for hours, and process ids are reused.
-        self.runs.iter_mut().for_each(|run| run.processes.observe(&[], &snapshot));
+
+        // Drop the recorded pids whose processes have exited. The search may last for hours, and
+        // the kernel could meanwhile reuse those pids for unrelated processes.
+        for run in &mut self.runs {
+            run.processes.observe(&[], &snapshot);
+        }
         Ok(snapshot)
     }
 
-    /// Whether the process groups of the runs are dead. An earlier `find` must have killed them.
+    /// Returns whether the process groups of all runs are dead. This only checks them, so call
+    /// `find` first, which kills them.
     pub(super) fn process_groups_are_dead(&self, found: &Found) -> bool {
         self.runs.iter().all(|run| run.processes.groups_are_dead(&found.snapshot))
     }
 
-    /// One round of killing `cgroups`, and the processes that `list` finds.
+    /// Performs one round of killing: first `cgroups`, then the processes that `list` returns.
+    ///
+    /// The processes are first stopped, so that they cannot fork. `list` is called repeatedly until
+    /// it returns no new process, and all of them are then killed.
     ///
     /// # Errors
-    /// The last refusal of the kernel. Everything else was still killed.
+    /// Returns an error from the kernel if a kill failed. The other targets are killed regardless.
     pub(super) fn kill<'a>(
         &mut self,
         cgroups: impl Iterator<Item = &'a Cgroup>,
         mut list: impl FnMut(&mut Self) -> Vec<Process>,
     ) -> io::Result<()> {
-        // One that fails does not spare the others.
-        let cgroups_killed = cgroups.map(Cgroup::kill).reduce(Result::and).unwrap_or(Ok(()));
-        self.killed.retain(|_, one| !one.is_dead());
+        // Try every control group, even if killing one of them fails.
+        let mut cgroups_killed: io::Result<()> = Ok(());
+        for cgroup in cgroups {
+            let outcome = cgroup.kill();
+            cgroups_killed = cgroups_killed.and(outcome);
+        }
+
+        self.killed.retain(|_, pidfd| !pidfd.is_dead());
         let processes_killed = kill::stop_then_kill(|| {
-            for one in list(self) {
-                // A process that cannot be opened has ended, or is found again in the next round.
-                if let Entry::Vacant(place) = self.killed.entry(one.id())
-                    && let Ok(pinned) = PidFd::of(&one)
+            for process in list(self) {
+                // If a pidfd cannot be opened, the process has either exited or will be found again
+                // in the next round.
+                if let Entry::Vacant(place) = self.killed.entry(process.id())
+                    && let Ok(pidfd) = PidFd::of(&process)
                 {
-                    place.insert(Arc::new(pinned));
+                    place.insert(Arc::new(pidfd));
                 }
             }
             self.killed.values().cloned().collect()
         });
+
         processes_killed.and(cgroups_killed)
     }
 
-    /// The processes that were killed and have not ended yet.
+    /// Returns the processes that were killed but have not exited yet.
     pub(super) fn dying(&self) -> impl Iterator<Item = &PidFd> {
-        self.killed.values().map(Arc::as_ref).filter(|one| !one.is_dead())
+        self.killed.values().map(Arc::as_ref).filter(|pidfd| !pidfd.is_dead())
     }
 }
 
 impl KnownRun {
-    fn spares(&self, one: &Process) -> bool {
-        self.spared.contains(&one.id()) || is_this_daemon(one)
+    fn spares(&self, process: &Process) -> bool {
+        self.spared.contains(&process.id()) || is_this_daemon(process)
     }
 
+    /// Adds the living processes of this run to `found`. Kills the run's process groups if it has
+    /// no living supervisor.
     fn find(&self, snapshot: &Snapshot, found: &mut Found) {
-        let is_supervisor = |one: &&Process| self.supervisors.contains(&one.id()) && !one.is_dead();
+        let is_supervisor =
+            |process: &&Process| self.supervisors.contains(&process.id()) && !process.is_dead();
         let supervisors = snapshot.processes.iter().filter(is_supervisor);
-        let supervisors: Vec<i32> = supervisors.map(|one| one.pid).collect();
+        let supervisors: Vec<i32> = supervisors.map(|process| process.pid).collect();
         if supervisors.is_empty() {
             self.processes.kill_groups();
         }
-        // A service runner starts a new supervisor to repeat a `stop` that was cut short. That may
-        // take minutes, and the peers fence a node that stays silent meanwhile (R171). A `start`
-        // below a supervisor that was not recorded yet is found by its environment.
-        let cleans_up = |one: &Process| {
-            self.is_service_runner
-                && supervisors.contains(&one.parent)
-                && !self.processes.has_seen(one, snapshot)
-                && procfs::command_of(one.pid).starts_with("quorate guard")
+
+        // The descendants of a living supervisor count as supervised, with two exceptions:
+        // processes that the program did not start (`spares`), and the helper that repeats a
+        // service's interrupted `stop` command.
+        let is_exempt = |process: &Process| {
+            self.spares(process) || self.is_cleanup_supervisor(process, &supervisors, snapshot)
         };
-        let is_apart = |one: &Process| self.spares(one) || cleans_up(one);
-        found.supervised.extend(snapshot.below(&supervisors, is_apart));
-        let is_spared = |one: &Process| self.spares(one) || supervisors.contains(&one.pid);
+        found.supervised.extend(snapshot.below(&supervisors, is_exempt));
+
+        // Add all recorded processes of the run to `orphaned`, even those that still have a
+        // supervisor. A caller that wants only true orphans must leave out the processes that are
+        // also in `supervised`.
+        let is_spared =
+            |process: &Process| self.spares(process) || supervisors.contains(&process.pid);
         found.orphaned.extend(self.processes.find(snapshot, is_spared));
         found.supervisors.extend(supervisors);
     }
+
+    /// Returns whether `process` is a helper (`quorate guard`) that the service runner has started
+    /// to repeat a service's interrupted `stop` command. Such a helper is a child of one of
+    /// `supervisors`, and is too new to be among the recorded processes.
+    ///
+    /// A starting daemon waits for leftover processes to end, but must not wait for this helper.
+    /// The `stop` command may take minutes. The daemon would be silent all that time, and its peers
+    /// would fence the node (R171).
+    ///
+    /// This test may also match a helper that runs a `start` command. That is safe, because the
+    /// `start` command itself is still found by its environment variables.
+    fn is_cleanup_supervisor(
+        &self,
+        process: &Process,
+        supervisors: &[i32],
+        snapshot: &Snapshot,
+    ) -> bool {
+        self.is_service_runner
+            && supervisors.contains(&process.parent)
+            && !self.processes.has_seen(process, snapshot)
+            && procfs::command_of(process.pid).starts_with("quorate guard")
+    }
 }
 
-/// Finds processes by environment variables that only programs under this node's mastership have.
+/// Adds to `found` the processes whose environment variables show that they were started for this
+/// node as master.
 fn find_marked(snapshot: &Snapshot, marks: &Marks, found: &mut Found) {
-    let is_marked =
-        |one: &&Process| !one.is_dead() && !is_this_daemon(one) && marks.has_variables(one.pid);
-    for one in snapshot.processes.iter().filter(is_marked) {
-        match supervisors_of(one, marks) {
-            Some(supervisors) if supervisors.is_empty() => found.orphaned.push(*one),
-            supervisors => {
-                found.supervisors.extend(supervisors.unwrap_or_default());
-                found.supervised.push(*one);
+    let is_marked = |process: &&Process| {
+        !process.is_dead() && !is_this_daemon(process) && marks.has_variables(process.pid)
+    };
+    for process in snapshot.processes.iter().filter(is_marked) {
+        match supervisors_of(process, marks) {
+            Some(supervisors) if supervisors.is_empty() => found.orphaned.push(*process),
+            Some(supervisors) => {
+                found.supervisors.extend(supervisors);
+                found.supervised.push(*process);
             }
+            // The process's ancestors are unknown. Count it as supervised, because one of them may
+            // be a living supervisor.
+            None => found.supervised.push(*process),
         }
     }
 }
 
-fn is_this_daemon(one: &Process) -> bool {
-    one.pid == std::process::id().cast_signed()
+fn is_this_daemon(process: &Process) -> bool {
+    process.pid == std::process::id().cast_signed()
 }
 
-/// The label of the control groups of programs under the mastership of `node`.
+/// Returns the label that marks the control groups of programs that run while `node` is master.
 pub(super) fn cgroup_label(node: &Identity) -> String {
     format!("{}/{}", node.cluster, node.node)
 }
 
-/// Names a process by its command line.
-pub(super) fn describe(one: &Process) -> String {
-    kill::name(one.pid, &command_of(one.pid))
+/// Describes a process by its pid and command line.
+pub(super) fn describe(process: &Process) -> String {
+    kill::name(process.pid, &command_of(process.pid))
 }
 
-/// Names a process of `Found::unread`, whose command line cannot be read either.
-pub(super) fn describe_unread(one: &Process) -> String {
-    kill::name(one.pid, &procfs::name_of(one.pid))
+/// Describes a process from `Found::unread` by its pid and name, because its command line cannot be
+/// read.
+pub(super) fn describe_unread(process: &Process) -> String {
+    kill::name(process.pid, &procfs::name_of(process.pid))
 }

@@ -1,5 +1,10 @@
-//! What is still alive of masterships that are over, for `status` and `doctor`. Also what all runs
-//! share: a snapshot of the machine's processes, and the record for the next daemon.
+//! `Survivors`, the state that the daemon shares among all its connections to `quorate run`
+//! clients.
+//!
+//! Its main content is reports about processes that are still alive after this node's mastership
+//! has ended. `quorate status` and `quorate doctor` show these reports. It also holds a snapshot of
+//! the machine's processes, the process list for the next daemon, the list of connected programs,
+//! and the local jobs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,10 +18,11 @@ use crate::workload::jobs::LocalJobs;
 use crate::workload::run_record::RunRecord;
 use crate::workload::usual_programs::ConnectedPrograms;
 
-/// A sentence for each program that is not confirmed dead.
+/// The reports about programs that are not confirmed dead, and other state that all sessions share.
 #[derive(Debug)]
 pub(crate) struct Survivors {
     objections: Arc<Objections>,
+    /// A message for each client whose processes are still alive after their term has ended.
     reports: Mutex<BTreeMap<HolderId, String>>,
     processes: SharedSnapshot,
     record: RunRecord,
@@ -27,7 +33,7 @@ pub(crate) struct Survivors {
 }
 
 impl Survivors {
-    /// Without any programs.
+    /// Creates the state for a daemon that has no clients yet.
     pub(crate) fn new(objections: &Arc<Objections>) -> Self {
         Self {
             objections: Arc::clone(objections),
@@ -40,31 +46,38 @@ impl Survivors {
         }
     }
 
-    /// Where they object to this node as master.
+    /// Returns the list of reasons why this node should not be master. Surviving processes are one
+    /// such reason.
     pub(crate) fn objections(&self) -> &Arc<Objections> {
         &self.objections
     }
 
-    /// The shared snapshot of the machine's processes.
+    /// Returns the shared snapshot of the machine's processes.
     pub(crate) fn processes(&self) -> &SharedSnapshot {
         &self.processes
     }
 
-    /// The processes of all runs, for the next daemon.
+    /// Returns the list of the processes of all runs, which is kept for the next daemon.
     pub(crate) fn record(&self) -> &RunRecord {
         &self.record
     }
 
+    /// Returns the list of the clients that are connected to this daemon.
     pub(crate) fn programs(&self) -> &ConnectedPrograms {
         &self.programs
     }
 
+    /// Returns the claims and runs of this node's jobs (`quorate run --once`).
     pub(crate) fn jobs(&self) -> &Arc<LocalJobs> {
         &self.jobs
     }
 
-    /// Names the program of `holder` if it has no control group; none if it has one, or has ended.
-    /// This is no objection: such a program is a reason to look, not to move mastership.
+    /// Records whether the program of the client `holder` runs without a control group. If it does,
+    /// `name` describes the program. `name` is `None` if the program has a control group, or has
+    /// exited.
+    ///
+    /// Such a program deserves the operator's attention, but does not make the node unfit to be
+    /// master.
     pub(crate) fn set_uncontained(&self, holder: HolderId, name: Option<String>) {
         let mut all = lock(&self.uncontained);
         match name {
@@ -73,13 +86,14 @@ impl Survivors {
         }
     }
 
-    /// The programs that act under this node's mastership and have no control group.
+    /// Returns descriptions of the running programs that have no control group.
     pub(crate) fn uncontained(&self) -> Vec<String> {
         let all = lock(&self.uncontained);
         all.values().cloned().collect()
     }
 
-    /// Sets what is alive of `holder`; none when nothing is.
+    /// Sets the message about the surviving processes of `holder`, or clears it with `None`. The
+    /// node is unfit to be master while any such message exists.
     pub(crate) fn report(&self, holder: HolderId, message: Option<String>) {
         let mut reports = lock(&self.reports);
         let had_any = !reports.is_empty();
@@ -87,9 +101,10 @@ impl Survivors {
             Some(message) => drop(reports.insert(holder, message)),
             None => drop(reports.remove(&holder)),
         }
+
         let all: Vec<&str> = reports.values().map(String::as_str).collect();
         if !all.is_empty() {
-            self.objections.object(ObjectionSource::Processes, all.join("; "));
+            self.objections.raise(ObjectionSource::Processes, all.join("; "));
         } else if had_any {
             self.objections.withdraw(ObjectionSource::Processes);
         }

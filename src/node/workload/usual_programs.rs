@@ -1,8 +1,9 @@
-//! Notices a master on which a program of `quorate run --restart` is missing, as after its service
-//! was stopped on one node or on all.
+//! Detects that a program of `quorate run --restart` is missing on the master, for example because
+//! its systemd unit was stopped on one node or on all.
 //!
-//! The master commits the names of the programs that it runs. A master that runs fewer, then or in
-//! a later term, reports the others. Their number decides, since names may differ between nodes.
+//! The master stores the names of the programs that it runs in the replicated state. These are the
+//! *usual* programs. Any master that later runs fewer programs reports the missing ones. A
+//! different name alone does not count as missing, because the names may differ between nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -23,23 +24,29 @@ use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::core::lease_holders::HolderId;
 use crate::events::DaemonEvent;
 
+/// The name of the replicated record.
 const RECORD: &str = "programs";
+/// The pause after an attempt to update the record, before the record is checked again.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How long a program may be absent, as during a restart of its service.
+/// How long a program may be absent before it is reported. This allows for a restart of its unit.
 const ABSENCE_MAX: Duration = Duration::from_secs(5);
+/// The number of characters to which a program's name is truncated.
 const NAME_CHARS_MAX: usize = 40;
 
-/// The replicated record.
+/// The replicated record of the programs that a master is expected to run.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct ProgramRecord {
+    /// The sorted names of the programs that a master usually runs.
     usual: Vec<String>,
-    /// Those that the master of a term lacks.
+    /// The current master's term, and the programs from `usual` that this master does not run.
+    /// `None` if no program is missing.
     missing: Option<(u64, Vec<String>)>,
 }
 
 impl ProgramRecord {
-    /// The usual programs that are not among `names`.
+    /// Returns the programs in `self.usual` that are not among `names`. Duplicates are counted: if
+    /// `usual` lists a name twice and `names` lists it once, one instance is missing.
     fn missing_from(&self, names: &[String]) -> Vec<String> {
         let mut absent = self.usual.clone();
         for name in names {
@@ -51,39 +58,47 @@ impl ProgramRecord {
     }
 }
 
-/// The clients of `quorate run` on this node, with the name of each program that is restarted.
-/// Jobs that run once have none, and neither have the clients of releases before 0.7.
+/// The `quorate run` clients that are connected to this daemon.
 #[derive(Debug)]
 pub(crate) struct ConnectedPrograms {
+    /// The connected clients, each with the name of its program if it uses `--restart`. The name is
+    /// `None` for a job that runs once, for a client from a quorate release before 0.7, and for any
+    /// client until its `Kept` message has arrived.
     clients: Mutex<BTreeMap<HolderId, Option<String>>>,
-    changes: (Sender<()>, Receiver<()>),
+    change_sender: Sender<()>,
+    changes: Receiver<()>,
 }
 
 impl Default for ConnectedPrograms {
     fn default() -> Self {
-        Self { clients: Mutex::default(), changes: bounded(1) }
+        let (change_sender, changes) = bounded(1);
+        Self { clients: Mutex::default(), change_sender, changes }
     }
 }
 
 impl ConnectedPrograms {
+    /// Adds the client `holder`, or sets its program name. Control characters are removed from the
+    /// name.
     pub(crate) fn set(&self, holder: HolderId, name: Option<&str>) {
         let printable =
             |name: &str| name.chars().filter(|it| !it.is_control()).take(NAME_CHARS_MAX).collect();
         lock(&self.clients).insert(holder, name.map(printable));
-        self.changes.0.try_send(()).ok();
+        // If the channel is full, a wake-up is already pending, and will cover this change too.
+        self.change_sender.try_send(()).ok();
     }
 
     pub(crate) fn remove(&self, holder: HolderId) {
         lock(&self.clients).remove(&holder);
-        self.changes.0.try_send(()).ok();
+        self.change_sender.try_send(()).ok();
     }
 
-    /// Holds one message if clients have come or gone since it was last read.
+    /// Returns a channel that holds a message if the clients have changed since it was last read.
     pub(crate) fn changes(&self) -> &Receiver<()> {
-        &self.changes.1
+        &self.changes
     }
 
-    /// The sorted names, and the number of all clients.
+    /// Returns the sorted program names, and the number of all clients including those without a
+    /// name.
     fn read(&self) -> (Vec<String>, usize) {
         let clients = lock(&self.clients);
         let mut names: Vec<String> = clients.values().flatten().cloned().collect();
@@ -91,38 +106,57 @@ impl ConnectedPrograms {
         (names, clients.len())
     }
 
-    /// Accepts the programs that run on this master as the usual ones.
+    /// Makes the programs that currently run on this master the new list of programs that a master
+    /// is expected to run. Does nothing if no such list has been recorded yet.
     pub(crate) fn reset_expected(&self, driver: &Driver) -> Result<(), RecordUpdateError> {
-        let record = ProgramRecord { usual: self.read().0, missing: None };
+        let (usual, _) = self.read();
+        let record = ProgramRecord { usual, missing: None };
         driver.update_record(RECORD, |old: Option<ProgramRecord>| old.map(|_| record.clone()))
     }
 }
 
-/// The programs that the master of `term` lacks.
+/// Returns the programs that the master of `term` has recorded as missing.
 pub(crate) fn missing(document: &Document, term: Term) -> Vec<String> {
-    // The master reports a record that cannot be read, and replaces it.
+    // Ignore a record that cannot be parsed. The master reports and replaces it.
     let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
-    let missing = record.and_then(|record| record.missing);
-    missing.filter(|(of, _)| *of == term.0).map_or_else(Vec::new, |(_, names)| names)
+    match record.and_then(|record| record.missing) {
+        Some((recorded_term, names)) if recorded_term == term.0 => names,
+        Some(_) | None => Vec::new(),
+    }
 }
 
-/// The usual programs that this node would lack as master.
+/// Returns the programs that a master usually runs, but that are not connected to this node. They
+/// would be missing if this node became master.
 pub(crate) fn absent(document: &Document, connected: &ConnectedPrograms) -> Vec<String> {
     let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
     let (names, clients) = connected.read();
-    record.filter(|it| clients < it.usual.len()).map_or_else(Vec::new, |it| it.missing_from(&names))
+    match record {
+        Some(record) if clients < record.usual.len() => record.missing_from(&names),
+        Some(_) | None => Vec::new(),
+    }
 }
 
+/// Keeps the replicated record of programs up to date while this node is master.
 #[derive(Default)]
 pub(crate) struct ProgramWatch {
     record: CachedRecord<ProgramRecord>,
-    /// When an absence in this term is reported.
-    absence_due: Option<(Term, Deadline)>,
+    /// The current period in which a program is absent, if there is one. A program counts as absent
+    /// while fewer clients are connected to this master than usual.
+    absence: Option<Absence>,
+}
+
+/// A period in which a program that the master usually runs is not connected to it.
+#[derive(Clone, Copy)]
+struct Absence {
+    /// The term in which the absence was noticed.
+    term: Term,
+    /// The time at which the program is reported as missing, unless it has returned.
+    report_at: Deadline,
 }
 
 impl ProgramWatch {
-    /// Brings the record up to date, if this node acts as master. Returns the time until the next
-    /// check, if neither the document nor the clients change.
+    /// Updates the record if this node acts as master. Returns the time until the next check. The
+    /// caller must poll earlier if the replicated state or the clients change.
     pub(crate) fn poll(
         &mut self,
         driver: &Driver,
@@ -132,21 +166,44 @@ impl ProgramWatch {
         let Some(term) = driver.acting().term_at(clock::now()) else { return Duration::MAX };
         let old = self.record.read(document, RECORD).clone();
         let new = self.next(&old, term, connected);
+
         if new == old {
-            let is_reported = old.missing.is_some_and(|(of, _)| of == term.0);
-            let due = self.absence_due.filter(|(_, due)| !is_reported || !due.has_passed());
-            return due.map_or(Duration::MAX, |(_, due)| due.left());
+            return self.time_until_report(&old, term);
         }
+
+        // Write nothing while a voter runs an older release, which would drop the record.
         if driver.voters_keep_records() {
-            let is_unchanged = |it: &Option<ProgramRecord>| it.clone().unwrap_or_default() == old;
-            match driver.update_record(RECORD, |it| is_unchanged(&it).then(|| new.clone())) {
-                Ok(()) => new.missing.iter().for_each(|(_, names)| report(driver, names)),
+            // Commit `new` only if the record still equals `old`, from which `new` was computed.
+            let replace_old = |current: Option<ProgramRecord>| {
+                if current.unwrap_or_default() == old { Some(new.clone()) } else { None }
+            };
+            match driver.update_record(RECORD, replace_old) {
+                Ok(()) => {
+                    if let Some((_, names)) = &new.missing {
+                        report(driver, names);
+                    }
+                }
                 Err(why) => log::debug!("cannot record the programs of this master yet: {why}"),
             }
         }
         RETRY_AFTER
     }
 
+    /// Returns the time until the current absence is due to be reported. Returns `Duration::MAX` if
+    /// there is no absence, or if `record` already reports it for `term`.
+    fn time_until_report(&self, record: &ProgramRecord, term: Term) -> Duration {
+        let Some(absence) = self.absence else { return Duration::MAX };
+
+        let is_reported =
+            record.missing.as_ref().is_some_and(|(recorded_term, _)| *recorded_term == term.0);
+        if is_reported && absence.report_at.has_passed() {
+            return Duration::MAX;
+        }
+        absence.report_at.left()
+    }
+
+    /// Returns the record that should replace `old`, given the clients that are connected. Also
+    /// updates `self.absence`, which tracks for how long a program has been missing.
     fn next(
         &mut self,
         old: &ProgramRecord,
@@ -154,16 +211,33 @@ impl ProgramWatch {
         connected: &ConnectedPrograms,
     ) -> ProgramRecord {
         let (names, clients) = connected.read();
-        let is_short = clients < old.usual.len();
-        self.absence_due.take_if(|(of, _)| *of != term || !is_short);
+        let has_too_few = clients < old.usual.len();
+
+        // Forget the current absence of a program if enough clients are connected again, or if a
+        // new term has begun.
+        self.absence.take_if(|absence| absence.term != term || !has_too_few);
+
+        // At least as many programs as usual are connected and have reported their names. Store
+        // these names as the new list of usual programs.
         if names.len() >= old.usual.len() {
             return ProgramRecord { usual: names, missing: None };
         }
-        // A client without a name may be the usual program, but ends no warning: it may be a job.
-        let due = || (term, Deadline::after(ABSENCE_MAX));
-        if !is_short || !self.absence_due.get_or_insert_with(due).1.has_passed() {
+
+        // Enough clients are connected, but some of them have reported no program name. Such a
+        // client could be an expected program or an unrelated job, so it is unknown whether a
+        // program is missing. Keep the old record.
+        if !has_too_few {
             return old.clone();
         }
+
+        // A program is absent. Report it once it has been absent for `ABSENCE_MAX`.
+        let absence = self
+            .absence
+            .get_or_insert_with(|| Absence { term, report_at: Deadline::after(ABSENCE_MAX) });
+        if !absence.report_at.has_passed() {
+            return old.clone();
+        }
+
         ProgramRecord {
             usual: old.usual.clone(),
             missing: Some((term.0, old.missing_from(&names))),
@@ -171,6 +245,7 @@ impl ProgramWatch {
     }
 }
 
+/// Reports an event that names the `missing` programs.
 fn report(driver: &Driver, missing: &[String]) {
     driver.report_event(DaemonEvent::new(
         Code::ProgramMissing,

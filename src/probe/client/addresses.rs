@@ -1,5 +1,5 @@
-//! The addresses of a target. A probe may hold only a few sockets, but a target is down only if
-//! none of its addresses works.
+//! Resolves the addresses of a target, and tries them in groups. A probe may hold only a few
+//! sockets at a time, but a target counts as down only if none of its addresses works.
 
 use std::net::SocketAddr;
 
@@ -7,33 +7,41 @@ use quorate_system::poll::Deadline;
 
 use super::{Client, ClientError, resolver};
 
-/// Most addresses that are tried at one time.
+/// The maximum number of addresses that are tried at the same time.
 const GROUP_MAX: usize = 6;
 
-/// The addresses of `host`; at least one. Other programs may find `NAME.local` by multicast (RFC
-/// 6762), so a failure of the machine's name servers gets a hint.
+/// Resolves `host` to at least one address.
+///
+/// If the machine's name servers cannot resolve `NAME.local`, the error gets a hint. Other programs
+/// may find such a name by multicast DNS (RFC 6762), which quorate does not support.
 pub(crate) fn of(
     client: Client<'_>,
     host: &str,
     port: u16,
 ) -> Result<Vec<SocketAddr>, ClientError> {
     resolver::resolve(client, host, port).map_err(|error| {
-        // An attempt to reach a name server shows nothing about the target.
+        // Clear `attempt`, the field that names the failed step. The caller would take a failed
+        // step as a sign that the target is down, but here only the name server has failed.
         let error = ClientError { attempt: None, ..error };
+
+        // quorate cannot resolve `.local` names by multicast DNS, so the error for such a name gets
+        // a hint. Omit the hint if the check names its own `resolvers`, or if the lookup failed
+        // because of a problem on this node.
         let (_, domain) = host.trim_end_matches('.').split_once('.').unwrap_or_default();
         let is_multicast =
             domain.eq_ignore_ascii_case("local") && client.transport.resolvers.is_empty();
         if error.is_local || !is_multicast {
             return error;
         }
+
         let message =
             format!("{error}; quorate has no mDNS: if the name needs it, use the address");
         ClientError { message, ..error }
     })
 }
 
-/// The first success of `attempt` with a group of `addresses`. Each group gets half of the time that
-/// is left, and the last one all of it.
+/// Calls `attempt` with one group of `addresses` after another, and returns the first success. Each
+/// group may use half of the remaining time, except that the last group may use all of it.
 pub(crate) fn in_groups<T>(
     client: Client<'_>,
     addresses: &[SocketAddr],
@@ -42,14 +50,17 @@ pub(crate) fn in_groups<T>(
     let mut groups = addresses.chunks(GROUP_MAX);
     let mut failure = None;
     while let Some(group) = groups.next() {
-        let deadline = match groups.len() {
-            0 => client.deadline,
-            _ => Deadline::after(client.deadline.left() / 2),
+        let is_last_group = groups.len() == 0;
+        let deadline = if is_last_group {
+            client.deadline
+        } else {
+            Deadline::after(client.deadline.left() / 2)
         };
         match attempt(Client { deadline, ..client }, group) {
             Ok(found) => return Ok(found),
             Err(error) => failure = Some(error.or_earlier(failure)),
         }
     }
+
     Err(failure.unwrap_or(ClientError::remote("the name has no address")))
 }

@@ -1,4 +1,5 @@
-//! What probes and contacts need of their node: secret files, root certificates, command policy.
+//! The node's resources for probes and alert deliveries: secret files, root certificates, and the
+//! policy for commands.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -23,11 +24,13 @@ use super::rdap::RdapCache;
 use super::trust::{KnownSignatures, Roots};
 use crate::settings::secret::Secret;
 
-/// How long root certificates are kept before their file is read again.
+/// How long root certificates are cached before their file is read again.
 const ROOTS_KEPT_FOR: Duration = Duration::from_secs(60);
-/// Most probes that hold a large body, or a decoder with a large window, at one time.
+/// The maximum number of probes that may hold a large body, or a decoder with a large window, at
+/// the same time.
 const LARGE_BODIES_MAX: usize = 4;
-/// The bundles of Debian, Alpine, Arch and Void; of Fedora and RHEL; and of SUSE.
+/// The paths of the system's root certificates on common distributions: Debian, Alpine, Arch and
+/// Void first, then Fedora and RHEL, then SUSE.
 const BUNDLES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
@@ -35,55 +38,69 @@ const BUNDLES: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
 ];
 
+/// The cached root certificates, with the time at which the cache expires.
 type KeptRoots = Mutex<Option<(Deadline, Arc<Roots>)>>;
 
-/// What alerts use in place of a name server or a file system that is down.
+/// Cached addresses and secret files, with which alerts can still be sent while a name server or a
+/// file system is down.
 #[derive(Debug, Default)]
 pub struct DeliveryFallbacks {
     pub addresses: KnownAddresses,
     pub files: KnownFiles,
 }
 
-/// Shared by all probes of a node, or by all its contacts. It reads nothing until that is needed.
+/// The resources that all probes of a node share. Alert deliveries use a separate `ProbeContext`.
+/// Files are read only when they are needed.
 #[derive(Debug)]
 pub struct ProbeContext {
-    /// The directories whose files the document may name.
+    /// The directories in which cluster.yaml may refer to secret files.
     pub secret_directories: Vec<PathBuf>,
-    /// The files in which root certificates are looked for.
+    /// The files that are searched for root certificates, in order.
     pub bundles: Vec<PathBuf>,
-    /// None for probes, which have to see such failures.
+    /// The cached addresses and secret files that alert deliveries use during an outage. `None` for
+    /// probes, which must notice a failing name server or file system.
     pub fallbacks: Option<Arc<DeliveryFallbacks>>,
+    /// The policy from node.yaml on which commands a check may run.
     pub(super) policy: CommandPolicy,
     pub(crate) commands: CommandRunner,
+    /// The cached answers of RDAP, the protocol for domain registration data.
     pub(super) rdap: RdapCache,
     roots: Arc<KeptRoots>,
     pub(super) signatures: Arc<KnownSignatures>,
-    /// The number of [`LargeBodyPermit`]s, and the signal that one was returned.
-    large_bodies: (Mutex<usize>, Condvar),
+    /// The number of [`LargeBodyPermit`]s that are in use.
+    large_bodies: Mutex<usize>,
+    /// Notified when a permit is returned.
+    permit_returned: Condvar,
     /// Cluster time minus this machine's time of day, in milliseconds.
     clock_correction_ms: Arc<AtomicI64>,
 }
 
 impl ProbeContext {
-    /// The context of a node with these settings.
+    /// Creates the context for the probes of a node with these settings.
     pub fn new(settings: &NodeSettings, limits: ChildLimits) -> Self {
-        let named = std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty());
+        let bundles = match std::env::var_os("SSL_CERT_FILE") {
+            Some(path) if !path.is_empty() => vec![PathBuf::from(path)],
+            Some(_) | None => BUNDLES.map(PathBuf::from).to_vec(),
+        };
+
         Self {
             secret_directories: settings.secret_directories(),
-            bundles: named.map_or_else(|| BUNDLES.map(PathBuf::from).into(), |it| vec![it.into()]),
+            bundles,
             fallbacks: None,
             policy: settings.checks.clone(),
             commands: CommandRunner::new(limits),
             rdap: RdapCache::default(),
             roots: Arc::default(),
             signatures: Arc::default(),
-            large_bodies: Default::default(),
+            large_bodies: Mutex::default(),
+            permit_returned: Condvar::new(),
             clock_correction_ms: Arc::default(),
         }
     }
 
-    /// Makes this the context of contacts. It shares the time and the root certificates with that
-    /// of the `probes`, but nothing that a probe holds while it waits for its target.
+    /// Turns this context into one for alert deliveries. It shares only the clock correction and
+    /// the root certificates with `probes`, the context of the probes. An alert therefore never
+    /// waits for a resource that a slow probe holds.
     pub fn for_delivery(self, probes: &Self, fallbacks: Arc<DeliveryFallbacks>) -> Self {
         Self {
             fallbacks: Some(fallbacks),
@@ -93,18 +110,20 @@ impl ProbeContext {
         }
     }
 
-    /// Cluster time, by which certificates are judged and messages are dated (M14).
+    /// Returns the cluster time, by which certificates are validated and messages are dated (M14).
     pub fn now(&self) -> WallTime {
         let machine_ms = clock::read().wall_ns / 1_000_000;
         WallTime(machine_ms.saturating_add_signed(self.clock_correction_ms.load(Relaxed)))
     }
 
-    /// It is `cluster` time when this machine's clock shows `machine`.
+    /// Sets the clock correction from a pair of simultaneous readings: the cluster time `cluster`,
+    /// and the time `machine` on this machine's clock.
     pub fn correct_clock(&self, machine: WallTime, cluster: WallTime) {
         self.clock_correction_ms.store(cluster.0.wrapping_sub(machine.0).cast_signed(), Relaxed);
     }
 
-    /// The value of a secret; of a file, without a byte-order mark and the last line end.
+    /// Returns the value of a secret. For a file, that is its text without a byte-order mark and
+    /// without trailing line breaks.
     pub fn reveal(&self, secret: &Secret) -> Result<String, String> {
         let text = self.contents(secret)?;
         let Secret::File(path) = secret else { return Ok(text) };
@@ -114,21 +133,29 @@ impl ProbeContext {
         }
     }
 
-    /// The value, or the whole text of the file.
+    /// Returns the value of a secret. For a file, that is its whole text, including trailing line
+    /// breaks.
     pub(crate) fn contents(&self, secret: &Secret) -> Result<String, String> {
         let path = match secret {
             Secret::Value(value) => return Ok(value.clone()),
             Secret::File(path) => path,
         };
-        let shown = path.display();
-        let unreadable = |error| format!("cannot read {shown}: {error}; each node needs this file");
-        let own = path.clone();
+
+        // The closure `read` returns the file's text, or `None` if the path is not allowed. It
+        // captures owned copies, because an alert delivery runs it on another thread.
+        let owned_path = path.clone();
         let allowed = self.secret_directories.clone();
-        let read = move || within(&own, &allowed).map(|real| read_text(&real?)).transpose();
+        let read = move || -> io::Result<Option<String>> {
+            let Some(real) = within(&owned_path, &allowed) else { return Ok(None) };
+            read_text(&real?).map(Some)
+        };
         let text = match &self.fallbacks {
             Some(fallbacks) => fallbacks.files.read(path, read),
             None => read(),
         };
+
+        let shown = path.display();
+        let unreadable = |error| format!("cannot read {shown}: {error}; each node needs this file");
         match text.map_err(unreadable)? {
             Some(text) => Ok(text),
             None => Err(format!(
@@ -138,60 +165,82 @@ impl ProbeContext {
         }
     }
 
-    /// The root certificates of this machine.
+    /// Returns the root certificates of this machine.
     pub(super) fn roots(&self) -> Result<Arc<Roots>, ClientError> {
         let mut kept = lock(&self.roots);
         if let Some((_, roots)) = kept.as_ref().filter(|(until, _)| !until.has_passed()) {
             return Ok(roots.clone());
         }
+
+        // Use the first file that contains root certificates.
         for bundle in &self.bundles {
             if let Some(roots) = Roots::parse(&system_file(bundle)?) {
-                return Ok(kept.insert((Deadline::after(ROOTS_KEPT_FOR), roots.into())).1.clone());
+                let roots: Arc<Roots> = roots.into();
+                *kept = Some((Deadline::after(ROOTS_KEPT_FOR), Arc::clone(&roots)));
+                return Ok(roots);
             }
         }
+
         Err(ClientError::local(
             "the node has no root certificates; install the package ca-certificates, or set \
              SSL_CERT_FILE",
         ))
     }
 
-    /// Waits until this probe may use much memory for a body; `None` at the deadline.
+    /// Waits for a permit to hold a large body in memory. Returns `None` if the deadline passes
+    /// first.
     pub(super) fn large_body_permit(&self, deadline: Deadline) -> Option<LargeBodyPermit<'_>> {
-        let (count, returned) = &self.large_bodies;
-        let mut count = lock(count);
+        let mut count = lock(&self.large_bodies);
         while *count == LARGE_BODIES_MAX {
-            let left = Some(deadline.left()).filter(|left| !left.is_zero())?;
-            count = returned.wait_timeout(count, left).unwrap_or_else(PoisonError::into_inner).0;
+            let left = deadline.left();
+            if left.is_zero() {
+                return None;
+            }
+            let waited = self.permit_returned.wait_timeout(count, left);
+            let (guard, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            count = guard;
         }
         *count += 1;
         Some(LargeBodyPermit(self))
     }
 }
 
-/// One of the few places for a large body. They limit the memory of all probes together.
+/// A permit to hold a large body in memory. Only a few exist, which limits the memory of all probes
+/// together.
 pub(crate) struct LargeBodyPermit<'a>(&'a ProbeContext);
 
 impl Drop for LargeBodyPermit<'_> {
     fn drop(&mut self) {
-        let (count, returned) = &self.0.large_bodies;
-        *lock(count) -= 1;
-        returned.notify_one();
+        *lock(&self.0.large_bodies) -= 1;
+        self.0.permit_returned.notify_one();
     }
 }
 
-/// `path` without symbolic links, if it lies in one of `allowed`. The result does not show whether
-/// a file exists elsewhere.
+/// Resolves the symbolic links in `path`. Returns `None` unless the result lies within one of the
+/// `allowed` paths.
+///
+/// If resolving fails, the error is returned only for a `path` that begins with an allowed path.
+/// Any other path gives `None`, so that the caller cannot learn which files exist elsewhere.
 pub(super) fn within(path: &Path, allowed: &[PathBuf]) -> Option<io::Result<PathBuf>> {
     if path.iter().any(|part| part == "..") {
         return None;
     }
-    match fs::canonicalize(path) {
-        Ok(real) => {
-            // Its own directory comes first, since another one may be on a mount that hangs.
-            let own = allowed.iter().filter(|it| path.starts_with(it));
-            let mut allowed = own.chain(allowed).filter_map(|it| fs::canonicalize(it).ok());
-            allowed.any(|it| real.starts_with(it)).then_some(Ok(real))
+
+    let real = match fs::canonicalize(path) {
+        Ok(real) => real,
+        Err(error) if allowed.iter().any(|it| path.starts_with(it)) => return Some(Err(error)),
+        Err(_) => return None,
+    };
+
+    // First try the allowed directories that are a prefix of `path`, because one of them usually
+    // matches. This avoids resolving the other directories, which may be on a mount that hangs.
+    let named = allowed.iter().filter(|directory| path.starts_with(directory));
+    for directory in named.chain(allowed) {
+        if let Ok(real_directory) = fs::canonicalize(directory)
+            && real.starts_with(real_directory)
+        {
+            return Some(Ok(real));
         }
-        Err(error) => allowed.iter().any(|it| path.starts_with(it)).then_some(Err(error)),
     }
+    None
 }

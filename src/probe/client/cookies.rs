@@ -1,5 +1,7 @@
-//! The cookies of one probe (RFC 6265, section 5). There is no list of public suffixes: a cookie
-//! is only refused for a whole top-level domain.
+//! The cookie jar of one HTTP probe (RFC 6265, section 5).
+//!
+//! There is no public suffix list. A cookie for a top-level domain such as `uk` is rejected, but a
+//! cookie for `co.uk` is accepted.
 
 use std::net::IpAddr;
 
@@ -8,14 +10,16 @@ use quorate_system::clock::{MONTHS, parse_http_date};
 use super::ClientError;
 use crate::settings::url::Url;
 
-/// Most cookies that are kept, and the largest name and value. Section 6.1 asks for at least 50.
+/// The maximum number of cookies that are kept. RFC 6265, section 6.1, requires at least 50.
 const COOKIES_MAX: usize = 180;
+/// The maximum size of a cookie's name and value together.
 const COOKIE_BYTES_MAX: usize = 4096;
 
-/// The cookies, oldest first.
+/// The cookies that a probe has received while following redirects, oldest first.
 #[derive(Default)]
 pub struct CookieJar {
     cookies: Vec<Cookie>,
+    /// Whether a cookie was dropped because the jar was full.
     has_overflowed: bool,
 }
 
@@ -23,24 +27,29 @@ struct Cookie {
     name: String,
     value: String,
     domain: String,
+    /// Whether the cookie is also sent to the subdomains of `domain`.
     has_subdomains: bool,
     path: String,
+    /// Whether the cookie is sent only over HTTPS.
     is_secure: bool,
-    /// In seconds since 1970.
+    /// The expiry time, in seconds since 1970. It is `u64::MAX` for a cookie without one.
     expiry: u64,
 }
 
 impl CookieJar {
-    /// Applies a `Set-Cookie` of the response from `url`. `now` is in seconds since 1970.
+    /// Applies one `Set-Cookie` header of the response from `url`. `now` is in seconds since 1970.
     pub fn store(&mut self, url: &Url, header: &str, now: u64) {
         let Some(new) = Cookie::parse(url, header, now) else { return };
-        let is_same = |it: &&mut Cookie| {
-            it.name == new.name && it.domain == new.domain && it.path == new.path
+        let is_same = |cookie: &&mut Cookie| {
+            cookie.name == new.name && cookie.domain == new.domain && cookie.path == new.path
         };
         match self.cookies.iter_mut().find(is_same) {
             Some(old) => *old = new,
             None => self.cookies.push(new),
         }
+
+        // Remove the expired cookies. That includes the new cookie if its expiry is in the past,
+        // which is how a server deletes a cookie.
         self.cookies.retain(|it| it.expiry > now);
         if self.cookies.len() > COOKIES_MAX {
             self.cookies.remove(0);
@@ -48,7 +57,9 @@ impl CookieJar {
         }
     }
 
-    /// The error in place of a refusal by the server, which may miss a cookie that was dropped.
+    /// Returns an error if a cookie was dropped because the jar was full. The missing cookie may
+    /// make a request fail. In that case, the caller reports this error instead of blaming the
+    /// server.
     pub(crate) fn overflow(&self) -> Option<ClientError> {
         self.has_overflowed.then(|| {
             let what =
@@ -57,40 +68,54 @@ impl CookieJar {
         })
     }
 
-    /// The `Cookie` header for `url`, if any cookie is for it. It includes those pairs of the
-    /// `configured` header that the server has not replaced.
+    /// Returns the `Cookie` header for `url`, or `None` if no stored cookie applies. The stored
+    /// cookies are merged with `configured`, which is the `Cookie` header from the check's
+    /// settings. If both have a cookie of the same name, the stored one wins.
     pub fn header(&self, url: &Url, configured: &str, now: u64) -> Option<String> {
+        // Cookies with longer paths come first.
         let mut cookies: Vec<&Cookie> = Vec::new();
         for cookie in self.cookies.iter().filter(|it| it.expiry > now && it.is_for(url)) {
             let at = cookies.partition_point(|it| it.path.len() >= cookie.path.len());
             cookies.insert(at, cookie);
         }
-        cookies.first()?;
+        if cookies.is_empty() {
+            return None;
+        }
+
         let mut pairs = Vec::new();
         for pair in configured.split(';').map(str::trim).filter(|pair| !pair.is_empty()) {
-            if !cookies.iter().any(|it| pair.split('=').next() == Some(&it.name)) {
+            let name = pair.split('=').next().unwrap_or_default();
+            let is_replaced = cookies.iter().any(|cookie| cookie.name == name);
+            if !is_replaced {
                 pairs.push(pair.to_owned());
             }
         }
-        pairs.extend(cookies.iter().map(|it| format!("{}={}", it.name, it.value)));
+        pairs.extend(cookies.iter().map(|cookie| format!("{}={}", cookie.name, cookie.value)));
         Some(pairs.join("; "))
     }
 
+    /// Returns the values of all cookies, so that the caller can redact them from its report.
     pub fn values(&self) -> impl Iterator<Item = &str> {
         self.cookies.iter().map(|it| it.value.as_str())
     }
 }
 
 impl Cookie {
-    /// Sections 5.2 and 5.3.
+    /// Parses a `Set-Cookie` header from `url` (RFC 6265, sections 5.2 and 5.3).
     fn parse(url: &Url, header: &str, now: u64) -> Option<Self> {
         let mut parts = header.split(';');
-        let pair = parts.next().filter(|it| it.len() <= COOKIE_BYTES_MAX + "=".len())?;
-        if pair.contains(char::is_control) {
+        let pair = parts.next()?;
+        if pair.len() > COOKIE_BYTES_MAX + "=".len() || pair.contains(char::is_control) {
             return None;
         }
         let (name, value) = pair.split_once('=')?;
-        let name = Some(name.trim()).filter(|name| !name.is_empty())?;
+        let name = name.trim();
+        if name.is_empty() {
+            return None;
+        }
+
+        // If an attribute is repeated, the last one counts. An expiry that cannot be parsed is
+        // ignored.
         let mut domain = None;
         let mut path = None;
         let mut is_secure = false;
@@ -110,9 +135,21 @@ impl Cookie {
                 _ => {}
             }
         }
-        let is_allowed = |it: &str| it == url.host || it.contains('.') && is_below(&url.host, it);
-        domain.as_deref().is_none_or(is_allowed).then_some(())?;
-        let folder = url.path_only().rsplit_once('/').map(|it| it.0).filter(|it| !it.is_empty());
+
+        // A host may set a cookie for itself or for a parent domain, but not for a top-level domain
+        // such as `com`.
+        if let Some(domain) = &domain {
+            let is_parent = domain.contains('.') && is_below(&url.host, domain);
+            if *domain != url.host && !is_parent {
+                return None;
+            }
+        }
+
+        // Without a `Path`, the cookie applies to the folder of the URL, such as `/a` for `/a/b`.
+        let folder = url.path_only().rsplit_once('/').map(|(folder, _)| folder);
+        let folder = folder.filter(|folder| !folder.is_empty());
+
+        // `Max-Age` takes precedence over `Expires`.
         let expiry = max_age.map(|seconds| now.saturating_add_signed(seconds)).or(expires);
         Some(Self {
             name: name.to_owned(),
@@ -125,50 +162,61 @@ impl Cookie {
         })
     }
 
-    /// Section 5.4.
+    /// Returns whether the cookie is to be sent to `url` (RFC 6265, section 5.4).
     fn is_for(&self, url: &Url) -> bool {
+        let matches_host =
+            url.host == self.domain || (self.has_subdomains && is_below(&url.host, &self.domain));
+
+        // The cookie's path must end at a boundary: `/a` matches `/a` and `/a/b`, but not `/ab`.
         let is_boundary =
             |rest: &str| rest.is_empty() || rest.starts_with('/') || self.path.ends_with('/');
-        (url.host == self.domain || self.has_subdomains && is_below(&url.host, &self.domain))
-            && url.path_only().strip_prefix(&self.path).is_some_and(is_boundary)
-            && (url.is_https || !self.is_secure)
+        let matches_path = url.path_only().strip_prefix(&self.path).is_some_and(is_boundary);
+
+        let matches_scheme = url.is_https || !self.is_secure;
+        matches_host && matches_path && matches_scheme
     }
 }
 
+/// Returns whether `host` is a subdomain of `domain`. An IP address is never a subdomain.
 fn is_below(host: &str, domain: &str) -> bool {
     host.strip_suffix(domain).is_some_and(|it| it.ends_with('.')) && host.parse::<IpAddr>().is_err()
 }
 
-/// A date in any order and with any separators (section 5.1.1), in seconds since 1970.
+/// Parses a cookie date into seconds since 1970. Its parts may come in any order and with any
+/// separators (RFC 6265, section 5.1.1).
 fn date(text: &str) -> Option<u64> {
-    let number = |text: &str, least, most| {
-        let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-        if (least..=most).contains(&digits) { text[..digits].parse::<u16>().ok() } else { None }
-    };
-    let clock = |token: &str| {
-        let mut parts = token.split(':').map(|part| number(part, 1, 2));
-        Some([parts.next()??, parts.next()??, parts.next()??])
-    };
     let mut time = None;
     let mut day = None;
     let mut month = None;
     let mut year = None;
+
+    // A date has four parts: time, day, month and year. Assign each token to the first of these
+    // parts that is still unset and has the right syntax.
     for token in text.split(|it: char| !it.is_alphanumeric() && it != ':') {
         let start = token.get(..3).unwrap_or_default();
-        let named = MONTHS.iter().find(|month| month.eq_ignore_ascii_case(start));
-        if time.is_none() && clock(token).is_some() {
-            time = clock(token);
-        } else if day.is_none() && number(token, 1, 2).is_some() {
-            day = number(token, 1, 2);
-        } else if month.is_none() && named.is_some() {
-            month = named;
-        } else {
-            year = year.or(number(token, 2, 4));
+        let named_month = MONTHS.iter().find(|month| month.eq_ignore_ascii_case(start));
+
+        if time.is_none()
+            && let Some(found) = time_of_day(token)
+        {
+            time = Some(found);
+        } else if day.is_none()
+            && let Some(found) = leading_number(token, 1, 2)
+        {
+            day = Some(found);
+        } else if month.is_none() && named_month.is_some() {
+            month = named_month;
+        } else if year.is_none() {
+            year = leading_number(token, 2, 4);
         }
     }
+
     let [hour, minute, second] = time?;
     let day = day?;
     let month = month?;
+
+    // The RFC maps two-digit years to 1970-2069, and rejects years before 1601. A year from 1601 to
+    // 1969 is valid but precedes the Unix epoch, so it gives time 0.
     let year = match year? {
         year @ ..70 => year + 2000,
         year @ 70..100 => year + 1900,
@@ -176,5 +224,25 @@ fn date(text: &str) -> Option<u64> {
         1601..1970 => return Some(0),
         year => year,
     };
+
+    // Reuse the parser for HTTP dates. It ignores the weekday, so the placeholder `Day` will do.
     parse_http_date(&format!("Day, {day:02} {month} {year} {hour:02}:{minute:02}:{second:02} GMT"))
+}
+
+/// Parses a token such as `07:28:00` into hour, minute and second.
+fn time_of_day(token: &str) -> Option<[u16; 3]> {
+    let mut parts = token.split(':');
+    let hour = leading_number(parts.next()?, 1, 2)?;
+    let minute = leading_number(parts.next()?, 1, 2)?;
+    let second = leading_number(parts.next()?, 1, 2)?;
+    Some([hour, minute, second])
+}
+
+/// Parses the digits with which `text` begins, if there are `digits_min` to `digits_max` of them.
+fn leading_number(text: &str, digits_min: usize, digits_max: usize) -> Option<u16> {
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+    if !(digits_min..=digits_max).contains(&digits) {
+        return None;
+    }
+    text[..digits].parse().ok()
 }

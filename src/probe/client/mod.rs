@@ -1,5 +1,5 @@
-//! Clients for the targets of checks and for contacts. Every wait ends at one deadline, and
-//! only `known_files` uses another thread.
+//! The network clients that probe the targets of checks and deliver alerts. All waits of one
+//! operation share one deadline. Only `known_files` uses an additional thread.
 
 pub(crate) mod context;
 pub mod dns_message;
@@ -32,20 +32,22 @@ pub use context::{DeliveryFallbacks, ProbeContext};
 pub use quorate_node::probes::ClientError;
 pub(crate) use quorate_node::probes::FailedAttempt;
 
-/// What all steps of one probe or one message have in common.
+/// The parameters that all steps of one probe or one alert delivery share.
 #[derive(Clone, Copy)]
 pub struct Client<'a> {
     /// The settings and resources of this node.
     pub context: &'a ProbeContext,
-    /// How the server is reached and trusted.
+    /// The settings for connecting to the server and for verifying its certificate.
     pub transport: &'a Transport,
-    /// When everything has to be over.
+    /// The time by which the whole operation must have ended.
     pub deadline: Deadline,
-    /// Asked before every write to the server; nothing more is written once it returns false.
+    /// A callback that decides, before every write to the server, whether this node may still send.
+    /// Once the callback has returned false, nothing more is written.
     pub guard: Option<&'a dyn Fn() -> bool>,
 }
 
-/// Bytes that distinguish the answer to a datagram from a forged or foreign one.
+/// Returns random bytes to put into a request. A genuine reply repeats them, which distinguishes it
+/// from a forged or unrelated datagram.
 pub(crate) fn nonce() -> Result<[u8; 16], ClientError> {
     let random = ring::rand::generate(&ring::rand::SystemRandom::new());
     random.map(|it| it.expose()).map_err(|_| ClientError::local("getrandom(2) fails on the node"))

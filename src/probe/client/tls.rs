@@ -1,4 +1,5 @@
-//! TLS 1.2 and 1.3 with servers that are not quorate: whom to trust, and errors in plain words.
+//! The TLS 1.2 and 1.3 client for probe targets and alert services. It decides which server
+//! certificates are trusted, and turns TLS errors into readable messages.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,46 +20,54 @@ use super::trust::{self, CachedAlgorithm, ChainEnd, KnownSignatures, Roots, Veri
 use super::{Client, ClientError, FailedAttempt};
 use crate::settings::secret::Secret;
 
-/// How to watch a server with which this client has nothing in common.
+/// The advice that an error message gives the operator if this client does not support a server's
+/// TLS.
 pub(super) const WAY_OUT: &str = "use a plain `tcp` check, or a `command` with check_http";
 
-/// Signatures that ring cannot verify: P-521, Ed448, RSA-PSS keys and SHA-1 (RFC 8446, 4.2.3).
+/// Signature schemes that the `ring` crate cannot verify: P-521, Ed448, RSA-PSS keys and SHA-1 (RFC
+/// 8446, 4.2.3). They are offered only with the setting `insecure`, which skips the verification.
 const UNVERIFIABLE_SCHEMES: [u16; 7] = [0x0603, 0x0808, 0x0809, 0x080a, 0x080b, 0x0201, 0x0203];
 
-/// A connection to `host` that offers these `protocols` by ALPN, before its handshake; and its
-/// verifier.
+/// Creates the TLS state for a connection to `host` that offers `protocols` by ALPN. Also returns
+/// the verifier, which describes the server's certificates after the handshake.
 pub(super) fn connection(
     client: Client<'_>,
     host: &str,
     protocols: &[&str],
 ) -> Result<(ClientConnection, Arc<ServerVerifier>), ClientError> {
     let unusable = |error: Error| ClientError::local(format!("cannot set up TLS: {error}"));
+
     let mut provider = rustls::crypto::ring::default_provider();
-    // Browsers prefer it too, and processors compute its hash faster than SHA-384.
+    // Prefer AES-128 with SHA-256, as browsers do. Processors compute SHA-256 faster than SHA-384.
     let preferred = |it: &SupportedCipherSuite| it.suite() == CipherSuite::TLS13_AES_128_GCM_SHA256;
     let index = provider.cipher_suites.iter().position(preferred).unwrap_or_default();
     provider.cipher_suites.swap(0, index);
     let provider = Arc::new(provider);
+
     let trust = trust(client)?;
-    let own =
-        client.transport.identity().map(|(chain, key)| identity(client, &provider, chain, key));
-    let own = ClientIdentity { key: own.transpose()?.map(Arc::new), was_requested: false.into() };
+    let key = match client.transport.identity() {
+        Some((chain, key)) => Some(Arc::new(identity(client, &provider, chain, key)?)),
+        None => None,
+    };
     let verifier = Arc::new(ServerVerifier {
         trust,
-        own: Arc::new(own),
+        own: Arc::new(ClientIdentity { key, was_requested: false.into() }),
         now: client.context.now().0 / 1000,
         algorithms: provider.signature_verification_algorithms,
         known: client.context.signatures.clone(),
         presented: OnceLock::new(),
     });
+
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(unusable)?
         .dangerous()
         .with_custom_certificate_verifier(verifier.clone())
         .with_client_cert_resolver(verifier.own.clone());
+    // Disable session resumption, so that the server presents its certificate every time.
     config.resumption = Resumption::disabled();
     config.alpn_protocols = protocols.iter().map(|it| it.as_bytes().to_vec()).collect();
+
     let name = client.transport.sni.as_deref().unwrap_or(host).trim_end_matches('.');
     let name = ServerName::try_from(name.to_owned()).map_err(|_| {
         ClientError::local(format!("quorate's TLS does not accept the name {name}; set `sni`"))
@@ -66,7 +75,9 @@ pub(super) fn connection(
     Ok((ClientConnection::new(config.into(), name).map_err(unusable)?, verifier))
 }
 
-/// The client's certificate. rustls would refuse one of X.509 version 1, which servers accept.
+/// Loads the client certificate and its key, and checks that they belong together. The equivalent
+/// check in rustls is not used, because it rejects X.509 version 1 certificates, which servers
+/// accept.
 fn identity(
     client: Client<'_>,
     provider: &CryptoProvider,
@@ -82,21 +93,24 @@ fn identity(
             "`client_key` must be RSA of 2,048 bits or more, P-256, P-384 or Ed25519",
         )
     })?;
+
     let chain = read(chain)?;
     let chain: Vec<_> =
         CertificateDer::pem_slice_iter(chain.as_bytes()).map_while(Result::ok).collect();
-    let own = chain.first().and_then(|der| Certificate::parse(der));
-    let own = own.ok_or_else(|| ClientError::local("`client_cert` contains no certificate"))?;
-    if key.public_key().is_some_and(|public| *public != *own.key()) {
+    let leaf = chain.first().and_then(|der| Certificate::parse(der));
+    let leaf = leaf.ok_or_else(|| ClientError::local("`client_cert` contains no certificate"))?;
+
+    if key.public_key().is_some_and(|public| *public != *leaf.key()) {
         return Err(ClientError::local("`client_key` is not the key of `client_cert`"));
     }
     Ok(CertifiedKey::new(chain, key))
 }
 
-/// What a server gets that requests a client certificate.
+/// The client certificate, if any, that is presented when the server requests one.
 #[derive(Debug)]
 pub(super) struct ClientIdentity {
     key: Option<Arc<CertifiedKey>>,
+    /// Whether the server has requested a client certificate.
     pub(super) was_requested: AtomicBool,
 }
 
@@ -111,13 +125,19 @@ impl ResolvesClientCert for ClientIdentity {
     }
 }
 
+/// The rule by which a server's certificate is accepted.
 #[derive(Debug)]
 enum Trust {
+    /// The certificate must chain to one of these roots.
     Roots(Arc<Roots>),
+    /// The certificate must have one of these hashes.
     Pins(Vec<Hash>),
+    /// Every certificate is accepted (`insecure`).
     Any,
 }
 
+/// Returns the rule for accepting certificates that the client's settings select. Without
+/// `insecure`, `pin` and `ca`, the system's roots are trusted.
 fn trust(Client { context, transport, .. }: Client<'_>) -> Result<Trust, ClientError> {
     if transport.is_insecure {
         return Ok(Trust::Any);
@@ -125,6 +145,7 @@ fn trust(Client { context, transport, .. }: Client<'_>) -> Result<Trust, ClientE
     if !transport.pins.is_empty() {
         return Ok(Trust::Pins(transport.pins.clone()));
     }
+
     let Some(ca) = &transport.ca else { return context.roots().map(Trust::Roots) };
     let mut roots = Roots::parse(&context.reveal(ca).map_err(ClientError::local)?)
         .ok_or_else(|| ClientError::local("`ca` contains no certificate; it must be PEM"))?;
@@ -132,70 +153,85 @@ fn trust(Client { context, transport, .. }: Client<'_>) -> Result<Trust, ClientE
     Ok(Trust::Roots(roots.into()))
 }
 
-/// Verifies the certificates of one connection, and describes them even if they are refused.
+/// Verifies the server's certificates for one connection. It records their details even if it
+/// rejects them.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     trust: Trust,
+    /// The client certificate of this connection.
     pub(super) own: Arc<ClientIdentity>,
-    /// Cluster time, in seconds: this machine's clock may be wrong (M14).
+    /// The current time according to the cluster, in seconds since 1970. This machine's own clock
+    /// is not used, because it may be wrong (M14).
     now: u64,
     algorithms: WebPkiSupportedAlgorithms,
+    /// The cache of certificate signatures that earlier connections have verified.
     known: Arc<KnownSignatures>,
+    /// The details of the server's certificates, once they have arrived.
     pub(super) presented: OnceLock<PresentedChain>,
 }
 
+/// The details of the certificates that a server has sent.
 #[derive(Debug)]
 pub(super) struct PresentedChain {
-    /// The hash of the server's own certificate.
+    /// The hash of the leaf certificate.
     pub(super) hash: Hash,
-    /// When each certificate expires, its own first.
+    /// The expiry time of each certificate, starting with the leaf.
     pub(super) expiries: Vec<u64>,
-    /// The end of the chain, if it was accepted.
+    /// The expiry of the chain as a whole, if it was accepted.
     pub(super) end: Option<ChainEnd>,
 }
 
 impl ServerVerifier {
-    /// The end of the chain, if it is accepted. A certificate that is accepted without verification
-    /// may be malformed, and then has no known end.
+    /// Verifies the server's chain, and returns its expiry. With the setting `pin` or `insecure`, a
+    /// certificate may be accepted although its dates cannot be parsed. The result is then
+    /// `Ok(None)`.
     fn verify(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         name: &ServerName<'_>,
     ) -> Result<Option<ChainEnd>, ClientError> {
         match &self.trust {
             Trust::Roots(roots) => {
+                // Wrap each algorithm, so that it skips the signatures that have been verified
+                // before.
                 let mut cached = Vec::new();
                 for &algorithm in self.algorithms.all {
                     cached.push(CachedAlgorithm { algorithm, known: &self.known });
                 }
                 let algorithms = &Vec::from_iter(cached.iter().map(|it| it as _));
-                let verification = Verification { roots, own, others, algorithms, now: self.now };
+                let verification = Verification { roots, leaf, others, algorithms, now: self.now };
                 verification.run(name).map(Some)
             }
-            Trust::Pins(pins) if !pins.contains(&certificate::hash(own)) => {
+            Trust::Pins(pins) if !pins.contains(&certificate::hash(leaf)) => {
                 Err(ClientError::remote("the certificate does not match `pin`"))
             }
             Trust::Pins(_) | Trust::Any => {
-                Ok(Certificate::parse(own).map(|it| ChainEnd::own(it.validity())))
+                Ok(Certificate::parse(leaf).map(|it| ChainEnd::leaf(it.validity())))
             }
         }
     }
 
-    /// If any certificate is accepted, a signature proves nothing. Ignoring it admits devices with
-    /// short or unusual keys.
+    /// Verifies the server's handshake signature. `is_signed_by` returns whether the signature is
+    /// valid for a given public key.
+    ///
+    /// The setting `insecure` accepts any certificate, so the signature would prove nothing, and is
+    /// not checked. This also lets `insecure` work with devices that have short or unusual keys.
     fn verify_signature(
         &self,
-        own: &[u8],
+        leaf: &[u8],
         is_signed_by: &dyn Fn(&[u8]) -> bool,
     ) -> Result<HandshakeSignatureValid, Error> {
         if matches!(self.trust, Trust::Any) {
             return Ok(HandshakeSignatureValid::assertion());
         }
-        let key = Certificate::parse(own).map(|own| own.key());
+
+        let key = Certificate::parse(leaf).map(|leaf| leaf.key());
         if key.is_some_and(is_signed_by) {
             return Ok(HandshakeSignatureValid::assertion());
         }
+
+        // Do not blame the server if the verification failed because quorate cannot use the key.
         if key.is_none_or(certificate::is_unsupported_rsa) {
             return Err(refusal(ClientError::limit(
                 "quorate cannot verify the server's key, such as RSA of less than 2,048 bits",
@@ -206,7 +242,7 @@ impl ServerVerifier {
     }
 }
 
-/// Carries `reason` through rustls to [`explain`].
+/// Wraps `reason` in a rustls error, from which [`explain`] extracts it again.
 fn refusal(reason: ClientError) -> Error {
     CertificateError::Other(OtherError(Arc::new(reason))).into()
 }
@@ -214,17 +250,18 @@ fn refusal(reason: ClientError) -> Error {
 impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _ocsp: &[u8],
         _machine_time: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let hash = certificate::hash(own);
+        let hash = certificate::hash(leaf);
         let expiries: Vec<_> =
-            [own].into_iter().chain(others).map_while(|it| certificate::expiry(it)).collect();
-        let verdict = self.verify(own, others, name);
+            [leaf].into_iter().chain(others).map_while(|it| certificate::expiry(it)).collect();
+        let verdict = self.verify(leaf, others, name);
         let end = verdict.clone().unwrap_or_default();
+
         self.presented.get_or_init(|| PresentedChain { hash, expiries, end });
         verdict.map(|_| ServerCertVerified::assertion()).map_err(refusal)
     }
@@ -232,22 +269,25 @@ impl ServerCertVerifier for ServerVerifier {
     fn verify_tls12_signature(
         &self,
         message: &[u8],
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let row = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
-        self.verify_signature(own, &|key| {
-            row.is_some_and(|(_, by)| trust::is_signed(key, by, message, signed.signature()))
+        // In TLS 1.2, one signature scheme can stand for several algorithms.
+        let mapping = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
+        self.verify_signature(leaf, &|key| {
+            mapping.is_some_and(|(_, algorithms)| {
+                trust::is_signed(key, algorithms, message, signed.signature())
+            })
         })
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verify_signature(own, &|key| {
+        self.verify_signature(leaf, &|key| {
             verify_tls13_signature_with_raw_key(message, &key.into(), signed, &self.algorithms)
                 .is_ok()
         })
@@ -262,15 +302,17 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// The usual failures in plain words, and the others in those of rustls.
+/// Converts a rustls error into a `ClientError`. Common failures get a plain message, and the rest
+/// keep the text from rustls.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the enums of rustls are open")]
 pub(super) fn explain(error: &Error) -> ClientError {
     use AlertDescription as Alert;
     use rustls::InvalidMessage::{CertificatePayloadTooLarge, HandshakePayloadTooLarge};
     match error {
+        // Extract the reason that `refusal` has wrapped.
         Error::InvalidCertificate(CertificateError::Other(reason)) => {
-            let own = reason.0.downcast_ref().cloned();
-            own.unwrap_or_else(|| ClientError::remote(reason.0.to_string()))
+            let wrapped = reason.0.downcast_ref().cloned();
+            wrapped.unwrap_or_else(|| ClientError::remote(reason.0.to_string()))
         }
         Error::InvalidMessage(CertificatePayloadTooLarge | HandshakePayloadTooLarge) => oversized(),
         Error::InvalidMessage(_) => {
@@ -305,6 +347,7 @@ pub(super) fn explain(error: &Error) -> ClientError {
     }
 }
 
+/// Returns the error for a handshake that exceeds the buffer of rustls.
 pub(super) fn oversized() -> ClientError {
     ClientError::limit("the TLS handshake is longer than the 64 KiB that quorate reads", WAY_OUT)
 }

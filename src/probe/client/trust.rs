@@ -1,4 +1,9 @@
-//! Verifies the chain of a server against trusted certificates, with the dates of all its members.
+//! Verifies a server's certificate chain against trusted roots, and finds out when the chain
+//! expires.
+//!
+//! webpki builds the paths from the server's certificate (the *leaf*) to a root. This module adds
+//! the checks that webpki omits, such as the dates of the root. It also accepts some home-made
+//! certificates that webpki rejects, and turns errors into readable messages.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -16,25 +21,27 @@ use webpki::{EndEntityCert, Error, KeyUsage, RawPublicKeyEntity, VerifiedPath};
 use super::ClientError;
 use super::certificate::{self, Certificate, Validity};
 
-/// Most signatures that are remembered: a few for each check.
+/// The maximum number of verified certificate signatures that are cached. Each check needs only a
+/// few entries.
 const SIGNATURES_MAX: usize = 4096;
 
 pub(super) type Algorithms<'a> = &'a [&'a dyn SignatureVerificationAlgorithm];
 
-/// When a chain ceases to be valid.
+/// The expiry of a certificate chain, which is that of the certificate that expires first.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ChainEnd {
-    /// In seconds since 1970.
+    /// The expiry time, in seconds since 1970.
     pub expiry: u64,
-    /// The member that expires then, such as `the root certificate "Example CA"`.
+    /// A description of the certificate that expires first, such as `the root certificate "Example
+    /// CA"`.
     pub member: String,
-    /// For how long that member is valid in all, in seconds.
+    /// The total length of the validity period of the certificate that expires first, in seconds.
     pub lifetime_s: u64,
 }
 
 impl ChainEnd {
-    /// The end of the server's own certificate.
-    pub(super) fn own(Validity { from, until }: Validity) -> Self {
+    /// Returns the expiry of a chain that consists only of a leaf with this validity.
+    pub(super) fn leaf(Validity { from, until }: Validity) -> Self {
         Self {
             expiry: until,
             member: "the certificate".into(),
@@ -42,20 +49,21 @@ impl ChainEnd {
         }
     }
 
-    /// Adds an issuer, which has to be valid `now`.
+    /// Adds `issuer` to the chain, which may make the chain expire earlier. Fails if the issuer is
+    /// not valid at `now`.
     fn extend(&mut self, issuer: Issuer<'_>, now: u64) -> Result<(), String> {
         issuer.check_dates(now)?;
         if issuer.validity.until < self.expiry {
-            *self = Self { member: issuer.describe(), ..Self::own(issuer.validity) };
+            *self = Self { member: issuer.describe(), ..Self::leaf(issuer.validity) };
         }
         Ok(())
     }
 }
 
-/// A member of a chain above the server's own certificate.
+/// An intermediate or root certificate of a chain.
 #[derive(Clone, Copy)]
 struct Issuer<'a> {
-    /// What messages call it: `intermediate` or `root`.
+    /// The word for this certificate in messages: `intermediate` or `root`.
     role: &'static str,
     common_name: Option<&'a str>,
     validity: Validity,
@@ -86,17 +94,20 @@ impl<'a> Issuer<'a> {
     }
 }
 
-/// Trusted certificates.
+/// A set of trusted root certificates.
 #[derive(Debug, Default)]
 pub(super) struct Roots {
     anchors: Vec<TrustAnchor<'static>>,
-    /// In the order of the anchors.
+    /// Further details of each root, in the same order as `anchors`.
     details: Vec<RootDetails>,
-    /// Whether they come from `ca`, and so may have issued home-made certificates.
+    /// Whether the roots come from the `ca` setting, and not from the system. With such private
+    /// roots, `Verification::directly_signed` accepts some home-made certificates that webpki
+    /// rejects.
     pub(super) is_private: bool,
 }
 
-/// What is needed of a trusted [`Certificate`] besides its anchor.
+/// The fields of a trusted [`Certificate`] that the verification needs, in addition to those in
+/// webpki's `TrustAnchor`.
 #[derive(Debug)]
 struct RootDetails {
     hash: Hash,
@@ -104,11 +115,14 @@ struct RootDetails {
     common_name: Option<String>,
     key: Vec<u8>,
     validity: Validity,
+    /// The maximum number of certificates that a chain may have below this root, including the
+    /// server's own.
     depth_max: usize,
 }
 
 impl Roots {
-    /// Those in a PEM text, if there are any.
+    /// Parses the certificates in `pem`, and skips those that are malformed. Returns `None` if no
+    /// certificate is usable.
     pub(super) fn parse(pem: &str) -> Option<Self> {
         let mut roots = Self::default();
         for der in CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok) {
@@ -125,22 +139,24 @@ impl Roots {
                 });
             }
         }
+
         if roots.anchors.is_empty() { None } else { Some(roots) }
     }
 }
 
-/// Whether the certificates of a server lead to a trusted one, regardless of the server's name.
+/// The result of checking whether a server's certificates lead to a trusted root. The server's name
+/// is checked separately.
 enum ChainVerdict {
     Trusted(ChainEnd),
-    /// The chain has this fault.
+    /// The chain is invalid for this reason.
     Refused(String),
-    /// The chain may be valid, but quorate cannot verify it. The text continues a sentence about
-    /// the chain.
+    /// The chain may be valid, but quorate cannot verify it. The text completes the sentence "the
+    /// certificate chain …".
     BeyondLimit(&'static str),
 }
 
 impl ChainVerdict {
-    /// The verdict on one path to a root.
+    /// Converts the result of checking one path to a root.
     fn of_path(end: Result<ChainEnd, String>) -> Self {
         match end {
             Ok(end) => Self::Trusted(end),
@@ -154,82 +170,111 @@ impl ChainVerdict {
             Self::Refused(_) | Self::BeyondLimit(_) => None,
         }
     }
+
+    /// Returns whether this path is trusted for longer than `other`. A trusted path always outlasts
+    /// one that is not trusted.
+    fn outlasts(&self, other: &Self) -> bool {
+        let Some(expiry) = self.trusted_until() else { return false };
+        other.trusted_until().is_none_or(|other_expiry| other_expiry < expiry)
+    }
 }
 
-/// The verification of what one server presents.
+/// The inputs for verifying the certificates that one server has presented.
 pub(super) struct Verification<'a> {
     pub(super) roots: &'a Roots,
-    pub(super) own: &'a CertificateDer<'a>,
+    /// The server's own certificate.
+    pub(super) leaf: &'a CertificateDer<'a>,
+    /// The further certificates that the server has sent, usually intermediates.
     pub(super) others: &'a [CertificateDer<'a>],
     pub(super) algorithms: Algorithms<'a>,
-    /// In seconds since 1970.
+    /// The current time, in seconds since 1970.
     pub(super) now: u64,
 }
 
 impl Verification<'_> {
-    /// The end of the valid chain that lasts longest, or why there is none for `name`.
+    /// Verifies the chain and the server's `name`. Returns the expiry of the valid chain that lasts
+    /// longest.
     pub(super) fn run(&self, name: &ServerName<'_>) -> Result<ChainEnd, ClientError> {
-        let Some(own) = Certificate::parse(self.own) else {
+        let Some(leaf) = Certificate::parse(self.leaf) else {
             return Err(ClientError::remote("the certificate is malformed"));
         };
-        if let Err(fault) = own.validity().check(self.now) {
+        if let Err(fault) = leaf.validity().check(self.now) {
             return Err(ClientError::remote(format!("the certificate {fault}")));
         }
-        match self.verify_chain(&own) {
+
+        match self.verify_chain(&leaf) {
             ChainVerdict::Trusted(end) => {
-                self.verify_name(&own, name)?;
+                self.verify_name(&leaf, name)?;
                 Ok(end)
             }
             ChainVerdict::Refused(fault) => Err(ClientError::remote(fault)),
             ChainVerdict::BeyondLimit(limit) => {
-                // A wrong name takes precedence over a limit, unless the limit hides the names.
+                // quorate cannot verify this chain, which is not the server's fault. Before
+                // reporting that, check the name, because a wrong name would be the server's fault.
+                // This is impossible if the names are in a `subjectAltName` of a certificate that
+                // webpki cannot parse.
                 let are_names_unreadable =
-                    own.has_alternative_names() && EndEntityCert::try_from(self.own).is_err();
+                    leaf.has_alternative_names() && EndEntityCert::try_from(self.leaf).is_err();
                 if !are_names_unreadable {
-                    self.verify_name(&own, name)?;
+                    self.verify_name(&leaf, name)?;
                 }
+
                 let message = format!("the certificate chain {limit}");
                 Err(ClientError::limit(message, "`pin` trusts the certificate"))
             }
         }
     }
 
-    /// If webpki finds no path to a root, the certificate may still be trusted itself, or be signed
-    /// directly by one in `ca`.
-    fn verify_chain(&self, own: &Certificate<'_>) -> ChainVerdict {
-        let error = match self.best_path(own) {
+    /// Verifies the chain, but not the server's name. If webpki finds no path to a root, the leaf
+    /// is still accepted in two cases: the leaf itself is among the trusted certificates, or a
+    /// certificate in the `ca` setting has signed it directly.
+    fn verify_chain(&self, leaf: &Certificate<'_>) -> ChainVerdict {
+        let error = match self.best_path(leaf) {
             Ok(verdict) => return verdict,
             Err(error) => error,
         };
-        if self.is_root() && own.is_for_servers() {
-            return ChainVerdict::Trusted(ChainEnd::own(own.validity()));
+
+        if self.is_leaf_trusted() && leaf.is_for_servers() {
+            return ChainVerdict::Trusted(ChainEnd::leaf(leaf.validity()));
         }
+
+        // webpki reports these two errors for home-made certificates that were created with the
+        // defaults of `openssl`. Such a certificate may still be accepted by `directly_signed`.
         let is_home_made =
             matches!(error, Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity);
-        if is_home_made && let Some(verdict) = self.directly_signed(own) {
+        if is_home_made && let Some(verdict) = self.directly_signed(leaf) {
             return verdict;
         }
-        match self.limit(&error, own) {
+
+        match self.limit(&error, leaf) {
             Some(limit) => ChainVerdict::BeyondLimit(limit),
-            None => ChainVerdict::Refused(self.explain(&error, own)),
+            None => ChainVerdict::Refused(self.explain(&error, leaf)),
         }
     }
 
-    /// The common name counts only if there is no subjectAltName, and only in a certificate that is
-    /// trusted itself or signed directly by one in `ca`.
-    fn verify_name(&self, own: &Certificate<'_>, name: &ServerName<'_>) -> Result<(), ClientError> {
+    /// Verifies that the leaf certificate is valid for `name`, according to its `subjectAltName`.
+    ///
+    /// If the leaf has no `subjectAltName`, its common name may be used instead, but only in two
+    /// cases: the leaf is itself a trusted certificate, or a certificate in the `ca` setting has
+    /// signed it directly.
+    fn verify_name(
+        &self,
+        leaf: &Certificate<'_>,
+        name: &ServerName<'_>,
+    ) -> Result<(), ClientError> {
         let text = name.to_str();
-        let is_named = if own.has_alternative_names() {
-            let parsed = EndEntityCert::try_from(self.own);
+        let is_named = if leaf.has_alternative_names() {
+            let parsed = EndEntityCert::try_from(self.leaf);
             parsed.is_ok_and(|it| it.verify_is_valid_for_subject_name(name).is_ok())
-        } else if self.is_root() || self.directly_signed(own).is_some() {
-            own.has_common_name(&text)
+        } else if self.is_leaf_trusted() || self.directly_signed(leaf).is_some() {
+            leaf.has_common_name(&text)
         } else {
             return Err(ClientError::remote(
                 "the certificate has no subjectAltName, which browsers require too; `pin` trusts \
                  it, or `ca` with its issuer",
             ));
         };
+
         if !is_named {
             let message = format!("the certificate is not valid for the name {text}");
             return Err(ClientError::remote(message));
@@ -237,21 +282,26 @@ impl Verification<'_> {
         Ok(())
     }
 
-    /// Whether the server's own certificate is among the trusted ones.
-    fn is_root(&self) -> bool {
-        let hash = certificate::hash(self.own);
+    /// Returns whether the leaf itself is among the trusted certificates.
+    fn is_leaf_trusted(&self) -> bool {
+        let hash = certificate::hash(self.leaf);
         self.roots.details.iter().any(|it| it.hash == hash)
     }
 
-    /// Completes the `end` of `depth` certificates with their `root`. webpki checks neither the
-    /// dates of a root nor the depth that it allows.
+    /// Adds `root` to a chain that so far expires at `end`, and returns the expiry of the complete
+    /// chain. `depth` is the number of certificates below the root.
+    ///
+    /// This function checks the root's dates and its path length limit, because webpki checks
+    /// neither.
     fn add_root(
         &self,
         mut end: ChainEnd,
         depth: usize,
         root: &RootDetails,
     ) -> Result<ChainEnd, String> {
-        if depth > root.depth_max && !self.is_root() {
+        if depth > root.depth_max && !self.is_leaf_trusted() {
+            // A `depth_max` of 0 means that the root is not a certificate authority, and may sign
+            // no certificates.
             let fault = match root.depth_max {
                 0 if self.roots.is_private => "the certificate's issuer in `ca` is no authority",
                 0 => "the certificate's issuer is no authority",
@@ -259,22 +309,29 @@ impl Verification<'_> {
             };
             return Err(format!("{fault}; `pin` trusts the certificate"));
         }
+
         end.extend(Issuer::root(root), self.now)?;
         Ok(end)
     }
 
-    /// The verdict on the path to a root that lasts longest, or why webpki finds no path.
-    fn best_path(&self, own: &Certificate<'_>) -> Result<ChainVerdict, Error> {
-        let parsed = EndEntityCert::try_from(self.own)?;
+    /// Checks the paths from the leaf to a root, and returns the verdict for the one that stays
+    /// valid longest. Returns webpki's error if there is no path.
+    fn best_path(&self, leaf: &Certificate<'_>) -> Result<ChainVerdict, Error> {
+        let parsed = EndEntityCert::try_from(self.leaf)?;
+
+        // webpki calls `consider` for each path to a root, until the callback returns `Ok`. The
+        // callback cannot pass a value back, so it keeps the best verdict so far in `best`.
         let best = RefCell::new(None);
         let consider = |path: &VerifiedPath<'_>| {
-            let verdict = ChainVerdict::of_path(self.end_of(path, own));
-            // No path lasts longer than the server's own certificate.
-            let is_longest = verdict.trusted_until() == Some(own.validity().until);
+            let verdict = ChainVerdict::of_path(self.end_of(path, leaf));
+            // A chain cannot stay valid for longer than its leaf certificate. If this path lasts as
+            // long as the leaf, no other path can be better, and the search ends.
+            let is_longest = verdict.trusted_until() == Some(leaf.validity().until);
             keep_longer(&mut best.borrow_mut(), verdict);
-            // An error makes webpki try the next path.
+            // Returning an error makes webpki try the next path.
             if is_longest { Ok(()) } else { Err(Error::UnknownIssuer) }
         };
+
         let outcome = parsed.verify_for_usage(
             self.algorithms,
             &self.roots.anchors,
@@ -284,60 +341,80 @@ impl Verification<'_> {
             None,
             Some(&consider),
         );
+
+        // If webpki has found any path, return the best one, even if `outcome` is an error. The
+        // error may be spurious, because `consider` returns an error to make webpki look for
+        // further paths.
         match best.take() {
             Some(verdict) => Ok(verdict),
             None => Err(outcome.err().unwrap_or(Error::UnknownIssuer)),
         }
     }
 
-    fn end_of(&self, path: &VerifiedPath<'_>, own: &Certificate<'_>) -> Result<ChainEnd, String> {
-        let mut end = ChainEnd::own(own.validity());
+    /// Checks the dates and the length of `path`, and returns its expiry.
+    fn end_of(&self, path: &VerifiedPath<'_>, leaf: &Certificate<'_>) -> Result<ChainEnd, String> {
+        let mut end = ChainEnd::leaf(leaf.validity());
         let mut depth = 1;
         for der in path.intermediate_certificates().map(|it| it.der()) {
             let intermediate =
                 Certificate::parse(&der).ok_or("an intermediate certificate is malformed")?;
             end.extend(Issuer::intermediate(&intermediate), self.now)?;
-            // One that an authority has issued to itself does not count (RFC 5280, section 6.1.4).
+            // A self-issued intermediate does not count toward the path length (RFC 5280, section
+            // 6.1.4).
             if !intermediate.is_self_issued() {
                 depth += 1;
             }
         }
-        // By address: a renewed root equals its predecessor, except for the dates.
+
+        // Find the root by comparing pointers instead of values. A `TrustAnchor` has no dates, so a
+        // renewed root and its predecessor would be equal as values.
         let index = self.roots.anchors.iter().position(|it| std::ptr::eq(it, path.anchor()));
         let index = index.ok_or("the root is unknown")?;
         self.add_root(end, depth, &self.roots.details[index])
     }
 
-    /// The verdict on a certificate that one in `ca` has signed directly. By default `openssl x509
-    /// -req` makes version 1 and `openssl req -x509` an authority, neither with a subjectAltName.
-    /// curl accepts these, and webpki does not. Name constraints cannot be applied to them.
-    fn directly_signed(&self, own: &Certificate<'_>) -> Option<ChainVerdict> {
-        if !self.roots.is_private || !own.is_for_servers() {
+    /// Verifies a server certificate that was signed directly by a certificate in the `ca` setting.
+    /// Returns `None` if there is no such issuer.
+    ///
+    /// This is the fallback for home-made certificates, which curl accepts and webpki rejects. With
+    /// default options, `openssl x509 -req` creates a version 1 certificate, and `openssl req
+    /// -x509` creates a CA certificate. Neither has a `subjectAltName`.
+    ///
+    /// An issuer with name constraints is skipped, because this function cannot check such
+    /// constraints.
+    fn directly_signed(&self, leaf: &Certificate<'_>) -> Option<ChainVerdict> {
+        if !self.roots.is_private || !leaf.is_for_servers() {
             return None;
         }
-        let mut fitting = self.algorithms.to_vec();
-        fitting.retain(|it| own.has_signature_algorithm(&it.signature_alg_id()));
+
+        let mut leaf_algorithms = self.algorithms.to_vec();
+        leaf_algorithms.retain(|it| leaf.has_signature_algorithm(&it.signature_alg_id()));
+
+        // Several roots can match, such as a root and its renewal. Use the one that lasts longest.
         let mut best = None;
         for (anchor, root) in self.roots.anchors.iter().zip(&self.roots.details) {
-            let is_issuer = root.subject == own.issuer() && anchor.name_constraints.is_none();
-            if is_issuer && is_signed(&root.key, &fitting, own.signed_part(), own.signature()) {
-                let end = self.add_root(ChainEnd::own(own.validity()), 1, root);
+            let is_issuer = root.subject == leaf.issuer() && anchor.name_constraints.is_none();
+            if is_issuer
+                && is_signed(&root.key, &leaf_algorithms, leaf.signed_part(), leaf.signature())
+            {
+                let end = self.add_root(ChainEnd::leaf(leaf.validity()), 1, root);
                 keep_longer(&mut best, ChainVerdict::of_path(end));
             }
         }
         best
     }
 
-    /// The limit of webpki that has caused `error`; `None` if the chain is at fault.
+    /// If `error` is due to a limitation of webpki, returns a description of that limitation.
+    /// Returns `None` if the chain is really invalid.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the enum of webpki is open")]
-    fn limit(&self, error: &Error, own: &Certificate<'_>) -> Option<&'static str> {
+    fn limit(&self, error: &Error, leaf: &Certificate<'_>) -> Option<&'static str> {
         Some(match error {
             Error::UnsupportedSignatureAlgorithmContext(_)
             | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
                 "has a signature that quorate cannot verify, such as SHA-1, P-521, ECDSA with \
                  SHA-512 or RSA-PSS with a long salt"
             }
-            Error::InvalidSignatureForPublicKey if self.has_unsupported_issuer(own) => {
+            Error::InvalidSignatureForPublicKey if self.has_unsupported_issuer(leaf) => {
                 "has an RSA key outside of the 2,048 to 8,192 bits that quorate can verify"
             }
             Error::UnsupportedCriticalExtension | Error::UnsupportedNameType => {
@@ -353,11 +430,13 @@ impl Verification<'_> {
         })
     }
 
-    /// Whether an issuer of a presented certificate has an RSA key of an unsupported size.
-    fn has_unsupported_issuer(&self, own: &Certificate<'_>) -> bool {
+    /// Returns whether the issuer of any of the server's certificates has an RSA key of an
+    /// unsupported size.
+    fn has_unsupported_issuer(&self, leaf: &Certificate<'_>) -> bool {
         let others = self.parse_others();
-        let mut issuers = vec![own.issuer()];
+        let mut issuers = vec![leaf.issuer()];
         issuers.extend(others.iter().map(Certificate::issuer));
+
         let trusted = self.roots.details.iter().map(|it| (&*it.subject, &*it.key));
         let presented = others.iter().map(|it| (it.subject(), it.key()));
         trusted.chain(presented).any(|(subject, key)| {
@@ -365,29 +444,32 @@ impl Verification<'_> {
         })
     }
 
-    /// The further certificates that the server presents, without malformed ones.
+    /// Parses the certificates that the server has sent after the leaf, and skips malformed ones.
     fn parse_others(&self) -> Vec<Certificate<'_>> {
         self.others.iter().filter_map(|der| Certificate::parse(der)).collect()
     }
 
+    /// Turns webpki's `error` into a message for the operator.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the enum of webpki is open")]
-    fn explain(&self, error: &Error, own: &Certificate<'_>) -> String {
+    fn explain(&self, error: &Error, leaf: &Certificate<'_>) -> String {
         let fault = match error {
             Error::CertExpired { not_after: date, .. }
             | Error::CertNotValidYet { not_before: date, .. } => {
                 return self.explain_date(date.as_secs());
             }
             Error::UnknownIssuer | Error::CaUsedAsEndEntity | Error::UnsupportedCertVersion
-                if own.is_self_issued() =>
+                if leaf.is_self_issued() =>
             {
                 "is self-signed; `pin` trusts it, or `ca` with this certificate"
             }
-            _ if !own.is_for_servers() => "is not issued for servers",
+            _ if !leaf.is_for_servers() => "is not issued for servers",
             Error::UnknownIssuer => {
                 "has an unknown issuer, or its chain is incomplete; `ca` or `pin` trusts a \
                  private one"
             }
             Error::CaUsedAsEndEntity | Error::UnsupportedCertVersion => {
+                // This text continues the words "the certificate", which are prepended at the end
+                // of this function.
                 "or its issuer is of X.509 version 1, or it is that of an authority; `pin` \
                  trusts it, or `ca` with its direct issuer"
             }
@@ -399,7 +481,9 @@ impl Verification<'_> {
         format!("the certificate {fault}")
     }
 
-    /// Names the intermediate certificate that is not valid now. webpki reports only its `date`.
+    /// Returns a message that names the intermediate certificate that is expired or not yet valid.
+    /// webpki reports only the offending `date`, so this function searches for the certificate that
+    /// has this date.
     fn explain_date(&self, date: u64) -> String {
         for intermediate in self.parse_others() {
             let Validity { from, until } = intermediate.validity();
@@ -414,21 +498,30 @@ impl Verification<'_> {
     }
 }
 
-/// Keeps the path that is trusted for longer. Of equal paths, and of refused ones, the first stays.
+/// Replaces `best` by `other` if `other` is trusted for longer. If both last equally long, or both
+/// are refused, `best` is kept.
 fn keep_longer(best: &mut Option<ChainVerdict>, other: ChainVerdict) {
-    if best.as_ref().is_none_or(|best| best.trusted_until() < other.trusted_until()) {
+    if best.as_ref().is_none_or(|best| other.outlasts(best)) {
         *best = Some(other);
     }
 }
 
-/// Whether `signature` is that of `message` under the `SubjectPublicKeyInfo` `key`.
-pub(super) fn is_signed(key: &[u8], by: Algorithms<'_>, message: &[u8], signature: &[u8]) -> bool {
-    RawPublicKeyEntity::try_from(&key.into())
-        .is_ok_and(|key| by.iter().any(|it| key.verify_signature(*it, message, signature).is_ok()))
+/// Returns whether `signature` is a valid signature of `message` under one of `algorithms`. `key`
+/// is a `SubjectPublicKeyInfo`.
+pub(super) fn is_signed(
+    key: &[u8],
+    algorithms: Algorithms<'_>,
+    message: &[u8],
+    signature: &[u8],
+) -> bool {
+    RawPublicKeyEntity::try_from(&key.into()).is_ok_and(|key| {
+        algorithms.iter().any(|it| key.verify_signature(*it, message, signature).is_ok())
+    })
 }
 
-/// Hashes of the signatures of certificates that were found correct. Only that arithmetic is
-/// saved: each probe checks dates, names, trust and the signature of its handshake anew.
+/// A cache of certificate signatures that have been verified, stored as hashes. It saves only the
+/// public-key operation. Every probe still checks the dates, the names, the trust in the root, and
+/// the handshake signature.
 #[derive(Debug, Default)]
 pub(super) struct KnownSignatures(Mutex<BTreeSet<Hash>>);
 
@@ -438,7 +531,7 @@ impl KnownSignatures {
     }
 }
 
-/// An algorithm that does not verify a known signature again.
+/// A signature algorithm that skips the verification of signatures that are in the cache.
 #[derive(Debug)]
 pub(super) struct CachedAlgorithm<'a> {
     pub(super) algorithm: &'a dyn SignatureVerificationAlgorithm,
@@ -452,6 +545,8 @@ impl SignatureVerificationAlgorithm for CachedAlgorithm<'_> {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
+        // Hash all inputs into the cache key. The length prefixes keep the parts from running
+        // together.
         let mut context = Context::new(&SHA256);
         for part in [&*self.public_key_alg_id(), &*self.signature_alg_id(), key, message, signature]
         {
@@ -460,11 +555,15 @@ impl SignatureVerificationAlgorithm for CachedAlgorithm<'_> {
         }
         let mut hash = Hash([0; 32]);
         hash.0.copy_from_slice(context.finish().as_ref());
+
         if self.known.lock().contains(&hash) {
             return Ok(());
         }
+
         self.algorithm.verify_signature(key, message, signature)?;
+
         let mut known = self.known.lock();
+        // Keep the cache bounded by simply starting over when it is full.
         if known.len() == SIGNATURES_MAX {
             known.clear();
         }

@@ -1,5 +1,6 @@
-//! The `command` probe: a Nagios plugin, with its exit code, summary and performance data
-//! (Monitoring Plugins Development Guidelines, "Plugin Output" and "Plugin Return Codes").
+//! The `command` probe. It runs a Nagios plugin, and evaluates its exit code, summary line and
+//! performance data (Monitoring Plugins Development Guidelines, "Plugin Output" and "Plugin Return
+//! Codes").
 
 use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_alerting::observation::MEASUREMENTS_MAX;
@@ -12,6 +13,12 @@ use super::ProbeFinding;
 use super::evidence::Evidence;
 use crate::client::{Client, ClientError, program};
 
+// The exit codes of a plugin. The remaining code, 2, means CRITICAL.
+const EXIT_OK: i32 = 0;
+const EXIT_WARNING: i32 = 1;
+const EXIT_UNKNOWN: i32 = 3;
+
+/// Runs the plugin, records its performance data, and derives the result from its exit code.
 pub(super) fn probe(
     client: Client<'_>,
     plugin: &CommandProbe,
@@ -20,6 +27,7 @@ pub(super) fn probe(
     let ran = program::run(client.context, &plugin.argv, &[], &[], client.deadline.left());
     let ran = ran.map_err(ClientError::local)?;
     masks::in_words(&plugin.argv).iter().for_each(|secret| evidence.hide(secret));
+
     if let ExitStatus::Code(code) = ran.end {
         evidence.measure("probe_command_exit_code", code.into());
     }
@@ -27,57 +35,78 @@ pub(super) fn probe(
         let label = one_line(&evidence.quote(label.as_bytes()), NAME_BYTES_MAX);
         *evidence.value("probe_command_perfdata", Some(("label", &label))) = value;
     }
+
+    // The conditions of `expect` apply to standard output and standard error together.
     evidence.answer = [ran.stdout.trim_ascii_end(), b"\n", &ran.stderr].concat();
     if ran.stdout.len().max(ran.stderr.len()) >= KEPT_BYTES_MAX {
         let why = "`expect` cannot be judged: only 4 KiB of the output are read";
         evidence.unread = Some(ClientError::limit(why, "shorten it"));
     }
+
+    // The summary is the first line of the output, up to the `|` that starts the performance data.
     let output = evidence.quote(&evidence.answer);
     let summary = output.split(['|', '\n']).next().unwrap_or_default().trim();
-    let or_code =
+    let summary_or_code =
         |code| if summary.is_empty() { format!("exit code {code}") } else { summary.into() };
-    let after = |what: String| if summary.is_empty() { what } else { format!("{what}: {summary}") };
+    let with_summary =
+        |what: String| if summary.is_empty() { what } else { format!("{what}: {summary}") };
+
     match ran.end {
-        ExitStatus::Code(code @ (0 | 1))
-            if code == 0 || evidence.probe.warning != Some(WarningIs::Down) =>
-        {
-            if code == 1 && evidence.probe.warning != Some(WarningIs::Up) {
-                evidence.warn(or_code(code));
+        ExitStatus::Code(EXIT_OK) => evidence.check_answer().map(|()| summary_or_code(EXIT_OK)),
+        // The plugin reports WARNING. By default, the check passes with a warning. With the setting
+        // `warning: up`, the warning is discarded. With `warning: down`, this arm is skipped and
+        // the check fails.
+        ExitStatus::Code(EXIT_WARNING) if evidence.probe.warning != Some(WarningIs::Down) => {
+            if evidence.probe.warning != Some(WarningIs::Up) {
+                evidence.warn(summary_or_code(EXIT_WARNING));
             }
-            evidence.check_answer().map(|()| or_code(code))
+            evidence.check_answer().map(|()| summary_or_code(EXIT_WARNING))
         }
-        ExitStatus::Code(3) if plugin.is_unknown_down => Err(ClientError::remote(or_code(3))),
-        // UNKNOWN, and a shell's or the dynamic linker's codes for what it cannot start.
-        ExitStatus::Code(code @ (3 | 126 | 127)) => {
-            Err(ClientError::local(after(format!("the command has no result (exit code {code})"))))
+        ExitStatus::Code(EXIT_UNKNOWN) if plugin.is_unknown_down => {
+            Err(ClientError::remote(summary_or_code(EXIT_UNKNOWN)))
         }
-        ExitStatus::Code(code) => Err(ClientError::remote(or_code(code))),
-        ExitStatus::TimedOut => Err(ClientError::remote(after("the command timed out".into()))),
-        ExitStatus::Signal(number) => {
-            Err(ClientError::local(after(format!("the command was killed by signal {number}"))))
+        // These codes say nothing about the target. A shell or the dynamic linker exits with 126 or
+        // 127 if it cannot start the program.
+        ExitStatus::Code(code @ (EXIT_UNKNOWN | 126 | 127)) => Err(ClientError::local(
+            with_summary(format!("the command has no result (exit code {code})")),
+        )),
+        ExitStatus::Code(code) => Err(ClientError::remote(summary_or_code(code))),
+        ExitStatus::TimedOut => {
+            Err(ClientError::remote(with_summary("the command timed out".into())))
         }
+        ExitStatus::Signal(number) => Err(ClientError::local(with_summary(format!(
+            "the command was killed by signal {number}"
+        )))),
         ExitStatus::NotStarted(why) => Err(ClientError::local(evidence.quote(why.as_bytes()))),
     }
 }
 
-/// The labels and values of `'label'=value[unit];warn;crit;min;max`, in seconds and bytes where a
-/// unit says so. They follow a `|` in the first line, and the first `|` of the other lines.
+/// Parses the performance data in a plugin's output, and returns the labels and values. Times are
+/// converted to seconds, and sizes to bytes.
+///
+/// Each item has the form `'label'=value[unit];warn;crit;min;max`. Items can appear in two places:
+/// after a `|` in the first line, and after the first `|` in the remaining lines.
 pub fn performance_data(output: &str) -> Vec<(String, f64)> {
     let (first, others) = output.split_once('\n').unwrap_or((output, ""));
     let mut found = Vec::new();
     for part in [first, others] {
-        let mut rest = part.split_once('|').unwrap_or_default().1;
+        let (_text, mut rest) = part.split_once('|').unwrap_or_default();
         while let Some((label, tail)) = rest.split_once('=') {
             let (fields, next) = tail.split_once(char::is_whitespace).unwrap_or((tail, ""));
             let label = label.trim().trim_matches('\'').replace("''", "'");
-            found.extend(fields.split(';').next().and_then(quantity).map(|value| (label, value)));
+            // Skip an item without a numeric value, such as `U` for "undetermined".
+            if let Some(value) = fields.split(';').next().and_then(quantity) {
+                found.push((label, value));
+            }
             rest = next;
         }
     }
+
     found.truncate(MEASUREMENTS_MAX);
     found
 }
 
+/// Parses a number with an optional unit, and converts it to seconds or bytes.
 fn quantity(text: &str) -> Option<f64> {
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let factor = match &text[digits.len()..] {
@@ -89,5 +118,8 @@ fn quantity(text: &str) -> Option<f64> {
         "TB" | "TiB" => 1_099_511_627_776.0,
         _ => 1.0,
     };
-    Some(digits.replace(',', ".").parse::<f64>().ok()? * factor).filter(|value| value.is_finite())
+
+    // Some plugins write a decimal comma, depending on their locale.
+    let value = digits.replace(',', ".").parse::<f64>().ok()? * factor;
+    value.is_finite().then_some(value)
 }

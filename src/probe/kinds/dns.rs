@@ -1,4 +1,5 @@
-//! The `dns` probe: one query for exactly the given name, without /etc/hosts and search domains.
+//! The `dns` probe. It sends one query for exactly the given name, and uses neither /etc/hosts nor
+//! search domains.
 
 use std::net::IpAddr;
 
@@ -12,7 +13,9 @@ use crate::client::resolver::Resolver;
 use crate::client::{Client, ClientError, addresses};
 use crate::settings::probes::DnsProbe;
 
+/// The name of the metric that records the duration of each phase of the probe.
 const PHASES: &str = "probe_dns_duration_seconds";
+/// The names of the metrics for the numbers of records, in the order of `DnsResponse::counts`.
 const COUNTS: [&str; 3] =
     ["probe_dns_answer_rrs", "probe_dns_authority_rrs", "probe_dns_additional_rrs"];
 
@@ -31,86 +34,143 @@ pub(super) fn probe(
     };
     evidence.phase(PHASES, "resolve", watch.elapsed());
     evidence.servers.clone_from(&resolver.servers);
+
+    // For an IP address, look up its reverse name.
     let name = query.name.parse().map_or_else(|_| query.name.clone(), reverse_name);
     let watch = Stopwatch::start();
-    let (kind, number) = query.record;
+    let (kind, kind_number) = query.record;
     evidence.transcript.push(format!("> {name} {kind}"));
-    let response = resolver.ask(client, &name, number);
+    let response = resolver.ask(client, &name, kind_number);
     evidence.phase(PHASES, "request", watch.elapsed());
     evidence.measure("probe_dns_query_succeeded", response.is_ok().into());
-    let hosts = match resolver.listed(name.trim_end_matches('.')).is_empty() {
-        false if matches!(kind, "A" | "AAAA") => {
-            "; /etc/hosts has it, which `dns` does not read: use `ping` or `tcp`"
-        }
-        _ => "",
+
+    // A `dns` check does not read /etc/hosts. If the name is listed there, a failure would surprise
+    // the operator, so prepare a hint for the error message.
+    let is_in_hosts = !resolver.listed(name.trim_end_matches('.')).is_empty();
+    let hosts_hint = if is_in_hosts && matches!(kind, "A" | "AAAA") {
+        "; /etc/hosts has it, which `dns` does not read: use `ping` or `tcp`"
+    } else {
+        ""
     };
-    let response = response.map_err(|it| ClientError { message: it.message + hosts, ..it })?;
-    // The name server of a node outside the LAN is not the one that should know the name.
+    let response = response.map_err(|it| ClientError { message: it.message + hosts_hint, ..it })?;
+
+    // If the check names a server, that server is the target, and its reply shows that the target
+    // is reachable. Otherwise the reply comes from this node's default name server, and says
+    // nothing about the target's reachability.
     evidence.has_answer = query.server.is_some();
     for (metric, count) in COUNTS.into_iter().zip(response.counts) {
         evidence.measure(metric, count.into());
     }
+
     let records = &response.records;
     if query.expects_nxdomain {
-        // With an alias, the code is that of its target (RFC 6604, section 3).
-        return match (response.code, response.counts[0]) {
-            (NXDOMAIN, 0) => Ok(format!("{name} does not exist (NXDOMAIN)")),
-            _ => Err(evidence.refute(format!("{name} exists, expected NXDOMAIN"))),
-        };
-    }
-    let first = match records.first() {
-        _ if response.code == NXDOMAIN => {
-            return Err(evidence.refute(format!("{name} does not exist (NXDOMAIN){hosts}")));
+        // NXDOMAIN alone does not prove that the queried name is missing. The name may be an alias
+        // (CNAME) whose target is missing (RFC 6604, section 3). In that case the response has the
+        // alias as an answer record, so also require that there are no answer records.
+        let [answer_count, _, _] = response.counts;
+        if response.code == NXDOMAIN && answer_count == 0 {
+            return Ok(format!("{name} does not exist (NXDOMAIN)"));
         }
-        None => return Err(evidence.refute(format!("{name} has no {kind} record{hosts}"))),
-        Some(first) => first,
+        return Err(evidence.unexpected_response(format!("{name} exists, expected NXDOMAIN")));
+    }
+
+    if response.code == NXDOMAIN {
+        return Err(
+            evidence.unexpected_response(format!("{name} does not exist (NXDOMAIN){hosts_hint}"))
+        );
+    }
+    let Some(first) = records.first() else {
+        return Err(
+            evidence.unexpected_response(format!("{name} has no {kind} record{hosts_hint}"))
+        );
     };
-    if let ("SOA", Some(Ok(serial))) = (kind, first.split(' ').nth(2).map(str::parse::<u32>)) {
+
+    // The third field of an SOA record is the serial number of the zone.
+    if kind == "SOA"
+        && let Some(Ok(serial)) = first.split(' ').nth(2).map(str::parse::<u32>)
+    {
         evidence.measure("probe_dns_serial", serial.into());
     }
-    (evidence.answer, evidence.has_answer) = (records.join("\n").into(), true);
+
+    check_records(query, records, evidence)
+}
+
+/// Checks the `records` of the answer against the conditions of `query` and of `expect`.
+fn check_records(
+    query: &DnsProbe,
+    records: &[String],
+    evidence: &mut Evidence<'_>,
+) -> ProbeFinding {
+    let (kind, _) = query.record;
+
+    evidence.answer = records.join("\n").into();
+    evidence.has_answer = true;
     let found = evidence.quote(records.join(", ").as_bytes());
+
     for wanted in &query.answers {
         if !records.iter().any(|record| is_same(kind, record, wanted)) {
-            return Err(evidence.refute(format!("expected {wanted}, but the answer is {found}")));
+            return Err(evidence
+                .unexpected_response(format!("expected {wanted}, but the answer is {found}")));
         }
     }
-    // dig ends a name with a dot.
+
     let has_names = ["CNAME", "MX", "NS", "PTR", "SOA", "SRV"].contains(&kind);
-    let has = |part: &String| {
-        let lower = part.to_ascii_lowercase();
-        let name = match lower.strip_suffix('.') {
-            Some(name) if has_names => Some(format!("{name} ")),
-            Some(_) | None => None,
-        };
-        records.iter().map(|it| it.to_ascii_lowercase()).any(|it| {
-            it.contains(&lower) || name.as_ref().is_some_and(|name| (it + " ").contains(name))
-        })
-    };
-    if let Some(part) = query.contains.iter().find(|part| !has(part)) {
-        return Err(evidence.refute(format!("no answer contains {part:?}: {found}")));
+    let any_record_contains =
+        |part: &String| records.iter().any(|record| record_contains(record, part, has_names));
+    if let Some(part) = query.contains.iter().find(|part| !any_record_contains(part)) {
+        return Err(evidence.unexpected_response(format!("no answer contains {part:?}: {found}")));
     }
-    if let Some(part) = evidence.probe.expect.absent.iter().find(|part| has_names && has(part)) {
-        return Err(evidence.refute(format!("the answer contains {part:?}")));
+
+    // Search the records for the forbidden texts in `absent`. `check_answer` below does this too,
+    // but only literally. Domain names need this looser comparison, which ignores case and a
+    // trailing dot.
+    if let Some(part) =
+        evidence.probe.expect.absent.iter().find(|part| has_names && any_record_contains(part))
+    {
+        return Err(evidence.unexpected_response(format!("the answer contains {part:?}")));
     }
+
     evidence.check_answer().map(|()| found)
 }
 
-/// Whether `wanted` is a way to write `record`, such as that of dig. For MX and SRV the host alone
-/// is enough.
+/// Returns whether `record` contains `part`, ignoring case. `has_names` states whether records of
+/// this type contain domain names.
+fn record_contains(record: &str, part: &str, has_names: bool) -> bool {
+    let record = record.to_ascii_lowercase();
+    let part = part.to_ascii_lowercase();
+    if record.contains(&part) {
+        return true;
+    }
+
+    // The user may have copied `part` from `dig`, which ends each name with a dot. `record` has no
+    // such dots, so let the dot match the end of a word. For example, `example.net.` matches any
+    // word that ends in `example.net`.
+    match part.strip_suffix('.') {
+        Some(name) if has_names => format!("{record} ").contains(&format!("{name} ")),
+        Some(_) | None => false,
+    }
+}
+
+/// Returns whether the expected text `wanted` denotes `record`. Equivalent spellings are accepted,
+/// such as the one that `dig` prints. For MX and SRV records, `wanted` may be just the host name.
 fn is_same(kind: &str, record: &str, wanted: &str) -> bool {
+    // `plain` splits a record into words, and normalizes each one: it removes quotes and leading or
+    // trailing dots, and converts the word to lower-case ASCII.
     let plain = |text: &str| {
-        let word = |it: &str| ascii_name(it).unwrap_or_else(|| it.to_ascii_lowercase());
+        let word = |token: &str| ascii_name(token).unwrap_or_else(|| token.to_ascii_lowercase());
         Vec::from_iter(
-            text.replace('"', "").split_whitespace().map(|it| word(it.trim_matches('.'))),
+            text.replace('"', "").split_whitespace().map(|token| word(token.trim_matches('.'))),
         )
     };
-    // dig breaks the data behind these numbers into several words.
+
+    // `dig` splits a long key or digest into several words, and `joined` joins them again. The
+    // first `numbers` words are numeric fields, and stay separate.
     let joined = |text: &str, numbers| {
         let mut words = text.split_whitespace();
         let numbers = Vec::from_iter(words.by_ref().take(numbers)).join(" ");
         format!("{numbers} {}", String::from_iter(words))
     };
+
     match kind {
         "TXT" => record == wanted || unquoted(wanted).is_some_and(|it| it == record),
         "A" | "AAAA" => record.parse::<IpAddr>() == wanted.parse(),
@@ -121,20 +181,23 @@ fn is_same(kind: &str, record: &str, wanted: &str) -> bool {
     }
 }
 
-/// The joined text of strings in quotes, with their escapes (RFC 1035, section 5.1).
+/// Parses a sequence of quoted strings with escapes (RFC 1035, section 5.1), and returns their
+/// joined text. Returns `None` if `text` has another form.
 fn unquoted(text: &str) -> Option<String> {
     let mut rest = text.as_bytes();
     let mut bytes = Vec::new();
-    let mut is_inside = false;
+    let mut is_in_quotes = false;
     loop {
-        let length = match (is_inside, rest) {
+        // Each arm consumes one token, and yields its length in bytes.
+        let length = match (is_in_quotes, rest) {
             (false, []) => return Some(String::from_utf8_lossy(&bytes).into_owned()),
             (_, [b'"', ..]) => {
-                is_inside = !is_inside;
+                is_in_quotes = !is_in_quotes;
                 1
             }
             (false, [b' ' | b'\t', ..]) => 1,
             (false, _) | (true, []) => return None,
+            // `\DDD` is a byte in decimal.
             (true, [b'\\', b'0'..=b'9', ..]) => {
                 bytes.push(str::from_utf8(rest.get(1..4)?).ok()?.parse().ok()?);
                 4
@@ -152,7 +215,8 @@ fn unquoted(text: &str) -> Option<String> {
     }
 }
 
-/// RFC 1035, section 3.5, and RFC 3596, section 2.5.
+/// Returns the name for a reverse lookup of `address` (RFC 1035, section 3.5, and RFC 3596, section
+/// 2.5).
 fn reverse_name(address: IpAddr) -> String {
     match address {
         IpAddr::V4(ip) => {

@@ -1,4 +1,5 @@
-//! What a probe collects besides its outcome, and the expectations that several kinds share.
+//! The data that a probe collects besides its outcome, and the checks that several kinds of probe
+//! share.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,49 +14,64 @@ use crate::client::trust::ChainEnd;
 use crate::client::{ClientError, FailedAttempt, certificate};
 use crate::settings::probes::{Probe, ProbeTarget};
 
-/// How much of an answer is quoted.
+/// The maximum number of bytes of a response that are quoted in a message.
 const QUOTE_BYTES_MAX: usize = 600;
-/// How much of a long body counts as a secret; it limits the time for redaction.
+/// Only this many bytes of a long secret, such as a request body, are redacted. This limits the
+/// time that redaction takes.
 const SECRET_BYTES_MAX: usize = 16 << 10;
-/// By default a certificate warns only in the last of so many parts of its lifetime. Let's Encrypt
-/// advises renewal when a third is left, so the renewal is well overdue then.
+/// By default, the expiry warning comes in the last 1/`LIFETIME_PARTS` of a certificate's lifetime.
+/// Let's Encrypt advises renewal when a third of the lifetime is left. When only a sixth is left,
+/// the renewal is well overdue.
 const LIFETIME_PARTS: u64 = 6;
+const DAY_S: u64 = 86_400;
 
-/// The transcript and the measurements of one probe.
+/// The transcript and the measurements of one probe. The code for each kind of probe fills in the
+/// fields, and `kinds::run` turns them into the probe's result.
 pub(super) struct Evidence<'a> {
     pub(super) probe: &'a Probe,
     pub(super) measurements: Vec<Measurement>,
-    /// The latency, if that is not the time of the whole probe.
+    /// The latency that a `ping`, `udp`, `tcp` or `tls` probe has measured itself. If it is `None`,
+    /// the duration of the whole probe counts as the latency.
     pub(super) round_trip: Option<Duration>,
-    /// How long the probe has waited for other probes of this node.
+    /// How long the probe has waited for a permit to read a large body, because other probes held
+    /// all permits.
     pub(super) queued: Duration,
-    /// The earliest end of an accepted chain, over all redirects.
+    /// The earliest expiry of an accepted certificate chain, across all redirects.
     pub(super) certificate_expiry: Option<WallTime>,
-    /// Lines without secrets: `>` was sent, `<` was received, `*` is a remark.
+    /// The log of the exchange, without secrets. Lines start with `>` for sent data, `<` for
+    /// received data, and `*` for remarks.
     pub(super) transcript: Vec<String>,
-    /// The end of the transcript, as it was received.
+    /// The target's response, on which the conditions are evaluated. It is not redacted yet.
     pub(super) answer: Vec<u8>,
-    /// What is wrong with a target that works.
+    /// The problems that do not make the target count as down, such as a slow response.
     pub(super) warnings: Vec<String>,
-    /// Why `answer` is not the whole answer, if it is not.
+    /// The reason why `answer` is incomplete or unreliable, if it is. The `http` and `command`
+    /// probes set this. A condition whose result depends on the missing part yields this error, and
+    /// does not count as failed.
     pub(super) unread: Option<ClientError>,
-    /// Whether the probe fails because of what it has found out about the target.
+    /// Whether the probe has failed because the target did not meet an expectation. Only
+    /// `unexpected_response` sets this. The `udp` probe calls that for a missing reply too, so this
+    /// does not imply `has_answer`.
     pub(super) is_refuted: bool,
-    /// Whether the target has sent a status, a certificate or a reply (M27).
+    /// Whether the target has sent a status, a certificate or a reply (M27), or has accepted the
+    /// connection of a `tcp` or `tls` probe. `answer` may be empty nevertheless.
     pub(super) has_answer: bool,
-    /// The addresses of which one has answered last.
+    /// The address that responded most recently. If the probe cannot tell which address responded,
+    /// this lists all addresses that it tried.
     pub(super) servers: Vec<SocketAddr>,
-    /// Whether the target has refused the credentials, or has asked for fewer requests.
+    /// Whether the latest HTTP response has refused the credentials (401, 403), or has asked for
+    /// fewer requests (429). The check is then not probed more often while it fails. This is
+    /// unrelated to `is_refuted`.
     pub(super) is_refused: bool,
+    /// The texts that `quote` redacts.
     secrets: Vec<String>,
 }
 
 impl<'a> Evidence<'a> {
     pub(super) fn new(probe: &'a Probe) -> Self {
-        let (measurements, transcript, answer, warnings, secrets) = Default::default();
         Self {
             probe,
-            measurements,
+            measurements: Vec::new(),
             round_trip: None,
             queued: Duration::ZERO,
             certificate_expiry: None,
@@ -64,23 +80,27 @@ impl<'a> Evidence<'a> {
             servers: Vec::new(),
             is_refused: false,
             unread: None,
-            transcript,
-            answer,
-            warnings,
-            secrets,
+            transcript: Vec::new(),
+            answer: Vec::new(),
+            warnings: Vec::new(),
+            secrets: Vec::new(),
         }
     }
 
-    /// Notes a warning. The probe goes on, since a failure takes precedence (M20).
+    /// Records a warning. The probe continues, because it may still find a failure, which outranks
+    /// the warning (M20).
     pub(super) fn warn(&mut self, reason: String) {
         if !self.warnings.contains(&reason) {
             self.warnings.push(reason);
         }
     }
 
-    /// Whether `error` means that no connection or reply came from the target's address (M31).
+    /// Returns whether `error` means that the target's address neither accepted a connection nor
+    /// replied (M31).
     pub(super) fn cannot_connect(&self, error: &ClientError) -> bool {
         use FailedAttempt::{Connect, Ping, Query};
+        // Determine whether the target has failed to answer. Most probes show this in
+        // `error.attempt`, which names the failed step. The `udp` probe sets `is_refuted` instead.
         let is_unanswered = if matches!(self.probe.target, ProbeTarget::Udp(_)) {
             self.is_refuted
         } else {
@@ -89,13 +109,17 @@ impl<'a> Evidence<'a> {
         is_unanswered && !self.has_answer && !error.is_local
     }
 
-    /// Keeps `secret` out of all quotations.
+    /// Registers `secret` for redaction in all quoted text.
     pub(super) fn hide(&mut self, secret: &str) {
         self.secrets.push(shortened(secret.to_owned(), SECRET_BYTES_MAX));
     }
 
-    /// The same for a text in which any word but the first may be the secret, as in `Bearer x`,
-    /// `AUTH x` or `token=x`. Shorter words than of four bytes would match everywhere.
+    /// Registers `text` as a secret to be redacted. The real secret may be a single word in it, as
+    /// in `Bearer x`, `AUTH x` or `token=x`, so words of four to seven bytes are registered too.
+    /// The first word is only a label, and is skipped.
+    ///
+    /// Shorter words would match everywhere. Longer words need no entry, because redaction masks
+    /// any long fragment of `text` anyway.
     pub(super) fn hide_words(&mut self, text: &str) {
         const WORDS_MAX: usize = 64;
         let words = text.split(|c: char| c.is_whitespace() || "=&;\"".contains(c)).skip(1);
@@ -103,28 +127,32 @@ impl<'a> Evidence<'a> {
         short.chain([text]).for_each(|word| self.hide(word));
     }
 
-    /// The beginning of what the target sent, without secrets. Nothing else may show it.
+    /// Returns the beginning of `bytes` with all secrets redacted. Data from the target must pass
+    /// through this function before it is shown.
     pub(super) fn quote(&self, bytes: &[u8]) -> String {
         let text = String::from_utf8_lossy(&bytes[..bytes.len().min(DETAIL_BYTES_MAX)]);
         shortened(redact(text.trim(), &self.secrets), QUOTE_BYTES_MAX)
     }
 
+    /// Returns the transcript, followed by the redacted beginning of the response.
     pub(super) fn detail(&self) -> String {
         let mut lines = self.transcript.clone();
         lines.extend(self.quote(&self.answer).lines().map(|line| format!("< {line}")));
         lines.join("\n")
     }
 
+    /// Sets the value of a metric that has no label.
     pub(super) fn measure(&mut self, metric: &'static str, value: f64) {
         *self.value(metric, None) = value;
     }
 
-    /// Adds to the time of a phase, which is summed over redirects.
+    /// Adds `span` to the duration of `phase`. The durations are summed over redirects.
     pub(super) fn phase(&mut self, metric: &'static str, phase: &str, span: Duration) {
         *self.value(metric, Some(("phase", phase))) += span.as_secs_f64();
     }
 
-    /// The value of a series. Prometheus refuses one that appears twice.
+    /// Returns the value of the time series with this metric and label, and creates the series if
+    /// necessary. Each series must exist only once, because Prometheus rejects duplicates.
     pub(super) fn value(
         &mut self,
         metric: &'static str,
@@ -132,25 +160,29 @@ impl<'a> Evidence<'a> {
     ) -> &mut f64 {
         let label = label.map(|(name, value)| (name, value.to_owned()));
         let all = &mut self.measurements;
-        let index = all.iter().take_while(|it| it.metric != metric || it.label != label).count();
-        if index == all.len() {
+        let existing = all.iter().position(|it| it.metric == metric && it.label == label);
+        let index = existing.unwrap_or(all.len());
+        if existing.is_none() {
             all.push(Measurement { metric, label, value: 0.0 });
         }
         &mut all[index].value
     }
 
+    /// Records the address that has responded, and the duration of the name lookup.
     pub(super) fn address(&mut self, address: SocketAddr, lookup: Duration) {
         self.servers = vec![address];
         self.measure("probe_dns_lookup_time_seconds", lookup.as_secs_f64());
         self.measure("probe_ip_protocol", if address.is_ipv4() { 4.0 } else { 6.0 });
     }
 
+    /// Records the address and the TLS details of a connection.
     pub(super) fn connection(&mut self, trace: &ConnectionTrace) {
         self.has_answer |= trace.fingerprint.is_some();
         if let Some(address) = trace.address {
             self.address(address, trace.resolve);
             self.transcript.push(format!("* connected to {address}"));
         }
+
         if let Some(earliest) = trace.expiries.iter().min() {
             self.measure("probe_ssl_earliest_cert_expiry", *earliest as f64);
         }
@@ -159,25 +191,33 @@ impl<'a> Evidence<'a> {
             let expiry = WallTime(end.expiry.saturating_mul(1000));
             self.certificate_expiry = Some(self.certificate_expiry.unwrap_or(expiry).min(expiry));
         }
+
         match (trace.version, &trace.fingerprint) {
-            (Some(it), _) => *self.value("probe_tls_version_info", Some(("version", it))) = 1.0,
+            (Some(version), _) => {
+                *self.value("probe_tls_version_info", Some(("version", version))) = 1.0
+            }
+            // The handshake has failed. Show the fingerprint, which the operator needs for `pin`.
             (None, Some(hash)) => self.transcript.push(format!("* certificate SHA256:{hash}")),
             (None, None) => {}
         }
     }
 
-    /// Applies `expires_in` to the accepted chain. Other certificates that the server sends do not
-    /// count. `other_host` is the server, if a redirect has led away from that of the check.
+    /// Warns if the accepted certificate chain expires within `expires_in`, and fails if it has
+    /// expired. Certificates that the server sends but that are not in this chain are ignored.
+    ///
+    /// `other_host` names the server if a redirect has led away from the check's own host.
     pub(super) fn check_expiry(
         &mut self,
         trace: &ConnectionTrace,
         other_host: Option<&str>,
         now: WallTime,
     ) -> Result<(), ClientError> {
-        let Some(least) = self.probe.expires_in else { return Ok(()) };
+        let Some(warn_within) = self.probe.expires_in else { return Ok(()) };
+        // A connection without TLS has no certificate.
         if trace.version.is_none() {
             return Ok(());
         }
+
         let unreadable = || {
             ClientError::limit("quorate cannot read the certificate's dates", "use a `tcp` check")
         };
@@ -187,19 +227,23 @@ impl<'a> Evidence<'a> {
             Some(host) => format!("{member} of {}", self.quote(host.as_bytes())),
             None => member.clone(),
         };
-        let least_s = match self.probe.has_default_expiry {
-            true => least.as_secs().min(lifetime_s / LIFETIME_PARTS),
-            false => least.as_secs(),
+
+        // Shorten the default warning period for a short-lived certificate.
+        let warn_within_s = match self.probe.has_default_expiry {
+            true => warn_within.as_secs().min(lifetime_s / LIFETIME_PARTS),
+            false => warn_within.as_secs(),
         };
         let date = certificate::date(*expiry);
-        self.warn(match expiry.checked_sub(now.0 / 1000) {
-            Some(left_s) if left_s >= least_s => return Ok(()),
-            Some(..172_800) => format!("{member} expires soon, at {date}"),
-            Some(left_s) => {
-                format!("{member} expires in {} days, at {date}", left_s / 86_400)
-            }
-            None => return Err(ClientError::remote(format!("{member} expired at {date}"))),
-        });
+        let Some(left_s) = expiry.checked_sub(now.0 / 1000) else {
+            return Err(ClientError::remote(format!("{member} expired at {date}")));
+        };
+
+        if left_s < warn_within_s {
+            self.warn(match left_s / DAY_S {
+                ..2 => format!("{member} expires soon, at {date}"),
+                days => format!("{member} expires in {days} days, at {date}"),
+            });
+        }
         Ok(())
     }
 }

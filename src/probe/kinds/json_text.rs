@@ -1,22 +1,25 @@
-//! JSON that is searched as text. A tree is many times larger and has a limited depth, so only the
-//! values that a condition compares become one.
+//! Navigates JSON as text, without building a tree of `Value`s. Such a tree would be many times
+//! larger than the text, and `serde_json` limits its depth. Only the values that a condition
+//! compares are parsed into a tree.
 
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value};
 
 use crate::client::ClientError;
 
-/// Most values in one tree.
+/// The maximum number of values that are parsed into one tree.
 const VALUES_MAX: usize = 20_000;
 
-/// One valid value, without space around it.
+/// The text of one valid JSON value, without surrounding whitespace.
 #[derive(Clone, Copy)]
 pub(super) struct JsonText<'a>(&'a str);
 
 impl<'a> JsonText<'a> {
-    /// Checks only the grammar, which serde_json does at any depth and for numbers of any size.
+    /// Checks that `body` is valid JSON. Only the grammar is checked, which `serde_json` can do at
+    /// any depth and for numbers of any size.
     pub(super) fn new(body: &'a [u8]) -> Result<Self, String> {
         let text = str::from_utf8(body).map_err(|error| error.to_string())?;
+        // Skip a byte-order mark.
         let text = text.trim_start_matches('\u{feff}');
         serde_json::from_slice::<IgnoredAny>(text.as_bytes()).map_err(|error| error.to_string())?;
         Ok(Self(text.trim_ascii()))
@@ -26,15 +29,17 @@ impl<'a> JsonText<'a> {
         self.0
     }
 
-    /// Whether it is a list or an object.
+    /// Returns whether the value is an array or an object.
     pub(super) fn is_container(self) -> bool {
         self.0.starts_with(['[', '{'])
     }
 
-    /// The items of a list with their indexes, or the values of an object with their keys.
+    /// Returns the items of an array with their indexes, or the values of an object with their
+    /// keys.
     pub(super) fn children(self) -> impl Iterator<Item = (String, Self)> {
         let mut rest = if self.is_container() { self.0 } else { "" };
-        // Each value follows one bracket, comma or colon.
+        // `next` returns the text of the next key or value. It skips the one bracket, comma or
+        // colon that precedes the item, and lets the deserializer find the item's end.
         let mut next = move || {
             let text = rest.trim_ascii_start().get(1..)?.trim_ascii_start();
             let mut values = Deserializer::from_slice(text.as_bytes()).into_iter::<IgnoredAny>();
@@ -43,9 +48,11 @@ impl<'a> JsonText<'a> {
             rest = after;
             Some(value)
         };
+
         (0_usize..).map_while(move |index| {
             let name = if self.0.starts_with('{') {
-                // No pointer can name a key with half of a surrogate pair.
+                // A key with an unpaired surrogate cannot be decoded, so use its raw text. That
+                // does no harm, because no JSON pointer can name such a key.
                 let key = next()?;
                 serde_json::from_slice(key.as_bytes()).unwrap_or_else(|_| key.to_owned())
             } else {
@@ -55,17 +62,21 @@ impl<'a> JsonText<'a> {
         })
     }
 
-    /// Of equal keys the last one counts, as in JavaScript.
+    /// Returns the child with the key or index `name`. If a key occurs several times, its last
+    /// value counts, as in JavaScript.
     pub(super) fn child(self, name: &str) -> Option<Self> {
-        self.children().filter(|(own, _)| own == name).last().map(|(_, child)| child)
+        self.children().filter(|(key, _)| key == name).last().map(|(_, child)| child)
     }
 
-    /// The text is valid, so every error is a limit of quorate.
+    /// Parses the value into a tree. The text is known to be valid, so any error is due to a limit
+    /// of quorate.
     pub(super) fn tree(self) -> Result<Value, ClientError> {
         let limit = |why: String| {
             let what = format!("quorate cannot compare this JSON value: {why}");
             ClientError::limit(what, "point at a part of it, or use `expect.body`")
         };
+
+        // Counting commas and brackets gives a cheap estimate of the number of values.
         if self.is_container() && self.0.matches([',', '[', '{']).count() > VALUES_MAX {
             return Err(limit(format!("it has more than {VALUES_MAX} values")));
         }

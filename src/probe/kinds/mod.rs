@@ -1,5 +1,6 @@
-//! Probes: one attempt to reach the target of a check, with one file for each kind. Measurements
-//! have the names that Prometheus' blackbox exporter gives them.
+//! Probes, with one file for each kind. A probe is one attempt to reach the target of a check.
+//!
+//! Measurements use the same metric names as the blackbox exporter of Prometheus.
 
 mod evidence;
 mod own_address;
@@ -36,8 +37,10 @@ pub use super::client::ProbeContext;
 /// Probes the target once, for at most `timeout`.
 pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
     let (finding, evidence, latency) = examine(probe, timeout, context);
-    let has_answer = evidence.has_answer || finding.is_ok();
+    let has_responded = evidence.has_answer || finding.is_ok();
     let cannot_connect = finding.as_ref().is_err_and(|error| evidence.cannot_connect(error));
+
+    // A local error is a problem of this node, and says nothing about the target.
     let (outcome, reason) = match finding {
         Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
         Ok(_) if probe.warning == Some(WarningIs::Down) => {
@@ -47,12 +50,17 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
         Err(error) if error.is_local => (ProbeOutcome::Error, error.message),
         Err(error) => (ProbeOutcome::Down, error.message),
     };
+
     let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-    let is_own_address = outcome.is_up() && own_address::has_answered(&evidence);
+    let is_own_address = outcome.is_up() && own_address::is_responder_local(&evidence);
+    let has_answer = has_responded && outcome == ProbeOutcome::Down;
+    // A failing check is normally probed more often. There are two exceptions, which keep their
+    // usual interval. One is a target that has refused the credentials or asked for fewer requests.
+    // The other is a `command` check, because each of its probes runs a program.
     let keeps_interval = evidence.is_refused || matches!(probe.target, ProbeTarget::Command(_));
     let Evidence { certificate_expiry, measurements, .. } = evidence;
-    let has_answer = has_answer && outcome == ProbeOutcome::Down;
+
     ProbeResult {
         outcome,
         reason,
@@ -68,7 +76,8 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     .bounded()
 }
 
-/// The finding of one probe, its evidence, and its latency.
+/// Runs one probe. Returns its success or failure, the evidence that it collected (transcript,
+/// warnings and measurements), and its latency.
 fn examine<'a>(
     probe: &'a Probe,
     timeout: Duration,
@@ -79,6 +88,7 @@ fn examine<'a>(
     let deadline = Deadline::after(timeout);
     let client = Client { context, transport: &probe.transport, deadline, guard: None };
     let mut evidence = Evidence::new(probe);
+
     let finding = match &probe.target {
         ProbeTarget::Http(request) => http::probe(client, request, &mut evidence),
         ProbeTarget::Tcp(to) | ProbeTarget::Tls(to) => tcp::probe(client, to, &mut evidence),
@@ -94,25 +104,40 @@ fn examine<'a>(
         ProbeTarget::Udp(to) => udp::probe(client, to, &mut evidence),
         ProbeTarget::Domain(domain) => domain::probe(client, domain, &mut evidence),
     };
-    // An answer that fails a condition stands, however late this node has read it.
-    let is_timeout = deadline.has_passed() && (!evidence.is_refuted || evidence.answer.is_empty());
-    let finding = finding.map_err(|error| match is_timeout && !error.is_local {
-        true => own_time.overload(deadline, timeout).unwrap_or(error),
-        false => error,
-    });
+
+    // If the probe has timed out while this node was overloaded, blame this node instead of the
+    // target. The exception is a wrong answer, which is the target's fault even if it was read
+    // after the deadline.
+    let has_wrong_answer = evidence.is_refuted && !evidence.answer.is_empty();
+    let is_timeout = deadline.has_passed() && !has_wrong_answer;
+    let finding = match finding {
+        Err(error) if is_timeout && !error.is_local => {
+            Err(own_time.overload(deadline, timeout).unwrap_or(error))
+        }
+        finding => finding,
+    };
     let finding = if probe.is_inverted { conditions::invert(finding, &evidence) } else { finding };
+
+    // The latency limit is extended by the time that the probe has lost on this node, waiting for
+    // other probes or for a CPU.
     let latency = evidence.round_trip.unwrap_or_else(|| watch.elapsed());
-    let is_exceeded = |limit: &Duration| latency > *limit + evidence.queued + own_time.elapsed();
-    if let Some(limit) = probe.expect.latency.filter(is_exceeded) {
+    if let Some(limit) = probe.expect.latency
+        && latency > limit + evidence.queued + own_time.elapsed()
+    {
         evidence.warn(too_slow(latency, limit));
     }
-    // For a `command`, `warning: up` is about the exit code alone, and `latency` still warns.
+
+    // The setting `warning: up` discards all warnings, except for a `command` probe. There the
+    // setting only hides the plugin's WARNING exit code, which is handled elsewhere. A warning
+    // about `latency` must be kept.
     if probe.warning == Some(WarningIs::Up) && !matches!(probe.target, ProbeTarget::Command(_)) {
         evidence.warnings.clear();
     }
+
     (finding, evidence, latency)
 }
 
+/// Returns the warning for a response that took longer than `limit`.
 fn too_slow(latency: Duration, limit: Duration) -> String {
     let took_ms = latency.as_micros().div_ceil(1000);
     format!("the answer took {took_ms}ms, expected at most {}", duration::show(limit))

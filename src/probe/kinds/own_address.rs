@@ -1,5 +1,5 @@
-//! Whether a probe has stayed within this machine. Its success then does not show that clients get
-//! through (M31).
+//! Detects whether a probe was answered by the probing machine itself. The success of such a probe
+//! does not prove that clients on other machines can reach the target (M31).
 
 use std::net::{IpAddr, UdpSocket};
 
@@ -7,22 +7,30 @@ use quorate_system::interfaces::Interfaces;
 
 use super::evidence::Evidence;
 
-/// Whether the target has answered at an address of this machine.
-pub(super) fn has_answered(evidence: &Evidence<'_>) -> bool {
+/// Returns whether the target answered at an IP address of this machine.
+pub(super) fn is_responder_local(evidence: &Evidence<'_>) -> bool {
     let Evidence { probe, servers, .. } = evidence;
+    // In two cases, `servers` does not tell who has answered. A probe with `invert` succeeds
+    // without any answer. A probe through a proxy records only the proxy's address.
     if probe.is_inverted || probe.transport.proxy.is_some() || servers.is_empty() {
         return false;
     }
+
     servers.iter().all(|server| is_own(server.ip()))
 }
 
-/// A loopback address does not count: it is another target for each node.
+/// Returns whether `ip` is assigned to an interface of this machine. Returns false for a loopback
+/// address, because a check that uses one probes the local machine on purpose.
 fn is_own(ip: IpAddr) -> bool {
-    // Binding is cheap and rules out most addresses, but with `ip_nonlocal_bind` it proves nothing.
+    // As a cheap first test, try to bind to `ip`. If that fails, `ip` belongs to another machine.
+    // Success is not conclusive, because the sysctl `ip_nonlocal_bind` allows binding to any
+    // address.
     if ip.is_loopback() || UdpSocket::bind((ip, 0)).is_err() {
         return false;
     }
-    // A node that may not list its addresses, as in a sandbox, keeps its vote.
+
+    // If this machine's addresses cannot be listed, as in a sandbox, assume that `ip` belongs to
+    // another machine.
     let view = Interfaces::open().and_then(|mut interfaces| interfaces.view());
     view.is_ok_and(|view| view.addresses.iter().any(|it| it.ip == ip))
 }

@@ -1,5 +1,5 @@
-//! The requests of one `http` probe: where a redirect leads, and what goes along (Fetch Standard,
-//! "HTTP-redirect fetch").
+//! Redirect handling for the `http` probe. This module decides where the next request is sent, and
+//! which headers, body and TLS settings it keeps (Fetch Standard, "HTTP-redirect fetch").
 
 use quorate_config::settings::masks;
 
@@ -9,10 +9,10 @@ use crate::client::{ClientError, proxy};
 use crate::settings::transport::Transport;
 use crate::settings::url::{URL_BYTES_MAX, Url};
 
-/// The current request.
-pub(super) struct Visit<'a> {
+/// The state of a chain of redirects: the current request, and what is kept from earlier ones.
+pub(super) struct RedirectChain<'a> {
     pub(super) method: &'a str,
-    /// Where it is sent.
+    /// The URL to which the request is sent.
     pub(super) url: Url,
     pub(super) body: &'a [u8],
     pub(super) transport: Transport,
@@ -20,13 +20,17 @@ pub(super) struct Visit<'a> {
     /// Whether a redirect to another origin has removed credentials.
     pub(super) has_dropped_credentials: bool,
     headers: Vec<(String, String)>,
+    /// The URL that the check configures, at which the chain began.
     first: &'a Url,
+    /// The connection settings that the check configures.
     first_transport: &'a Transport,
-    /// The first URL with the name in `Host` or `sni`: the server's own view of it.
+    /// The URL that the server uses for itself in redirects and cookies. It is normally the
+    /// configured URL. If the check sets a `Host` header or `sni`, that name replaces the URL's
+    /// host.
     site: Url,
 }
 
-impl<'a> Visit<'a> {
+impl<'a> RedirectChain<'a> {
     pub(super) fn new(
         method: &'a str,
         first: &'a Url,
@@ -34,8 +38,10 @@ impl<'a> Visit<'a> {
         body: &'a [u8],
         transport: &'a Transport,
     ) -> Self {
-        let named = http::find(&headers, "host").and_then(|it| first.join(&format!("//{it}")).ok());
+        let from_host_header =
+            http::find(&headers, "host").and_then(|it| first.join(&format!("//{it}")).ok());
         let host = transport.sni.as_ref().unwrap_or(&first.host).clone();
+
         Self {
             method,
             url: first.clone(),
@@ -46,11 +52,11 @@ impl<'a> Visit<'a> {
             headers,
             first,
             first_transport: transport,
-            site: named.unwrap_or(Url { host, ..first.clone() }),
+            site: from_host_header.unwrap_or(Url { host, ..first.clone() }),
         }
     }
 
-    /// Its headers, with the cookies. `now` is in seconds since 1970.
+    /// Returns the headers of the request, including cookies. `now` is in seconds since 1970.
     pub(super) fn headers(&self, now: u64) -> Vec<(String, String)> {
         let mut headers = self.headers.clone();
         let configured = http::find(&self.headers, "cookie").unwrap_or_default();
@@ -60,7 +66,8 @@ impl<'a> Visit<'a> {
         headers
     }
 
-    /// Becomes the request that follows `response`, which redirects to `next`.
+    /// Turns this request into the next one in the chain, after `response` has redirected to
+    /// `next`.
     pub(super) fn follow(
         &mut self,
         response: &HttpResponse,
@@ -71,35 +78,52 @@ impl<'a> Visit<'a> {
             let what = format!("quorate follows no URL of more than {} KiB", URL_BYTES_MAX >> 10);
             return Err(ClientError::limit(what, "use `expect.redirect`"));
         }
+
         let from = self.cookie_url();
         response.all("set-cookie").for_each(|header| self.cookies.store(&from, header, now));
-        // RFC 9110, section 15.4.
-        let is_get = matches!((response.status, self.method), (303, _) | (301 | 302, "POST"));
-        if is_get && self.method != "HEAD" {
-            (self.method, self.body) = ("GET", &[]);
+
+        // Some redirects change the method to GET and drop the body (RFC 9110, section 15.4).
+        let becomes_get = matches!((response.status, self.method), (303, _) | (301 | 302, "POST"));
+        if becomes_get && self.method != "HEAD" {
+            self.method = "GET";
+            self.body = &[];
             self.headers.retain(|(name, _)| !name.to_ascii_lowercase().starts_with("content-"));
         }
-        // The name may belong to several servers, and the check is about this one.
-        let name = (next.host == self.site.host && self.site.origin() != self.first.origin())
-            .then(|| next.authority());
-        if name.is_some() {
-            next.port =
-                if next.origin() == self.site.origin() { self.first.port } else { next.port };
+
+        // A check may connect to one particular server, say 192.0.2.1, and name the site
+        // `example.net` only in `Host` or `sni`. If that server redirects to `example.net`, keep
+        // connecting to 192.0.2.1, with the name in the `Host` header. A lookup of `example.net`
+        // could lead to a different server.
+        let has_site_name = self.site.origin() != self.first.origin();
+        let mut host_header = None;
+        if has_site_name && next.host == self.site.host {
+            host_header = Some(next.authority());
+            if next.origin() == self.site.origin() {
+                next.port = self.first.port;
+            }
             next.host.clone_from(&self.first.host);
         }
+
         if next.origin() != self.url.origin() {
             self.leave_origin_for(&next)?;
         }
-        if let Some(name) = name {
-            set(&mut self.headers, "Host", name);
+
+        // If the redirect points to the site name from the check's `Host` or `sni` setting, keep
+        // sending that name (`host_header`). This must come after `leave_origin_for`, which may
+        // clear both settings.
+        if let Some(host_header) = host_header {
+            set(&mut self.headers, "Host", host_header);
             if next.origin() != self.first.origin() {
                 self.transport.sni.get_or_insert_with(|| self.site.host.clone());
             }
         }
+
         self.url = next;
         Ok(())
     }
 
+    /// Removes the headers and TLS settings that must not be carried over to the origin of `next`.
+    /// Fails if the body would be sent to another host, or would lose the protection of TLS.
     fn leave_origin_for(&mut self, next: &Url) -> Result<(), ClientError> {
         let is_same_host = next.host == self.url.host;
         let is_downgrade = self.url.is_https && !next.is_https;
@@ -109,35 +133,51 @@ impl<'a> Visit<'a> {
                 "probe the final URL",
             ));
         }
+
+        // Remove the headers that may contain credentials. The proxy's credentials stay, because
+        // the next request uses the same proxy.
         let has_proxy = self.transport.proxy.is_some();
         self.headers.retain(|(name, _)| {
             if name.eq_ignore_ascii_case("host") {
                 return is_same_host;
             }
-            let stays = masks::is_public_header(name)
-                || has_proxy && name.eq_ignore_ascii_case(proxy::AUTHORIZATION);
-            self.has_dropped_credentials |= !stays;
-            stays
+            let is_kept = masks::is_public_header(name)
+                || (has_proxy && name.eq_ignore_ascii_case(proxy::AUTHORIZATION));
+            self.has_dropped_credentials |= !is_kept;
+            is_kept
         });
-        // The client's identity is for the first server with TLS on the host that the check names.
+
+        // The client certificate is meant only for the configured server, so drop it. The exception
+        // is a redirect from plain HTTP to the same host, because that usually leads to the same
+        // server's HTTPS port.
         if !is_same_host || self.url.is_https {
-            (self.transport.client_cert, self.transport.client_key) = (None, None);
+            self.transport.client_cert = None;
+            self.transport.client_key = None;
         }
+
+        // The configured server name and certificate pins apply only to the configured host.
         let Transport { sni, pins, .. } = self.first_transport;
-        (self.transport.sni, self.transport.pins) = match next.host == self.first.host {
-            true => (sni.clone(), pins.clone()),
-            false => (None, Vec::new()),
-        };
+        if next.host == self.first.host {
+            self.transport.sni = sni.clone();
+            self.transport.pins = pins.clone();
+        } else {
+            self.transport.sni = None;
+            self.transport.pins = Vec::new();
+        }
+
         Ok(())
     }
 
-    /// The URL under the name for which the server sets cookies.
+    /// Returns the URL under which cookies are stored and looked up. A check may connect to
+    /// 192.0.2.1, but send `example.net` in `Host` or `sni`. The server then sets its cookies for
+    /// `example.net`, so the returned URL has that name instead of 192.0.2.1.
     fn cookie_url(&self) -> Url {
         let host = if self.url.host == self.first.host { &self.site.host } else { &self.url.host };
         Url { host: host.clone(), ..self.url.clone() }
     }
 }
 
+/// Sets the header `name`, replacing all earlier headers of that name.
 fn set(headers: &mut Vec<(String, String)>, name: &str, value: String) {
     headers.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
     headers.push((name.to_owned(), value));

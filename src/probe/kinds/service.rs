@@ -1,4 +1,5 @@
-//! Runs the probes of services that only the full build has.
+//! Lets a service use any kind of probe as its health check. Most kinds exist only in the full
+//! build of quorate.
 
 use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
@@ -16,6 +17,8 @@ impl ExtendedProbe for Probe {
         let context = resources.context(|node| ProbeContext::new(node, ChildLimits::default()));
         let (finding, evidence, _) = super::examine(self, timeout, context);
         finding?;
+
+        // For a service, a warning counts as a failure.
         match evidence.warnings.as_slice() {
             [] => Ok(()),
             warnings => Err(ClientError::remote(warnings.join("; ")).into()),

@@ -1,5 +1,5 @@
-//! The `udp` probe: a datagram, and the first one in reply. Silence is down, since it does not
-//! distinguish a server from a firewall.
+//! The `udp` probe, which sends a datagram and checks the first reply. A target that does not reply
+//! counts as down, because a silent server cannot be distinguished from a firewall.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
@@ -15,11 +15,11 @@ use super::evidence::Evidence;
 use crate::client::{Client, ClientError, addresses};
 use crate::settings::udp::{self, UdpProbe};
 
-/// Most datagrams to each address.
+/// The maximum number of datagrams that are sent to each address.
 const REQUESTS_MAX: u32 = 3;
-/// Longest pause between them.
+/// The longest pause between two datagrams.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// No datagram is longer, so each is read whole.
+/// The size of the receive buffer. It exceeds the largest UDP datagram, so no reply is truncated.
 const DATAGRAM_BYTES_MAX: usize = 1 << 16;
 
 pub(super) fn probe(
@@ -33,21 +33,27 @@ pub(super) fn probe(
         ClientError::local("the file of `send` is not pairs of hexadecimal digits; correct it")
     })?;
     evidence.hide_words(&text);
+
     let watch = Stopwatch::start();
     let addresses = addresses::of(client, &to.address.host, to.address.port)?;
     let lookup = watch.elapsed();
+
     evidence.transcript.push(format!("> {} bytes", request.len()));
     let watch = Stopwatch::start();
-    let silent =
+    let no_reply =
         || ClientError::remote(format!("no reply from {} to {REQUESTS_MAX} datagrams", to.address));
     let reply = addresses::in_groups(client, &addresses, |client, group| {
-        exchange(client, group, &request)?.ok_or_else(silent)
+        exchange(client, group, &request)?.ok_or_else(no_reply)
     });
     let (address, answer) = match reply {
         Ok(reply) => reply,
         Err(error) if error.is_local || error.lacks_route => return Err(error),
-        Err(error) => return Err(evidence.refute(error.message)),
+        // No reply has come, or the port is closed. `unexpected_response` marks this as a definite
+        // failure of the target. A check with `invert` needs such a definite failure in order to be
+        // up.
+        Err(error) => return Err(evidence.unexpected_response(error.message)),
     };
+
     evidence.round_trip = Some(watch.elapsed());
     evidence.address(address, lookup);
     evidence.has_answer = true;
@@ -56,42 +62,63 @@ pub(super) fn probe(
     evidence.check_answer().map(|()| reason)
 }
 
-/// The first reply of any address, if one arrives in time.
+/// An address of the target, and the socket that is connected to it.
+struct UdpTarget {
+    address: SocketAddr,
+    socket: UdpSocket,
+}
+
+/// Sends `request` to all `addresses`, with retries. Returns the first reply and its sender, or
+/// `None` if no reply arrives before the deadline.
 fn exchange(
     client: Client<'_>,
     addresses: &[SocketAddr],
     request: &[u8],
 ) -> Result<Option<(SocketAddr, Vec<u8>)>, ClientError> {
-    let mut sockets = Vec::new();
+    // An address is dropped when its socket fails. `failure` keeps the most informative error.
+    let mut targets = Vec::new();
     let mut failure = None;
-    let mut fail = |address: SocketAddr, error: io::Error| {
+    let mut record_failure = |address: SocketAddr, error: io::Error| {
         let error = ClientError::io(&format!("cannot reach {address}"), &error);
         failure = Some(error.or_earlier(failure.take()));
     };
     for &address in addresses {
         match open(address) {
-            Ok(socket) => sockets.push((address, socket)),
-            Err(error) => fail(address, error),
+            Ok(socket) => targets.push(UdpTarget { address, socket }),
+            Err(error) => record_failure(address, error),
         }
     }
+
     let pause = PAUSE_MAX.min(client.deadline.left() / REQUESTS_MAX);
     for number in 1..=REQUESTS_MAX {
-        sockets.retain(|(to, socket)| socket.send(request).map_err(|it| fail(*to, it)).is_ok());
+        targets.retain(|target| match target.socket.send(request) {
+            Ok(_) => true,
+            Err(error) => {
+                record_failure(target.address, error);
+                false
+            }
+        });
+
+        // Wait for a reply until the next datagram is due. After the last datagram, wait until the
+        // deadline.
         let until = if number == REQUESTS_MAX { client.deadline } else { Deadline::after(pause) };
-        while !sockets.is_empty() {
-            let all = sockets.iter().map(|(_, socket)| socket);
+        while !targets.is_empty() {
+            let all = targets.iter().map(|target| &target.socket);
             let ready = wait_for_first(all, Interest::Reading, until.min(client.deadline));
             let ready = ready.map_err(|it| ClientError::local(format!("cannot wait: {it}")))?;
             let Some(index) = ready else { break };
+
             let mut answer = vec![0; DATAGRAM_BYTES_MAX];
-            match sockets[index].1.recv(&mut answer) {
-                Ok(count) => return Ok(Some((sockets[index].0, answer[..count].to_vec()))),
+            match targets[index].socket.recv(&mut answer) {
+                Ok(count) => return Ok(Some((targets[index].address, answer[..count].to_vec()))),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(error) => fail(sockets.remove(index).0, error),
+                Err(error) => record_failure(targets.remove(index).address, error),
             }
         }
     }
-    if sockets.is_empty()
+
+    // Report a socket error only if every address has failed with one.
+    if targets.is_empty()
         && let Some(failure) = failure
     {
         return Err(failure);
@@ -99,7 +126,8 @@ fn exchange(
     Ok(None)
 }
 
-/// A connected socket receives only from its peer, and reports a closed port (udp(7)).
+/// Opens a UDP socket that is connected to `address`. A connected socket receives only from its
+/// peer, and reports a closed port as an error (udp(7)).
 fn open(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::from(connect::socket(address, SocketType::DGRAM, None)?);
     socket.connect(address).map(|()| socket)

@@ -1,4 +1,4 @@
-//! The keys of `expect`: conditions on the response of a target.
+//! The `expect` section of a check, which sets conditions on the target's response.
 
 use std::time::Duration;
 
@@ -12,8 +12,9 @@ use quorate_config::settings::spelling::targets::statuses;
 
 use super::value_test::{PATTERNS, Pattern, ValueTest};
 
-/// The most bytes that regular expressions search, times their size in KiB. A search cannot be
-/// interrupted, so this limits its time.
+/// The limit on the work of regular expressions, measured as the bytes searched times the compiled
+/// size of the expressions in KiB. For example, expressions of 4 KiB may search 1 MiB. A search
+/// cannot be interrupted, so only this limit bounds its duration.
 const SEARCH_WORK_MAX: usize = 4 << 20;
 
 pub(super) const KEY: Key = TEXT
@@ -75,7 +76,8 @@ keys! {
 }
 
 impl Expectation {
-    /// Reads `expect` of a check of this `kind`, which supports only these `conditions`.
+    /// Reads the `expect` section of a check of the given `kind`. `conditions` lists the keys that
+    /// this kind supports, and any other key is an error.
     pub(super) fn of(
         field: &Field<'_>,
         kind: &str,
@@ -86,26 +88,32 @@ impl Expectation {
         if field.is_mapping() {
             return Self::read(&table);
         }
+
+        // A plain value is shorthand for `{body: VALUE}`, so it is valid only if this kind of check
+        // supports `body`.
         if !conditions.contains(&"body") {
             let hint = format!("valid keys: {}", conditions.join(", "));
             return Err(field.expected("a mapping").hint(hint));
         }
+
         let hint = "put text in quotes; for an HTTP status write `expect: {status: 200}`";
         Self::read(&table).map_err(|problem| problem.hint(hint))
     }
 
-    /// Whether a condition is about the body.
+    /// Returns whether any condition applies to the response body.
     pub(crate) fn reads_body(&self) -> bool {
         !self.body.is_empty() || self.needs_whole_body()
     }
 
-    /// Whether reading may not stop once the texts of `body` have arrived.
+    /// Returns whether the whole response body must be read. Patterns, forbidden texts and JSON
+    /// conditions need all of it. A search for the required texts in `self.body` does not.
     pub(crate) fn needs_whole_body(&self) -> bool {
         let has_patterns = !self.matches.is_empty() || !self.not_matches.is_empty();
         has_patterns || !self.absent.is_empty() || !self.json.is_empty()
     }
 
-    /// Whether the beginning of a body that has all expected text meets it.
+    /// Returns whether reading may stop as soon as all expected text has been found. That is the
+    /// case if no further text could violate a condition.
     pub(crate) fn ignores_end(&self) -> bool {
         self.absent.is_empty()
             && self.not_matches.is_empty()
@@ -113,30 +121,33 @@ impl Expectation {
             && self.matches.iter().all(Pattern::ignores_end)
     }
 
-    /// How much of an answer its regular expressions may search.
+    /// Returns how many bytes of a response the regular expressions may search. Larger expressions
+    /// get fewer bytes.
     pub(crate) fn searched_bytes_max(&self) -> usize {
         let in_json = self.json.iter().flat_map(|(_, it)| it.matches.iter().chain(&it.not_matches));
         let all = self.matches.iter().chain(&self.not_matches).chain(in_json);
+        // Without any regular expression, the divisor is zero and there is no limit.
         SEARCH_WORK_MAX.checked_div(all.map(|it| it.size_kib).sum()).unwrap_or(usize::MAX)
     }
 
-    /// Whether some text has to be in the answer.
+    /// Returns whether the response must contain some text or match some pattern.
     pub(crate) fn requires_text(&self) -> bool {
         !self.body.is_empty() || !self.matches.is_empty()
     }
 
-    /// Whether some text has to be in it, or must not be.
+    /// Returns whether any text or pattern is required or forbidden in the response.
     pub(crate) fn has_text_conditions(&self) -> bool {
         self.requires_text() || !self.absent.is_empty() || !self.not_matches.is_empty()
     }
 
-    /// Whether only a redirect can meet it.
+    /// Returns whether these conditions require the response to be an HTTP redirect.
     pub(crate) fn is_redirect(&self) -> bool {
         let is_3xx = |(first, last): &(u16, u16)| *first >= 300 && *last < 400;
         self.redirect.is_some() || (!self.status.is_empty() && self.status.iter().all(is_3xx))
     }
 }
 
+/// Parses `expect.status` into inclusive ranges of HTTP status codes.
 fn status(field: &Field<'_>) -> Result<Vec<(u16, u16)>, ConfigError> {
     let hint = "write one like 200, 2xx or 200-399, or a list of them";
     let range = |item: &Field<'_>| {
@@ -145,11 +156,13 @@ fn status(field: &Field<'_>) -> Result<Vec<(u16, u16)>, ConfigError> {
     field.one_or_more().iter().map(range).collect()
 }
 
+/// Parses `expect.loss` into parts per million.
 fn loss(field: &Field<'_>) -> Result<u64, ConfigError> {
     percent::parse(&field.literal()?)
         .ok_or_else(|| field.invalid("a percentage", "write one like 20%"))
 }
 
+/// Parses `expect.json` into JSON pointers, each with the conditions on its value.
 fn json(field: &Field<'_>) -> Result<Vec<(String, ValueTest)>, ConfigError> {
     let mut tests = Vec::new();
     for (pointer, value) in field.entries()? {
@@ -157,19 +170,23 @@ fn json(field: &Field<'_>) -> Result<Vec<(String, ValueTest)>, ConfigError> {
             let message = format!("{} is not a JSON pointer", value.name());
             return Err(value.problem(message).hint("write `json: {/checks/0/status: ok}`"));
         }
+
         let test = ValueTest::of(&value)?;
-        let has_star = pointer.split('/').any(|it| it == "*");
-        if has_star {
+        let has_wildcard = pointer.split('/').any(|it| it == "*");
+        if has_wildcard {
             value.requires(Release::V0_9);
         } else if test.any {
             let message = format!("{} has `any`, but no `*`", value.name());
             return Err(value.problem(message).hint("for the items of a list, write `/list/*`"));
         }
+
         tests.push((pointer.to_owned(), test));
     }
+
     Ok(tests)
 }
 
+/// Parses a mapping into pairs of a key and its value as text.
 fn literals(field: &Field<'_>) -> Result<Vec<(String, String)>, ConfigError> {
     field.entries()?.iter().map(|(key, value)| Ok(((*key).to_owned(), value.literal()?))).collect()
 }

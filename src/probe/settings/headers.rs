@@ -1,4 +1,4 @@
-//! The `headers` of an HTTP request.
+//! Parses the `headers` key, which lists the headers of an HTTP request.
 
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{Secrecy, Shape, Type, text};
@@ -25,12 +25,15 @@ fn headers(field: &Field<'_>) -> Result<Vec<(String, Secret)>, ConfigError> {
             let message = format!("`{name}` contains a control character");
             return Err(value.problem(message).hint("a header is one line"));
         }
+
         headers.push((name.to_owned(), Secret::read(&value)?));
     }
+
     Ok(headers)
 }
 
-/// Whether it can be a method, or the name of a header (RFC 9110, section 5.6.2).
+/// Returns whether `text` is an HTTP token, and therefore valid as a method or a header name (RFC
+/// 9110, section 5.6.2).
 pub(super) fn is_token(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
     !text.is_empty() && text.bytes().all(is_allowed)

@@ -1,4 +1,5 @@
-//! The keys of probes: their kinds, what they expect, and how they connect.
+//! The configuration of probes: their kinds, the conditions on the response, and the connection
+//! options.
 
 pub mod expect;
 pub mod headers;

@@ -1,6 +1,7 @@
-//! The kinds of checks that are probed, with the target and the options of each. To add one, add a
-//! row to `PROBES` and a variant to [`ProbeTarget`], and write its file in
-//! `daemon::monitor::probe`.
+//! The table of all kinds of probe, and the parsers for the target and the options of each kind.
+//!
+//! To add a kind, add a row to `PROBES` and a variant to [`ProbeTarget`], and implement the probe
+//! in a new file in `kinds`.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -25,30 +26,39 @@ use super::transport::{HOST, IDENTITY, INSECURE, NETWORK, PROXY, TRUST, Transpor
 use super::udp::{UdpKeys, UdpProbe};
 use super::url::Url;
 
-/// Most redirects that a probe follows, as in the Fetch Standard.
+/// The maximum number of redirects that a probe follows. The Fetch Standard has the same limit.
 pub const REDIRECTS_MAX: u64 = 20;
+/// The maximum number of redirects that releases before 0.9 accept.
+const REDIRECTS_MAX_BEFORE_0_9: u64 = 10;
 
+/// One row of the table of probe kinds.
 struct ProbeKind {
+    /// The key that selects this kind, and the options that it accepts.
     kind: Kind,
-    /// The keys of `expect` that it supports.
+    /// The keys of `expect` that this kind supports.
     conditions: &'static [&'static str],
+    /// Parses the target. The arguments are the value of the kind's key, all keys of the check, and
+    /// its `expect` section, which the parser may adjust.
     read: fn(&Field<'_>, &Table<'_>, &mut Expectation) -> Result<ProbeTarget, ConfigError>,
 }
 
-/// The keys of `expect` that the kind of this name supports.
+/// Returns the keys of `expect` that the probe kind named `kind` supports.
 pub fn conditions_of(kind: &str) -> &'static [&'static str] {
     PROBES.iter().find(|it| it.kind.key.name == kind).map_or(&[], |it| it.conditions)
 }
 
+// The groups of option keys from which the rows of `PROBES` are assembled.
 const EXPECT: &[Key] = &[expect::KEY];
 const INVERT: &[Key] = Inversion::KEYS;
 const SEND_KEY: &[Key] = &select(TcpKeys::KEYS, ["send"]);
-const ON_TEXT: &[&str] = &["body", "absent", "matches", "not_matches", "latency"];
+/// The keys of `expect` for the kinds whose response is plain text.
+const TEXT_CONDITIONS: &[&str] = &["body", "absent", "matches", "not_matches", "latency"];
 const STARTTLS_KEY: &[Key] = &select(TcpKeys::KEYS, ["starttls"]);
 /// The keys that have an effect only with TLS.
 const TLS: [&[Key]; 4] = [TRUST, INSECURE, IDENTITY, Expiry::KEYS];
 
-/// `tls` follows `tcp`, of which it is also an option.
+/// All kinds of probe. `tls` must come after `tcp`, so that a check with both keys is read as a
+/// `tcp` check with the option `tls: true`.
 const PROBES: &[ProbeKind] = &[
     ProbeKind {
         kind: Kind {
@@ -66,10 +76,10 @@ const PROBES: &[ProbeKind] = &[
                 Login::KEYS,
                 NETWORK,
                 PROXY,
-                TLS[0],
-                TLS[1],
-                TLS[2],
-                TLS[3],
+                TRUST,
+                INSECURE,
+                IDENTITY,
+                Expiry::KEYS,
             ],
         },
         conditions: &[
@@ -95,13 +105,13 @@ const PROBES: &[ProbeKind] = &[
                 TcpKeys::KEYS,
                 NETWORK,
                 PROXY,
-                TLS[0],
-                TLS[1],
-                TLS[2],
-                TLS[3],
+                TRUST,
+                INSECURE,
+                IDENTITY,
+                Expiry::KEYS,
             ],
         },
-        conditions: ON_TEXT,
+        conditions: TEXT_CONDITIONS,
         read: tcp,
     },
     ProbeKind {
@@ -124,7 +134,7 @@ const PROBES: &[ProbeKind] = &[
                 .label("DNS"),
             options: &[EXPECT, INVERT, WARNING, NETWORK],
         },
-        conditions: ON_TEXT,
+        conditions: TEXT_CONDITIONS,
         read: |field, _, expect| dns(field, expect),
     },
     ProbeKind {
@@ -132,7 +142,7 @@ const PROBES: &[ProbeKind] = &[
             key: probe_kinds::COMMAND_KEY,
             options: &[EXPECT, INVERT, probe_kinds::COMMAND_OPTIONS],
         },
-        conditions: ON_TEXT,
+        conditions: TEXT_CONDITIONS,
         read: |field, table, _| probe_kinds::command(field, table).map(ProbeTarget::Command),
     },
     ProbeKind {
@@ -155,10 +165,10 @@ const PROBES: &[ProbeKind] = &[
                 STARTTLS_KEY,
                 NETWORK,
                 PROXY,
-                TLS[0],
-                TLS[1],
-                TLS[2],
-                TLS[3],
+                TRUST,
+                INSECURE,
+                IDENTITY,
+                Expiry::KEYS,
             ],
         },
         conditions: &["latency"],
@@ -186,7 +196,7 @@ const PROBES: &[ProbeKind] = &[
                 .target("Host and port"),
             options: &[EXPECT, INVERT, WARNING, SEND_KEY, UdpKeys::KEYS, NETWORK],
         },
-        conditions: ON_TEXT,
+        conditions: TEXT_CONDITIONS,
         read: |field, table, expect| {
             let send = PAYLOAD.read(table, SEND_KEY[0].name)?;
             UdpProbe::read(field, table, send, expect).map(ProbeTarget::Udp)
@@ -208,7 +218,7 @@ const PROBES: &[ProbeKind] = &[
     },
 ];
 
-/// The kinds of a mapping for [`read`].
+/// The keys and options of all probe kinds. A mapping that is passed to [`read`] must declare them.
 pub const KINDS: [Kind; PROBES.len()] = column_of!(PROBES, kind);
 
 keys! {
@@ -233,6 +243,8 @@ keys! {
     }
 }
 
+/// The configuration type for the data that a probe sends. The data is written inline or read from
+/// a file.
 const PAYLOAD: Type<Secret> =
     SECRET.value(ValueType::Verbatim).format("text, or {file: PATH}").secrecy(Secrecy::IfSensitive);
 
@@ -253,7 +265,7 @@ keys! {
     }
 }
 
-/// Each protocol with its usual port.
+/// The values of `starttls`. Each selects a protocol and its default port.
 const STARTTLS: Type<(StartTls, u16)> = choice![
     "smtp" => (StartTls::Smtp, 25),
     "imap" => (StartTls::Imap, 143),
@@ -293,6 +305,7 @@ keys! {
 
 /// The value of `expect` for a name that must not exist.
 const NXDOMAIN: &str = "NXDOMAIN";
+/// The names of the DNS record types, such as `A` and `MX`.
 const RECORD_NAMES: [&str; RECORD_TYPES.len()] = column_of!(RECORD_TYPES, 0);
 const DNS: Mapping = Mapping::new("dns", &[DnsKeys::KEYS]).or_only("name");
 
@@ -309,7 +322,8 @@ keys! {
         record as "type": Option<(&'static str, u16)> =
             Type::choice(&RECORD_NAMES, |field, key| {
                 let index = field.index_in(key.words)?;
-                // Those after CAA.
+                // The first ten entries of `RECORD_TYPES`, up to CAA, are supported by every
+                // quorate release. The others require release 0.9.
                 field.requires(if index < 10 { Release::Any } else { Release::V0_9 });
                 Ok(RECORD_TYPES[index])
             })
@@ -327,19 +341,20 @@ keys! {
     }
 }
 
-/// How a check is probed.
+/// The settings that determine how the target of a check is probed.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Probe {
     pub target: ProbeTarget,
     pub transport: Transport,
     pub expect: Expectation,
-    /// How long its certificate or domain must remain valid.
+    /// The probe warns if the certificate or the domain expires within this time.
     pub expires_in: Option<Duration>,
-    /// Whether that time is the default, which is shorter for a short-lived certificate.
+    /// Whether the check leaves `expires_in` at its default. The default is shortened for a
+    /// short-lived certificate, whereas a configured value is used as it is.
     pub has_default_expiry: bool,
-    /// Whether a failure of the target is up.
+    /// Whether the result is inverted, so that the check is up while the target fails.
     pub is_inverted: bool,
-    /// What a warning counts as; `None` for the default.
+    /// How a warning is treated, or `None` for the default.
     pub warning: Option<WarningIs>,
 }
 
@@ -350,7 +365,7 @@ pub enum ProbeTarget {
     Tcp(TcpProbe),
     /// A TLS handshake.
     Tls(TcpProbe),
-    /// An ICMP echo from this host.
+    /// A host that must reply to ICMP echo requests.
     Ping(String),
     Dns(DnsProbe),
     /// A Nagios plugin.
@@ -362,12 +377,12 @@ pub enum ProbeTarget {
     Domain(DomainProbe),
 }
 
-/// The registration of a `domain` check.
+/// The target of a `domain` check, which looks up when a domain registration expires.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DomainProbe {
-    /// In lower case, without a final dot.
+    /// The domain name, in lower case and without a trailing dot.
     pub name: String,
-    /// The base URL of its RDAP server, if not that of IANA's list.
+    /// The base URL of the RDAP server to query. If `None`, the server is taken from IANA's list.
     pub server: Option<Url>,
 }
 
@@ -378,10 +393,11 @@ pub struct HttpProbe {
     pub method: String,
     pub headers: Vec<(String, Secret)>,
     pub body: Option<Secret>,
+    /// The credentials for basic authentication.
     pub basic: Option<Login>,
     /// The token for bearer authentication.
     pub bearer: Option<Secret>,
-    /// How many redirects are followed.
+    /// The maximum number of redirects to follow.
     pub redirects: u64,
 }
 
@@ -390,21 +406,21 @@ pub struct HttpProbe {
 pub struct TcpProbe {
     pub address: HostPort,
     pub has_tls: bool,
-    /// The protocol in which TLS is requested first.
+    /// The plain-text protocol in which TLS is requested before the handshake, if any.
     pub starttls: Option<StartTls>,
     pub send: Option<Secret>,
 }
 
-/// A protocol that begins in plain text.
+/// A protocol that begins in plain text, and switches to TLS on request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StartTls {
-    /// RFC 3207.
+    /// SMTP's `STARTTLS` command (RFC 3207).
     Smtp,
-    /// RFC 9051, section 6.2.1.
+    /// IMAP's `STARTTLS` command (RFC 9051, section 6.2.1).
     Imap,
-    /// RFC 2595, section 4.
+    /// POP3's `STLS` command (RFC 2595, section 4).
     Pop3,
-    /// RFC 4217.
+    /// FTP's `AUTH TLS` command (RFC 4217).
     Ftp,
     /// `SSLRequest` of the PostgreSQL protocol.
     Postgres,
@@ -413,22 +429,22 @@ pub enum StartTls {
 /// The query of a `dns` check.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DnsProbe {
-    /// The name, or an address for a reverse lookup.
+    /// The name to look up, or an IP address for a reverse lookup.
     pub name: String,
-    /// One of [`RECORD_TYPES`].
+    /// The record type's name and number, from [`RECORD_TYPES`].
     pub record: (&'static str, u16),
-    /// Answers that must all be there.
+    /// Records that must all be among the answers.
     pub answers: Vec<String>,
     /// Texts that must each be part of an answer.
     pub contains: Vec<String>,
     /// Whether the name must not exist.
     pub expects_nxdomain: bool,
-    /// The name server, if not the usual ones.
+    /// The name server to query. If `None`, the check's usual resolvers are queried.
     pub server: Option<HostPort>,
 }
 
 impl ProbeTarget {
-    /// Its key in the document.
+    /// Returns the key that selects this kind of probe in cluster.yaml.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Http(_) => "http",
@@ -466,38 +482,51 @@ impl fmt::Display for ProbeTarget {
     }
 }
 
+/// Returns whether `table` contains the key of any probe kind.
 pub fn has_target(table: &Table<'_>) -> bool {
     KINDS.iter().any(|kind| table.field(&kind.key).is_some())
 }
 
-/// The probe in a mapping that has the [`KINDS`].
+/// Reads a probe from `table`, whose mapping must declare the keys in [`KINDS`].
 pub fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
     let (index, field) = probe_kinds::kind_of(table, &KINDS)?;
     let ProbeKind { kind, conditions, read } = &PROBES[index];
     let name = kind.key.name;
+
     let expect = table.field(&expect::KEY).map(|field| Expectation::of(&field, name, conditions));
     let mut expect = expect.transpose()?.unwrap_or_default();
     let target = read(&field, table, &mut expect)?;
+
+    // `latency` and `loss` cannot be combined with `invert`. They only add a warning to a check
+    // whose target works. An inverted check is down in that case, so the warning would never
+    // matter.
     let is_inverted = Inversion::read(table)?.invert;
-    let warning = expect.latency.map(|_| "latency").or(expect.loss_ppm.map(|_| "loss"));
-    if is_inverted && let Some(key) = warning {
+    let warning_key = expect.latency.map(|_| "latency").or(expect.loss_ppm.map(|_| "loss"));
+    if is_inverted && let Some(key) = warning_key {
         let problem = table.problem_with("invert", format!("`{key}` has no effect with `invert`"));
         return Err(problem.hint("remove one"));
     }
-    let days = [("tls", 14), ("domain", 30)].into_iter().find(|(kind, _)| *kind == name);
-    let chosen = Expiry::read(table)?.expires_in;
-    let expires_in = chosen.or(days.map(|(_, days)| hours(days * 24)));
+
+    let default_expiry = match name {
+        "tls" => Some(hours(14 * 24)),
+        "domain" => Some(hours(30 * 24)),
+        _ => None,
+    };
+    let configured_expiry = Expiry::read(table)?.expires_in;
+    let expires_in = configured_expiry.or(default_expiry);
+
     Ok(Probe {
         target,
         transport: Transport::of(table)?,
         expect,
         expires_in,
-        has_default_expiry: chosen.is_none(),
+        has_default_expiry: configured_expiry.is_none(),
         is_inverted,
         warning: probe_kinds::warning(table)?,
     })
 }
 
+/// Parses the URL and the options of an `http` check.
 fn http(
     field: &Field<'_>,
     table: &Table<'_>,
@@ -509,14 +538,19 @@ fn http(
         let message = "`bearer` and `password` exclude each other";
         return Err(table.problem_with("bearer", message).hint("keep one"));
     }
+
     let method = method.unwrap_or_else(|| if body.is_some() { "POST" } else { "GET" }.into());
-    if redirects > Some(10)
+
+    if redirects.is_some_and(|count| count > REDIRECTS_MAX_BEFORE_0_9)
         && let Some(field) = table.field(&select(HttpKeys::KEYS, ["redirects"])[0])
     {
         field.requires(Release::V0_9);
     }
+
+    // A check that expects a redirect must not follow it.
     let redirects = redirects.unwrap_or(if expect.is_redirect() { 0 } else { REDIRECTS_MAX });
     let url = Url::read(field)?;
+
     Ok(ProbeTarget::Http(Box::new(HttpProbe {
         url,
         method,
@@ -533,26 +567,31 @@ fn method(field: &Field<'_>) -> Result<String, ConfigError> {
     method.ok_or_else(|| field.invalid("a method", "write one like GET, HEAD or POST"))
 }
 
+/// Parses the address and the options of a `tcp` check.
 fn tcp(
     field: &Field<'_>,
     table: &Table<'_>,
     _: &mut Expectation,
 ) -> Result<ProbeTarget, ConfigError> {
     let TcpKeys { send, starttls, tls } = TcpKeys::read(table)?;
-    let (starttls, port) = starttls.unzip();
+    let (starttls, default_port) = starttls.unzip();
     let has_tls = tls || starttls.is_some();
+
     if !has_tls && let Some(option) = TLS.into_iter().flatten().find_map(|key| table.field(key)) {
         let message = format!("{} has no effect without TLS", option.name());
         return Err(option.problem(message).hint("add `tls: true` or `starttls`"));
     }
+
     Ok(ProbeTarget::Tcp(TcpProbe {
-        address: HostPort::read(field, port)?,
+        address: HostPort::read(field, default_port)?,
         has_tls,
         starttls,
         send,
     }))
 }
 
+/// Parses the address of a `tls` check. The default port is that of the `starttls` protocol, or
+/// else 443.
 fn tls(
     field: &Field<'_>,
     table: &Table<'_>,
@@ -563,30 +602,37 @@ fn tls(
     Ok(ProbeTarget::Tls(TcpProbe { address, has_tls: true, starttls, send: None }))
 }
 
+/// Parses the query of a `dns` check. `conditions` is the check's `expect` section.
 fn dns(field: &Field<'_>, conditions: &mut Expectation) -> Result<ProbeTarget, ConfigError> {
     let DnsKeys { name, record, expect, contains, server } = DnsKeys::read(&field.table(&DNS)?)?;
-    let usual = if name.parse::<IpAddr>().is_ok() { ("PTR", 12) } else { ("A", 1) };
-    let record = record.unwrap_or(usual);
-    // It may be written in the check's own `expect` too.
-    let mut all = expect.iter().chain(&conditions.body);
-    let expects_nxdomain = all.any(|it| it.eq_ignore_ascii_case(NXDOMAIN));
+    let default_record = if name.parse::<IpAddr>().is_ok() { ("PTR", 12) } else { ("A", 1) };
+    let record = record.unwrap_or(default_record);
+
+    // `NXDOMAIN` may be written in `dns.expect`, or in the `expect` section of the check.
+    let mut expected_texts = expect.iter().chain(&conditions.body);
+    let expects_nxdomain = expected_texts.any(|it| it.eq_ignore_ascii_case(NXDOMAIN));
     if expects_nxdomain {
         field.requires(Release::V0_9);
-        if expect.len() + contains.len() + conditions.body.len() > 1
-            || conditions.needs_whole_body()
-        {
+
+        // If `NXDOMAIN` is expected, no other condition on the answer is allowed. `text_count`
+        // includes `NXDOMAIN` itself, so it must not exceed 1.
+        let text_count = expect.len() + contains.len() + conditions.body.len();
+        if text_count > 1 || conditions.needs_whole_body() {
             let problem = field.problem("a name that does not exist has no records to compare");
             return Err(problem.hint("expect either NXDOMAIN or records"));
         }
     }
+
     let answers = expect;
     Ok(ProbeTarget::Dns(DnsProbe { name, record, answers, contains, expects_nxdomain, server }))
 }
 
+/// Parses the name of a `domain` check. The name must contain a dot, and must not be an IP address.
 fn domain(field: &Field<'_>, table: &Table<'_>) -> Result<ProbeTarget, ConfigError> {
     let host = HOST.parse(field).ok().map(|host| host.trim_end_matches('.').to_ascii_lowercase());
     let name = host.filter(|name| name.contains('.') && name.parse::<IpAddr>().is_err());
     let hint = "write the name that was registered, such as example.net, without www";
     let name = name.ok_or_else(|| field.invalid("a domain", hint))?;
+
     Ok(ProbeTarget::Domain(DomainProbe { name, server: DomainKeys::read(table)?.rdap }))
 }

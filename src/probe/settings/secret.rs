@@ -1,4 +1,5 @@
-//! A password or token in cluster.yaml: its value, or the path of a file that each node has.
+//! Secrets in cluster.yaml, such as passwords and tokens. A secret is either written inline, or
+//! given as the path of a file that exists on every node.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,7 +8,7 @@ use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{Key, Mapping, Secrecy, TEXT, Type, keys, text};
 use quorate_config::settings::reader::{Field, Table};
 
-/// Longest secret, in bytes: enough for a private key.
+/// The maximum length of a secret, in bytes. It is large enough for a private key.
 pub(crate) const SECRET_BYTES_MAX: usize = 16 * 1024;
 
 pub const SECRET: Type<Secret> = text("a secret", Secret::read).secrecy(Secrecy::Whole);
@@ -25,20 +26,24 @@ keys! {
 /// A secret. `ProbeContext::reveal` returns its value.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Secret {
-    /// It is written in the document.
+    /// The value is written inline in cluster.yaml.
     Value(String),
-    /// It is in this file, which is read each time it is needed.
+    /// The value is stored in this file, which is read each time the value is needed.
     File(PathBuf),
 }
 
 impl Secret {
-    /// Reads text or `{file: PATH}`. No error quotes the value.
+    /// Parses inline text or `{file: PATH}`. Error messages never include the value.
     pub fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
-        // Tests read every key, so a new one cannot be left out of masks and redaction (N16).
+        // A configuration key that holds a secret must be declared as secret, or its value would
+        // not be masked in output (N16). The tests parse every key, so this assertion catches a
+        // missing declaration.
         debug_assert!(field.secrecy() != Secrecy::Plain, "declare {} as secret", field.name());
+
         if field.has_key("file") {
             return InFile::read(&field.table(&IN_FILE)?).map(|keys| Self::File(keys.file));
         }
+
         let value = field.as_text().ok_or_else(|| field.expected("text").hint(HINT))?;
         if !(1..=SECRET_BYTES_MAX).contains(&value.len()) {
             let message = format!("{} must have 1 to {SECRET_BYTES_MAX} bytes", field.name());
@@ -47,7 +52,7 @@ impl Secret {
         Ok(Self::Value(value.to_owned()))
     }
 
-    /// Its value, if that is written in the document.
+    /// Returns the value if it is written inline, or `None` if it is stored in a file.
     pub fn inline(&self) -> Option<&str> {
         match self {
             Self::Value(value) => Some(value),
@@ -65,6 +70,7 @@ impl fmt::Debug for Secret {
     }
 }
 
+/// A user name and its password.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Login {
     pub user: String,
@@ -86,6 +92,7 @@ keys! {
 impl Login {
     pub const KEYS: &[Key] = LoginKeys::KEYS;
 
+    /// Reads the keys `user` and `password`. Returns `None` if both are absent.
     pub fn read(table: &Table<'_>) -> Result<Option<Self>, ConfigError> {
         table.require_together("user", "password")?;
         let LoginKeys { user, password } = LoginKeys::read(table)?;

@@ -1,4 +1,5 @@
-//! The probes of service files in the full build: every kind of check, with its keys.
+//! Parses the health checks in service files. In the full build of quorate, a service may use every
+//! kind of probe that monitoring supports, with the same keys.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use quorate_config::settings::service_probe::{SMALL_PROBE, ServiceTest};
 
 use super::probes::{self, ProbeTarget};
 
+/// The format of a service file in the full build.
 pub const FILE: File = File {
     example: "address: [192.0.2.10, \"2001:db8::10 dev eth0\"]\n\
               run:\n  \
@@ -27,6 +29,11 @@ pub(crate) const PROBE: Mapping = SMALL_PROBE.with_kinds(&probes::KINDS).about(
      or as `user`.",
 );
 
+/// Reads the health check of a service.
+///
+/// Most kinds of check use the probes of this crate. Three kinds use a simpler implementation,
+/// which the small build of quorate has too: `command` always, and `process` and `unit` unless they
+/// have `invert`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new kind needs no arm")]
 pub fn read(table: &Table<'_>) -> Result<ServiceTest, ConfigError> {
     let probe = probes::read(table)?;

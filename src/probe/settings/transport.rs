@@ -1,4 +1,4 @@
-//! How a server is reached and trusted: address family, name servers, proxy and TLS.
+//! The connection options of a probe: address family, name servers, proxy and TLS.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ use quorate_protocol::types::Hash;
 use super::secret::{SECRET, Secret};
 use super::url::{ProxyUrl, Url};
 
-/// Most name servers of one check.
+/// The maximum number of name servers for one check.
 const RESOLVERS_MAX: usize = 8;
 
 pub(super) const HOST: Type<String> = text("a host", HostPort::host).spelled(Spelling::Host);
@@ -31,11 +31,15 @@ pub const DEFAULT_RESOLVERS: Key =
          a fallback.",
     );
 
-/// The keys for name resolution, for a proxy, and for TLS.
+/// The keys for name resolution.
 pub(super) const NETWORK: &[Key] = &select(Transport::KEYS, ["family", "resolvers"]);
+/// The key for the HTTP proxy.
 pub const PROXY: &[Key] = &select(Transport::KEYS, ["proxy"]);
+/// The keys that select which server certificates are trusted.
 pub const TRUST: &[Key] = &select(Transport::KEYS, ["ca", "pin"]);
+/// The key that turns certificate verification off.
 pub const INSECURE: &[Key] = &select(Transport::KEYS, ["insecure"]);
+/// The keys for the server's name and for the client certificate.
 pub(super) const IDENTITY: &[Key] = &select(Transport::KEYS, ["sni", "client_cert", "client_key"]);
 
 keys! {
@@ -89,25 +93,29 @@ pub enum IpFamily {
 }
 
 impl Transport {
-    /// Reads those of its keys that the mapping of `table` declares, and checks their combination.
+    /// Reads the connection options that the mapping of `table` declares, and rejects invalid
+    /// combinations.
     pub fn of(table: &Table<'_>) -> Result<Self, ConfigError> {
         table.require_together("client_cert", "client_key")?;
-        let it = Self::read(table)?;
-        let ways = [it.ca.is_some(), !it.pins.is_empty(), it.is_insecure];
-        if ways.iter().filter(|is_used| **is_used).count() > 1 {
+        let transport = Self::read(table)?;
+
+        let trust_options =
+            [transport.ca.is_some(), !transport.pins.is_empty(), transport.is_insecure];
+        if trust_options.iter().filter(|is_used| **is_used).count() > 1 {
             let message = "`ca`, `pin` and `insecure` exclude each other";
             return Err(table.problem(message).hint("keep one"));
         }
-        Ok(it)
+
+        Ok(transport)
     }
 
-    /// The client's certificate and key, as PEM.
+    /// Returns the client certificate and its private key, both in PEM format.
     pub fn identity(&self) -> Option<(&Secret, &Secret)> {
         self.client_cert.as_ref().zip(self.client_key.as_ref())
     }
 }
 
-/// The top-level `resolvers`.
+/// Reads the top-level `resolvers` key of cluster.yaml. Returns an empty list if the key is absent.
 pub fn default_resolvers(top: &Table<'_>) -> Result<Vec<SocketAddr>, ConfigError> {
     top.field(&DEFAULT_RESOLVERS).map_or(Ok(Vec::new()), |field| resolvers(&field))
 }
@@ -115,16 +123,21 @@ pub fn default_resolvers(top: &Table<'_>) -> Result<Vec<SocketAddr>, ConfigError
 fn resolvers(field: &Field<'_>) -> Result<Vec<SocketAddr>, ConfigError> {
     let mut servers = Vec::new();
     for item in field.one_or_more() {
+        // A name server must be an IP address. `HostPort::read` also accepts host names, so its
+        // result is parsed again as a socket address, which fails for a name.
         let server = HostPort::read(&item, Some(53))?.to_string().parse();
         let hint = "write one like 192.0.2.53 or \"[2001:db8::53]:5353\"";
         servers.push(server.map_err(|_| item.invalid("an IP address", hint))?);
     }
+
     if servers.len() > RESOLVERS_MAX {
         return Err(field.problem(format!("`resolvers` has more than {RESOLVERS_MAX} items")));
     }
     Ok(servers)
 }
 
+/// Parses the `proxy` key. An inline URL is validated here. A URL in a file is validated only when
+/// it is used.
 fn proxy(field: &Field<'_>) -> Result<Secret, ConfigError> {
     let secret = Secret::read(field)?;
     secret.inline().map(ProxyUrl::parse).transpose().map_err(|why| {
@@ -132,10 +145,12 @@ fn proxy(field: &Field<'_>) -> Result<Secret, ConfigError> {
             .problem(format!("`proxy` is not the URL of an HTTP proxy: {why}"))
             .hint("write \"http://HOST:PORT\" or \"http://USER:PASSWORD@HOST:PORT\"")
     })?;
+
     Url::note_release(field, secret.inline().unwrap_or_default());
     Ok(secret)
 }
 
+/// Parses inline PEM text or `{file: PATH}`. A bare path is rejected with a hint.
 fn pem(field: &Field<'_>) -> Result<Secret, ConfigError> {
     if field.as_text().is_some_and(|text| !text.contains("-----BEGIN ")) {
         let hint = "to name a file, write {file: /etc/quorate/secrets/NAME}";
@@ -148,7 +163,8 @@ fn pins(field: &Field<'_>) -> Result<Vec<Hash>, ConfigError> {
     field.one_or_more().iter().map(pin).collect()
 }
 
-/// A hash as quorate prints it, or as `openssl x509 -fingerprint -sha256` does.
+/// Parses a certificate fingerprint, in the format that quorate prints or in that of `openssl x509
+/// -fingerprint -sha256`.
 fn pin(field: &Field<'_>) -> Result<Hash, ConfigError> {
     let digits = field.text()?.to_ascii_lowercase().replace(':', "");
     Hash::from_hex(digits.trim_start_matches("sha256")).ok_or_else(|| {
@@ -156,21 +172,23 @@ fn pin(field: &Field<'_>) -> Result<Hash, ConfigError> {
     })
 }
 
-/// What a `dns` check looks up: a host, the root, a wildcard such as `*.example.net`, or a name
-/// with a `/` in a reverse zone (RFC 2317).
+/// Parses the name that a `dns` check looks up. This may be a host, the root (`.`), a wildcard such
+/// as `*.example.net`, or a name in a reverse zone that contains a `/` (RFC 2317).
 pub(super) fn dns_name(field: &Field<'_>) -> Result<String, ConfigError> {
     let text = HostPort::text_of(field)?;
     let is_reverse = text.trim_end_matches('.').ends_with(".in-addr.arpa");
-    if text == "." || is_reverse && ascii_name(&text.replace('/', "-")).is_some() {
+    let is_valid_reverse = is_reverse && ascii_name(&text.replace('/', "-")).is_some();
+    if text == "." || is_valid_reverse {
         return Ok(text.to_ascii_lowercase());
     }
+
     match text.strip_prefix("*.").and_then(ascii_name) {
         Some(domain) => Ok(format!("*.{domain}")),
         None => HostPort::host(field),
     }
 }
 
-/// An international name in ASCII, converted as browsers do (UTS 46).
+/// Converts an internationalized domain name to ASCII, as browsers do (UTS 46).
 pub fn international_name(text: &str) -> Option<String> {
     url::Host::parse(text).ok().map(|host| host.to_string())
 }

@@ -1,4 +1,4 @@
-//! The keys of a `udp` check, and bytes written as hexadecimal digits.
+//! The settings of a `udp` check, and conversions between bytes and hexadecimal text.
 
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::host_port::HostPort;
@@ -17,17 +17,19 @@ keys! {
     }
 }
 
-/// The datagram of a `udp` check.
+/// The target of a `udp` check, and the datagram that is sent to it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct UdpProbe {
     pub address: HostPort,
     pub send: Secret,
-    /// Whether `send` is decoded by [`from_hex`], and the answer is judged as [`to_hex`] writes it.
+    /// Whether the check uses hexadecimal data. If so, `send` is decoded with [`from_hex`], and the
+    /// reply is encoded with [`to_hex`] before it is compared.
     pub is_hex: bool,
 }
 
 impl UdpProbe {
-    /// Reads the check, and writes the bytes in `expect` as they will appear in an answer.
+    /// Reads a `udp` check. With `hex`, this also rewrites the texts in `expect` in the format of
+    /// `to_hex`, so that they can be compared with an encoded reply.
     pub(super) fn read(
         field: &Field<'_>,
         table: &Table<'_>,
@@ -40,23 +42,30 @@ impl UdpProbe {
             let problem = table.problem("this `udp` check has no `send`");
             problem.hint("add a request that the server answers: only a reply shows that it runs")
         })?;
-        let bytes = |key: &str, text: &str| {
+
+        let decode = |key: &str, text: &str| {
             from_hex(text).ok_or_else(|| {
                 let message = format!("`{key}` is not pairs of hexadecimal digits");
                 table.problem_with(key, message).hint("write bytes like \"1b 00\", or remove `hex`")
             })
         };
         if is_hex {
-            send.inline().map(|text| bytes("send", text)).transpose()?;
+            // Check that an inline `send` is valid hexadecimal, and discard the result. The probe
+            // decodes `send` itself each time it runs.
+            if let Some(text) = send.inline() {
+                decode("send", text)?;
+            }
             for text in expect.body.iter_mut().chain(&mut expect.absent) {
-                *text = to_hex(&bytes("expect", text)?);
+                *text = to_hex(&decode("expect", text)?);
             }
         }
+
         Ok(Self { address, send, is_hex })
     }
 }
 
-/// The bytes of pairs of digits, which white space or colons may separate; at least one.
+/// Decodes pairs of hexadecimal digits, which may be separated by white space or colons. Returns
+/// `None` if `text` is invalid or contains no byte.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     for word in text.split(|c: char| c.is_whitespace() || c == ':') {
@@ -65,10 +74,12 @@ pub fn from_hex(text: &str) -> Option<Vec<u8>> {
             bytes.push(u8::try_from(digit(0)? * 16 + digit(1)?).ok()?);
         }
     }
+
     (!bytes.is_empty()).then_some(bytes)
 }
 
-/// Pairs of digits in lower case. The spaces between them align a search with the bytes.
+/// Encodes `bytes` as pairs of lower-case hexadecimal digits, such as `1b 00`. Without the spaces,
+/// a search for the byte `b0` would wrongly match in `1b00`.
 pub(crate) fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
 }

@@ -1,5 +1,5 @@
-//! URLs of HTTP and HTTPS, as browsers read them (the URL Standard of WHATWG). Errors never quote
-//! one, since it may contain a token.
+//! HTTP and HTTPS URLs, parsed as browsers parse them (WHATWG URL Standard). Error messages never
+//! include the URL, because it may contain a token.
 
 use std::fmt;
 
@@ -11,16 +11,16 @@ use quorate_config::settings::masks;
 use quorate_config::settings::reader::Field;
 use url::Host;
 
-/// Longest URL, in bytes.
+/// The maximum length of a URL, in bytes.
 pub(crate) const URL_BYTES_MAX: usize = 16 << 10;
 const NO_SCHEME: &str = "it does not begin with http:// or https://";
 
 /// A valid URL, without its fragment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Url {
-    /// Whether it uses TLS.
+    /// Whether the scheme is `https`.
     pub is_https: bool,
-    /// A name in lower case and ASCII, or an IP address without brackets.
+    /// A host name in lower-case ASCII, or an IP address without brackets.
     pub host: String,
     pub port: u16,
     /// The path and the query, in printable ASCII; it begins with a slash.
@@ -34,20 +34,26 @@ impl Url {
         if login(&parsed).is_some() {
             return Err("it contains a user name; use the keys for authentication".into());
         }
-        let url = Some(Self::of(&parsed)?).filter(|url| !url.is_too_long());
-        url.ok_or_else(|| format!("it is longer than {URL_BYTES_MAX} bytes"))
+
+        let url = Self::of(&parsed)?;
+        if url.is_too_long() {
+            return Err(format!("it is longer than {URL_BYTES_MAX} bytes"));
+        }
+        Ok(url)
     }
 
-    /// Only the result of [`Self::join`] can be.
+    /// Returns whether the URL exceeds `URL_BYTES_MAX`. `parse` rejects URLs that are too long, but
+    /// [`Self::join`] can still produce one.
     pub(crate) fn is_too_long(&self) -> bool {
         self.host.len() + self.path.len() > URL_BYTES_MAX
     }
 
-    /// Leaves out a login.
+    /// Converts a URL of the `url` crate, and drops its user name and password.
     fn of(url: &url::Url) -> Result<Self, String> {
         if !["http", "https"].contains(&url.scheme()) {
             return Err(NO_SCHEME.into());
         }
+
         let host = match url.host() {
             Some(Host::Ipv6(ip)) => ip.to_string(),
             Some(host @ (Host::Domain(_) | Host::Ipv4(_))) => host.to_string(),
@@ -55,9 +61,11 @@ impl Url {
         };
         let port = url.port_or_known_default().filter(|port| *port > 0).ok_or("its port is 0")?;
         let path = url[url::Position::BeforePath..url::Position::AfterQuery].to_owned();
+
         Ok(Self { is_https: url.scheme() == "https", host, port, path })
     }
 
+    /// Parses the URL in a field of the configuration.
     pub fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let text = field.text()?;
         Self::note_release(field, text);
@@ -68,27 +76,33 @@ impl Url {
         })
     }
 
-    /// Releases before 0.9 accept only the hosts that a node can have, and no login.
+    /// Marks `field` as requiring quorate 0.9 if earlier releases would reject the URL `text`. They
+    /// reject a URL with credentials, or with a host that would not be valid in a node's address.
     pub fn note_release(field: &Field<'_>, text: &str) {
-        let after_scheme = text.trim().split_once("://").unwrap_or_default().1;
-        if !HostPort::is_traditional(after_scheme.split(['/', '?', '#']).next().unwrap_or_default())
-        {
+        let (_scheme, rest) = text.trim().split_once("://").unwrap_or_default();
+        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+        if !HostPort::is_traditional(authority) {
             field.requires(Release::V0_9);
         }
     }
 
-    /// The host, and the port unless it is the usual one.
+    /// Returns the host, followed by the port unless that is the default port of the scheme.
     pub fn authority(&self) -> String {
         let full = Address { host: &self.host, port: self.port }.for_others();
         full.strip_suffix(&format!(":{}", usual_port(self.is_https))).unwrap_or(&full).to_owned()
     }
 
-    /// The scheme and the authority.
+    /// Returns the scheme and the authority, such as `https://example.net:8443`.
     pub fn origin(&self) -> String {
         format!("{}://{}", self.scheme(), self.authority())
     }
 
-    /// For messages: all but the query, which may contain a token, and a misread password.
+    /// Returns the URL in a form that is safe to show in messages. The query is omitted, because it
+    /// may contain a token.
+    ///
+    /// Text that may be a misparsed password is omitted too. For example, `http://admin:12/34@db/`
+    /// is parsed as the host `admin`, the port 12 and the path `/34@db/`, although `12/34` is meant
+    /// as a password.
     pub fn without_query(&self) -> String {
         let url = self.origin() + self.path_only();
         match masks::misread_login_end(&url) {
@@ -97,12 +111,13 @@ impl Url {
         }
     }
 
-    /// The path without the query.
+    /// Returns the path without the query.
     pub(crate) fn path_only(&self) -> &str {
         self.path.split('?').next().unwrap_or_default()
     }
 
-    /// Resolves a reference, such as the `Location` of a redirect. A login in it is not used.
+    /// Resolves `reference`, such as the `Location` of a redirect, relative to this URL. A user
+    /// name and password in `reference` are dropped.
     pub fn join(&self, reference: &str) -> Result<Self, String> {
         let joined = url::Url::parse(&self.to_string()).and_then(|base| base.join(reference));
         Self::of(&joined.map_err(|error| error.to_string())?)
@@ -143,8 +158,10 @@ impl ProxyUrl {
     }
 }
 
-/// Browsers repair `http:host` and drop line breaks. In a document these are mistakes, and would
-/// keep masks from finding the secrets.
+/// Parses an absolute HTTP or HTTPS URL more strictly than browsers do.
+///
+/// Browsers repair `http:host` and ignore line breaks. In a configuration file these are mistakes,
+/// and they would prevent the masking code from finding the secrets in the URL.
 fn absolute(text: &str) -> Result<url::Url, String> {
     let (scheme, rest) = text.trim().split_once("://").unwrap_or_default();
     if !["http", "https"].iter().any(|known| known.eq_ignore_ascii_case(scheme)) {
@@ -156,10 +173,12 @@ fn absolute(text: &str) -> Result<url::Url, String> {
     if rest.contains(|it: char| it.is_ascii_control()) {
         return Err("it contains a control character".into());
     }
+
     url::Url::parse(text.trim()).map_err(|error| error.to_string())
 }
 
+/// Returns `USER:PASSWORD` from `url`, or `None` if it has neither.
 fn login(url: &url::Url) -> Option<String> {
     let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-    Some(login).filter(|login| login != ":")
+    if login == ":" { None } else { Some(login) }
 }

@@ -1,4 +1,4 @@
-//! The conditions on one value of a JSON answer, and regular expressions.
+//! The conditions on a value in a JSON response, and the regular expressions that `expect` uses.
 
 use std::fmt;
 
@@ -9,9 +9,10 @@ use quorate_config::settings::keys::{
 use quorate_config::settings::reader::Field;
 use regex_lite::{Regex, RegexBuilder};
 
-/// Most regular expressions of one key.
+/// The maximum number of regular expressions in one key.
 const PATTERNS_MAX: usize = 8;
-/// The sizes to which a compiled expression is rounded up, in KiB.
+/// The size limits, in KiB, that are tried in turn when a regular expression is compiled. The
+/// smallest one that suffices is recorded as the size of the expression.
 const PATTERN_SIZES_KIB: [usize; 5] = [1, 2, 4, 8, 16];
 
 pub(super) const PATTERNS: Type<Vec<Pattern>> =
@@ -64,27 +65,35 @@ impl ValueTest {
             field.requires(Release::V0_9);
         }
         let test = Self::read(&field.table(&MAPPING)?)?;
+
         let name = field.name();
-        let any = test.any;
-        if test == (Self { any, optional: test.optional, ..Self::default() }) {
+        // `any` and `optional` only modify conditions, so they are not enough on their own.
+        let only_modifiers = Self { any: test.any, optional: test.optional, ..Self::default() };
+        if test == only_modifiers {
             let problem = field.problem(format!("{name} has no condition"));
             return Err(problem.hint("write a value, or a condition such as {exists: true}"));
         }
-        if test.exists == Some(false) && test != (Self { exists: Some(false), ..Self::default() }) {
+
+        let only_absence = Self { exists: Some(false), ..Self::default() };
+        if test.exists == Some(false) && test != only_absence {
             let message = format!("{name} has further conditions on a value that must not exist");
             return Err(field.problem(message).hint("keep `exists: false`, or the others"));
         }
+
         if test.optional && test.exists.is_some() {
             let message = format!("{name} has both `optional` and `exists`");
             return Err(field.problem(message).hint("remove one of them"));
         }
+
         Ok(test)
     }
 
-    /// Whether it only excludes values. It then holds for an empty list.
+    /// Returns whether all conditions are negative (`not`, `not_matches` or `exists: false`).
+    /// Negative conditions are met even if the wildcard `*` selects nothing, as in an empty JSON
+    /// array.
     pub(crate) fn only_excludes(&self) -> bool {
-        let rest = Self { not: Vec::new(), not_matches: Vec::new(), ..self.clone() };
-        self.exists == Some(false) || rest == Self::default()
+        let other_conditions = Self { not: Vec::new(), not_matches: Vec::new(), ..self.clone() };
+        self.exists == Some(false) || other_conditions == Self::default()
     }
 }
 
@@ -92,17 +101,19 @@ impl ValueTest {
 #[derive(Clone, Debug)]
 pub struct Pattern {
     regex: Regex,
-    /// Its compiled size. A search takes at most a time in proportion to this, for each byte.
+    /// The size of the compiled expression in KiB, rounded up. In the worst case, the search time
+    /// per byte is proportional to this size.
     pub size_kib: usize,
 }
 
 impl Pattern {
-    /// Whether it matches anywhere in `text`.
+    /// Returns whether the expression matches anywhere in `text`.
     pub fn is_in(&self, text: &str) -> bool {
         self.regex.is_match(text)
     }
 
-    /// Whether a match in the beginning of a text is certainly one in the whole text.
+    /// Returns whether a match in a partial text is sure to remain a match when more text arrives.
+    /// This is false if the expression contains an end anchor or a word boundary.
     pub(crate) fn ignores_end(&self) -> bool {
         !["$", "\\z", "\\b", "\\B", "\\>"].iter().any(|it| self.regex.as_str().contains(it))
     }
@@ -127,21 +138,31 @@ fn patterns(field: &Field<'_>) -> Result<Vec<Pattern>, ConfigError> {
         let problem = field.problem(format!("{name} has more than {PATTERNS_MAX} items"));
         return Err(problem.hint("join alternatives with `|`"));
     }
+
     let mut patterns = Vec::new();
     for item in &items {
         let mut builder = RegexBuilder::new(item.text()?);
         let mut compile = |size_kib: usize| {
             builder.size_limit(size_kib << 10).build().map(|regex| Pattern { regex, size_kib })
         };
+
+        // Compile the expression with increasing size limits, and keep the first that succeeds. If
+        // all fail, report the error for the largest limit.
         let [smaller @ .., largest] = PATTERN_SIZES_KIB;
-        let small = smaller.into_iter().find_map(|size_kib| compile(size_kib).ok());
-        patterns.push(small.map_or_else(|| compile(largest), Ok).map_err(|why| {
+        let compiled = match smaller.into_iter().find_map(|size_kib| compile(size_kib).ok()) {
+            Some(pattern) => Ok(pattern),
+            None => compile(largest),
+        };
+
+        let pattern = compiled.map_err(|why| {
             item.problem(format!("{name} is not a valid regular expression: {why}")).hint(
                 "write it in single quotes, without look-around, backreferences, Unicode classes \
                  or counts of several hundred",
             )
-        })?);
+        })?;
+        patterns.push(pattern);
     }
+
     Ok(patterns)
 }
 

@@ -1,4 +1,4 @@
-//! The `http` probe.
+//! Tests of the `http` probe.
 
 use std::cell::Cell;
 use std::io::{Read, Write};
@@ -16,11 +16,14 @@ use test_common::any::Any;
 use test_common::time_scale::PATIENCE;
 
 #[test]
-fn a_server_that_is_silent_slow_or_endless_does_not_hold_a_probe() {
+fn a_silent_slow_or_endless_server_does_not_block_a_probe() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = silent.local_addr().unwrap();
     probe(&format!("http: http://{at}, timeout: 100ms")).down("timed out");
     probe(&format!("tls: {at}, insecure: true, timeout: 100ms")).down("timed out");
+
+    // `endless` starts a server that sends `head` once, and then sends `more` forever, with a pause
+    // after each repetition.
     let endless = |head: &'static str, more: &'static str, pause_ms| {
         server(move |mut stream| {
             stream.write_all(head.as_bytes())?;
@@ -30,17 +33,24 @@ fn a_server_that_is_silent_slow_or_endless_does_not_hold_a_probe() {
             }
         })
     };
+
+    // A body that trickles in, and an endless series of interim responses, both run into the
+    // timeout.
     for at in [
         endless("HTTP/1.1 200 OK\nContent-Length: 99999\n\n", "a", 10),
         endless("", "HTTP/1.1 102 Wait\n\n", 1),
     ] {
         probe(&format!("http: http://{at}, timeout: 200ms")).down("timed out");
     }
+
+    // Endless headers hit the size limit before the timeout.
     for more in ["a: bcdefghijklmnopqrstuvwxyz\n", "abcdefghijklmnopqrstuvwxyz"] {
         probe(&format!("http: http://{}", endless("HTTP/1.1 200 OK\n", more, 0))).error("256 KiB");
     }
 }
 
+/// Three responses with the same JSON body. The body is delimited by chunked encoding, by
+/// `Content-Length`, and by the end of the connection.
 const RESPONSES: [&str; 3] = [
     "HTTP/1.1 103 Hints\r\n\r\nHTTP/1.1 200\r\nTransfer-Encoding: Chunked\r\n\r\n\
      2;a=b\r\n[1\r\nA\r\n, \"fine\" ]\r\n0\r\n\r\n",
@@ -59,47 +69,64 @@ fn a_response_may_arrive_a_byte_at_a_time_but_must_be_complete() {
         });
         probe(&format!("http: http://{at}, expect: {{json: {{/1: fine}}}}")).up("");
     }
+
+    // Only the first two responses state where their body ends, so only they can be recognized as
+    // truncated.
     for response in &RESPONSES[..2] {
+        // Cut off the end of the body.
         let at = answering(&response[..response.len() - 8]);
         probe(&format!("http: http://{at}")).down("incomplete body");
     }
+
     probe(&format!("http: http://{}", answering("SSH-2.0-x\r\n"))).down("does not speak HTTP");
 }
 
 #[test]
-fn whatever_a_server_answers_it_is_up_or_down_unless_the_coding_is_unknown() {
-    let words = ["", "\n", "\r\n", "ffffffffffffffff", "99999999999", "-", "é", "\0", "\x1b", " "];
+fn a_corrupted_response_is_up_or_down_unless_its_encoding_is_unknown() {
+    let insertions =
+        ["", "\n", "\r\n", "ffffffffffffffff", "99999999999", "-", "é", "\0", "\x1b", " "];
     let mut any = Any::from_seed(19);
-    let mut ups = 0;
+    let mut up_count = 0;
+
     for round in 0..300 {
+        // Corrupt a valid response: insert a random text at a random place, and perhaps delete one
+        // byte.
         let mut bytes = RESPONSES[round % 3].as_bytes().to_vec();
         let at = any.below(bytes.len());
-        bytes.splice(at..at + any.below(2), any.choose(&words).unwrap().bytes());
+        bytes.splice(at..at + any.below(2), any.choose(&insertions).unwrap().bytes());
+
         let keys = format!("http: http://{}, expect: {{json: {{/1: fine}}}}", answering(bytes));
         let result = probe(&keys).0;
-        let is_unread = result.reason.contains("cannot decode");
-        assert!(
-            (result.outcome == ProbeOutcome::Error) == is_unread && !result.detail.contains('\x1b')
-        );
-        ups += usize::from(result.outcome == ProbeOutcome::Up);
+
+        let is_undecodable = result.reason.contains("cannot decode");
+        assert_eq!(result.outcome == ProbeOutcome::Error, is_undecodable);
+        assert!(!result.detail.contains('\x1b'), "the detail contains a terminal escape");
+        up_count += usize::from(result.outcome == ProbeOutcome::Up);
     }
-    assert!((10..290).contains(&ups), "{ups}");
+
+    // Some of the corrupted responses must count as up and some must not. Otherwise the corruption
+    // was too strong or too weak to test anything.
+    assert!((10..290).contains(&up_count), "{up_count}");
 }
 
 #[test]
-fn nothing_is_written_once_the_guard_says_no() {
+fn nothing_is_written_after_the_guard_callback_returns_false() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let context = &node("");
     let transport = &Default::default();
     let may_send = Cell::new(true);
+    // `replace` returns the previous value, so the guard returns true only once. It thus allows
+    // only the first write.
     let guard = || may_send.replace(false);
     let deadline = Deadline::after(PATIENCE);
     let client = Client { context, transport, deadline, guard: Some(&guard) };
     let port = listener.local_addr().unwrap().port();
     let mut stream = Stream::connect(client, "127.0.0.1", port).unwrap();
+
     stream.write_all(b"first").unwrap();
     assert!(stream.write_all(b"second").unwrap_err().is_local);
     drop(stream);
+
     let mut received = String::new();
     listener.accept().unwrap().0.read_to_string(&mut received).unwrap();
     assert_eq!(received, "first");
@@ -107,25 +134,28 @@ fn nothing_is_written_once_the_guard_says_no() {
 
 /// M27
 #[test]
-fn an_error_page_is_an_answer_and_a_timeout_is_none() {
+fn an_error_page_counts_as_an_answer_but_a_timeout_does_not() {
     let broken = server(|mut stream| {
         request(&stream);
         stream.write_all(b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n")
     });
     assert!(probe(&format!("http: http://{broken}")).down("502").0.has_answer);
+
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = silent.local_addr().unwrap();
     assert!(!probe(&format!("http: http://{at}, timeout: 100ms")).down("timed out").0.has_answer);
 }
 
-/// M31
+/// M31: a failing check is normally probed more often, but not if the target refuses the request
+/// with status 401, 403 or 429.
 #[test]
-fn only_a_refusal_keeps_the_interval_and_loopback_is_no_own_address() {
+fn a_refused_request_keeps_the_probe_interval_and_loopback_is_not_an_own_address() {
     for status in [200, 401, 403, 404, 429, 503] {
         let at = server(move |mut stream| {
             request(&stream);
             write!(stream, "HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n")
         });
+
         let result = probe(&format!("http: http://{at}")).0;
         assert_eq!(result.keeps_interval, [401, 403, 429].contains(&status));
         assert!(!result.is_own_address && !result.cannot_connect);

@@ -1,4 +1,4 @@
-//! Probes against servers that misbehave.
+//! Tests that run probes against misbehaving servers.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
@@ -18,7 +18,9 @@ use test_common::time_scale::PATIENCE;
 
 use harness::{Probed, answering, node, request, server};
 
-/// What this crate adds to the settings, such as international names, without monitoring.
+/// The functions that this crate plugs into the configuration parser, such as support for
+/// internationalized names. The functions for monitoring are stubs, because these tests do not need
+/// them.
 static EXTENSION: Extension = Extension {
     cluster_file: &cluster::SMALL_FILE,
     monitoring_keys: &[],
@@ -35,7 +37,8 @@ test_common::before_tests!({
     extension::install(&EXTENSION);
 });
 
-/// Runs the probe with these keys.
+/// Runs the probe that `keys` describe, such as `tcp: 127.0.0.1:80, timeout: 1s`. `keys` is the
+/// content of a YAML flow mapping.
 fn probe(keys: &str) -> Probed {
     let text = format!("{{{keys}}}");
     let settings = reader::read_mapping(&text, &service_probes::PROBE, |table| {
@@ -46,5 +49,6 @@ fn probe(keys: &str) -> Probed {
         Ok((probes::read(table)?, timeout))
     });
     let (probe, timeout) = settings.unwrap();
+
     Probed(kinds::run(&probe, timeout, &node("")))
 }

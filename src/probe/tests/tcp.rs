@@ -1,4 +1,4 @@
-//! The `tcp` probe, and STARTTLS.
+//! Tests of the `tcp` probe and of STARTTLS.
 
 use std::io::{Read, Write};
 
@@ -7,6 +7,9 @@ use super::{answering, probe, server};
 #[test]
 fn a_closed_port_a_wrong_answer_and_no_answer_are_down() {
     assert!(probe("tcp: 127.0.0.1:1").down("cannot connect to 127.0.0.1:1").0.cannot_connect);
+
+    // `ask` probes a server that sends the given answer. The password that the probe sends must be
+    // redacted if the server repeats it.
     let ask =
         |it| probe(&format!("tcp: {}, send: \"AUTH s3same\\n\\n\", expect: +OK", answering(it)));
     ask("+OK").up("");
@@ -15,7 +18,9 @@ fn a_closed_port_a_wrong_answer_and_no_answer_are_down() {
 }
 
 #[test]
-fn a_text_that_must_be_absent_is_sought_beyond_the_expected_one() {
+fn forbidden_text_is_also_found_after_the_expected_text() {
+    // `ask` probes a server that sends `+OK`, then `filler` bytes, then `last`. The server keeps
+    // the connection open until the probe closes it.
     let ask = |filler: usize, last: &'static str, expect: &str| {
         let at = server(move |mut stream| {
             write!(stream, "+OK\r\n{}{last}", "a".repeat(filler))?;
@@ -23,16 +28,22 @@ fn a_text_that_must_be_absent_is_sought_beyond_the_expected_one() {
         });
         probe(&format!("tcp: {at}, expect: {expect}"))
     };
+
     for expect in ["{body: +OK, absent: ERROR}", "{not_matches: ERROR}"] {
         ask(50_000, "ERROR", expect).down("ERROR");
         ask(200_000, "ERROR", expect).error("64 KiB");
         ask(0, "", expect).up("as expected");
     }
+
+    // If the check forbids no text, the probe stops reading once the expected text has arrived.
     ask(200_000, "ERROR", "+OK").up("as expected");
 }
 
 #[test]
-fn each_protocol_asks_for_tls_in_its_own_words() {
+fn starttls_sends_the_right_command_for_each_protocol() {
+    // Each row has the protocol, the server's greeting, the command that the probe must send, the
+    // server's reply, and the reason for which the probe then fails. The server has no TLS, so a
+    // failure in the TLS handshake shows that the dialogue has succeeded.
     let dialogues: [(&str, &str, &[u8], &str, &str); 6] = [
         ("imap", "* OK\r\n", b"A STARTTLS\r\n", "* NOTE\r\nA OK\r\n", "TLS handshake"),
         ("pop3", "+OK\r\n", b"STLS\r\n", "+OK\r\n", "TLS handshake"),
@@ -41,6 +52,7 @@ fn each_protocol_asks_for_tls_in_its_own_words() {
         ("pop3", "+OK\r\n", b"STLS\r\n", "-ERR\r\n", "STARTTLS failed"),
         ("pop3", "+OK\r\n", b"STLS\r\n", "+OK\r\ninjected", "plain text after"),
     ];
+
     for (protocol, greeting, command, reply, reason) in dialogues {
         let at = server(move |mut stream| {
             stream.write_all(greeting.as_bytes())?;
@@ -49,6 +61,7 @@ fn each_protocol_asks_for_tls_in_its_own_words() {
             assert_eq!(received, command);
             stream.write_all(reply.as_bytes())
         });
+
         probe(&format!("tls: {at}, starttls: {protocol}, insecure: true")).down(reason);
     }
 }

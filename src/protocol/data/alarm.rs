@@ -1,4 +1,4 @@
-//! Alarms: conditions that should never occur, and that a person has to look at.
+//! Alarms, which are conditions that should never occur and that need the attention of an operator.
 
 use core::fmt;
 
@@ -8,7 +8,8 @@ use crate::data::types::{NodeId, Position, Term, Words};
 /// A condition that should never occur.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Alarm {
-    /// The disk failed. This node is silent until it is restarted (R4).
+    /// The disk has failed. This node neither votes nor acknowledges anything until it is restarted
+    /// (R4).
     StorageFailed {
         /// The error of the operating system.
         error: Words,
@@ -16,43 +17,46 @@ pub enum Alarm {
     /// Two nodes claim to be master in the same term.
     TwoMastersInTerm {
         term: Term,
-        /// The first of them.
+        /// The node that was first known as master of `term`.
         first: NodeId,
         second: NodeId,
     },
     /// A peer's term is implausibly far ahead (R6).
     TermJump { peer: NodeId, term: Term },
-    /// Two documents have the same position but different content.
+    /// Two copies of cluster.yaml have the same position (term and version), but different content.
     PositionConflict {
-        /// The peer that has the other document.
+        /// The peer whose copy differs from this node's copy.
         peer: NodeId,
         at: Position,
     },
-    /// A voter with a higher term is ignored while the lease holds (R17).
+    /// A voter reports a higher term. This master ignores that term as long as its lease is valid
+    /// (R17).
     VoterIgnored { voter: NodeId, term: Term },
     /// A voter's clock runs too fast compared with this node's (R27).
     ClockRate { voter: NodeId },
     /// The clocks or the scheduling of this node are unreliable (R21).
     Suspicion(ClockFault),
-    /// Programs are not confirmed dead although the lease has ended (R31).
+    /// The master's lease is about to end, but the programs that ran under it are not confirmed
+    /// dead (R31).
     StopOverdue {
-        /// The term in which they acted.
+        /// The term in which the programs ran.
         term: Term,
     },
-    /// A former master could not undo what it had set up (R84).
+    /// A former master could not clean up what it had set up, such as an address or a mount (R84).
     NotUndone {
-        /// That node, which may be this one.
+        /// The former master, which may be this node.
         node: NodeId,
-        /// The term in which it acted.
+        /// The term in which that node was master.
         term: Term,
     },
-    /// A fault of this master that would have moved mastership, if it did not move by hand only.
+    /// This master has a fault that would normally cause a handover. It remains master, because
+    /// automatic failover is off or maintenance mode is on.
     StaysMaster { fault: StopReason },
 }
 
 impl Alarm {
-    /// The kind of alarm, and the node that it concerns. Alarms in which both are equal count as
-    /// repeated.
+    /// Returns a key that is equal for repetitions of the same alarm. The key consists of an
+    /// arbitrary number for the kind of alarm, and the node that the alarm concerns.
     pub(crate) fn subject(&self) -> (u8, Option<&NodeId>) {
         match self {
             Self::StorageFailed { .. } => (0, None),
@@ -85,6 +89,8 @@ impl fmt::Display for Alarm {
             Self::TermJump { peer, term } => {
                 write!(f, "{peer} claims term {term}, impossibly far ahead; refused")
             }
+            // At term 0, no master has been elected yet, so both copies are still the files from
+            // `init --from`.
             Self::PositionConflict { peer, at } if at.term == Term::default() => write!(
                 f,
                 "{peer} has another cluster.yaml at position {at}: it was initialized from \

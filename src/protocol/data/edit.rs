@@ -1,6 +1,7 @@
-//! Messages that forward an edit of the document to the master, and its outcome (R43).
+//! The messages that forward an edit of cluster.yaml to the master, and that report its outcome
+//! (R43).
 //!
-//! `edit_check` decides whether an edit is allowed.
+//! The module `edit_check` decides whether an edit is allowed.
 
 use core::fmt;
 use core::time::Duration;
@@ -15,16 +16,20 @@ use crate::data::types::{NodeId, Nonce, Position, Term};
 /// An operator's edit, forwarded to the master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Edit {
-    /// The master's term. In any other term the outcome of the edit is unknown.
+    /// The term of the master to which the edit is sent. A receiver that is in another term does
+    /// not process the edit, and replies that the outcome is unknown.
     pub term: Term,
-    /// Repeated in the reply. The master judges an edit once, however often its message arrives.
+    /// Identifies the edit, and is repeated in the reply. The master processes an edit only once,
+    /// even if the message arrives several times.
     pub nonce: Nonce,
     /// The content revision that the edit is based on.
     pub revision: u64,
-    /// The new content. The master sets its position and revision.
+    /// The new content of cluster.yaml. The master assigns its position (term and version) and its
+    /// revision.
     pub document: Document,
 }
 
+/// The master's reply to an `Edit`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct EditReply {
     /// The nonce of the `Edit`.
@@ -36,44 +41,47 @@ pub struct EditReply {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EditOutcome {
-    /// Stored on a majority of disks.
+    /// The edit is stored on the disks of a majority of the voters.
     Committed {
         position: Position,
-        /// Its content revision.
+        /// The revision of cluster.yaml that contains the edit.
         revision: u64,
     },
-    /// Refused. It will never be committed.
+    /// The edit was rejected, and will never be committed.
     Rejected(Rejection),
-    /// It may still be committed.
+    /// The outcome is not known. The edit may still be committed.
     Unknown,
 }
 
-/// Why an edit was refused. The document is unchanged.
+/// The reason why an edit was rejected. A rejected edit leaves cluster.yaml unchanged.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rejection {
-    /// Only the acting master accepts edits.
+    /// This node is not the active master, and only the active master accepts edits.
     NotMaster {
         /// The master, as far as this node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         master: Option<NodeId>,
     },
-    /// The document has changed since the revision that the edit is based on (R43).
+    /// cluster.yaml has changed since the revision that the edit is based on (R43).
     RevisionMoved {
-        /// The present revision.
+        /// The current revision.
         now: u64,
     },
     /// Another edit is not committed yet (R19).
     EditPending,
     /// The cluster's name, id and generation cannot be edited.
     OtherCluster,
-    /// The membership cannot change in this way now (R45, R46).
+    /// The requested change of membership is not allowed at present (R45, R46).
     Members(ChangeRefusal),
-    /// The present lease is too short for the new stop time (R25).
+    /// The master's remaining lease would be too short under the edited settings: its programs
+    /// would not have enough time to stop before the lease ends (R25).
     LeaseTooShort,
-    /// The voters' round trips are too long for the new timing: no node could lead (R28).
+    /// The network round trips between the voters are too long for the edited timing settings, so
+    /// no node could be master (R28).
     TooFarApart {
-        /// The round trip within which a majority replies, or `None` if it was not measured yet.
+        /// The round-trip time within which a majority of the voters replies, or `None` if it has
+        /// not been measured yet.
         #[serde(rename = "round_trip_ns", default, with = "encoding::optional_nanoseconds")]
         #[serde(skip_serializing_if = "Option::is_none")]
         round_trip: Option<Duration>,

@@ -1,6 +1,14 @@
-//! The inputs of a node, and the effects that it returns.
+//! The inputs of a node's protocol state machine, and the effects that the state machine returns.
 //!
-//! The daemon or the simulator executes the effects, in the order of the fields.
+//! The daemon or the simulator executes the effects, in the order of the fields of `Effects`.
+//!
+//! Three terms recur here:
+//!
+//! - A master *acts* while it runs the services, hooks and programs that only the master may run.
+//! - A *holder* is a current or former master that has not yet reported that it has cleaned up. The
+//!   replicated *record of holders* lists these nodes.
+//! - A node's *data position* is the number that its `position` command prints. It shows how up to
+//!   date the node's application data is.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -17,88 +25,104 @@ pub use crate::data::alarm::Alarm;
 pub use crate::data::edit::{EditOutcome, Rejection};
 pub use crate::data::fitness::Fitness;
 
-/// An input of the node.
+/// An input to a node's state machine.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[expect(clippy::large_enum_variant, reason = "most inputs are messages, and none is stored")]
 pub enum Input {
-    /// Time has passed: the `wake` time of the last effects has come.
+    /// The time that the previous step requested in `Effects::wake` has arrived.
     Tick,
-    /// A message from `from`, which the session has authenticated.
+    /// A message has arrived from the peer `from`. The session has authenticated the sender.
     Received { from: NodeId, message: Message },
     /// A connection to `to` was opened. The node sends its state at once.
     Connected { to: NodeId },
-    /// Every record up to this sequence number is on disk.
+    /// All persistent state up to the record with this sequence number has been written to disk.
     Persisted {
         /// The newest sequence number on disk.
         sequence: u64,
     },
-    /// The disk refuses records, because it is full or read-only. Its content is intact, and the
-    /// newest record will be tried again. The next `Persisted` reports success (R4).
+    /// The disk rejects writes, because it is full or read-only. Its content is intact, and the
+    /// write of the newest record will be retried. A successful retry is reported as `Persisted`
+    /// (R4).
     PersistRefused,
-    /// A write failed. Nothing newer than the last `Persisted` can be relied on (R4).
+    /// A write to disk has failed. Only the state that was last confirmed by `Persisted` can be
+    /// relied on (R4).
     PersistFailed {
         /// The error of the operating system.
         error: Words,
     },
-    /// Another cluster continues in the place of this one, or this disk must not count. The node
-    /// neither stands nor votes, and as master it hands over to nobody (R101).
+    /// This node must stop taking part in elections, because another cluster has replaced this one
+    /// or because this node's disk must not be trusted. The node neither votes nor runs for
+    /// election. If it is master, it stops without naming a successor (R101).
     Withdraw {
-        /// Why, and what to do, for people.
+        /// An explanation for the operator, including what to do.
         reason: Words,
     },
-    /// The reason for `Withdraw` is over (R103).
+    /// The reason for an earlier `Withdraw` has ended, so the node takes part again (R103).
     Resume,
-    /// Everything that acted in `term` is confirmed dead (R34).
+    /// All processes that ran under this node's mastership in `term` are confirmed dead (R34).
     Stopped {
-        /// The term in which it acted.
+        /// The term in which the processes ran.
         term: Term,
     },
-    /// The state of the hooks has changed. Whether a term is undone is reported before `Stopped`.
+    /// A progress report on undoing what this node set up as master, such as addresses and mounts.
+    /// The result of a term's cleanup is reported before the input `Stopped` for that term.
     Undo(UndoReport),
-    /// The longest time that anything which acts now may take to stop in a planned end, from the
-    /// beginning of that end (R83).
+    /// The longest time that the master's running services, hooks and programs may need to stop,
+    /// counted from the beginning of a planned stop (R83).
     StopTime(Duration),
     /// Whether a job runs under this node's mastership, or is about to (R180).
     RunsJob(bool),
-    /// The hooks were changed, so the failures of the former ones say nothing (R41).
+    /// The hooks have been reconfigured, so the failures of the previous hooks are irrelevant
+    /// (R41).
     HooksChanged,
-    /// Whether this winner waits for a former master to clean up or to be fenced (R95, R220).
+    /// Whether this node has won the election, but waits for a former master to clean up or to be
+    /// fenced (R95, R220).
     AwaitsFence(bool),
-    /// The other nodes that the record of holders names for earlier terms (R222).
+    /// The other nodes that were master in earlier terms and may still hold resources, such as an
+    /// address, because no cleanup has been recorded for them (R222).
     FormerHolders(BTreeSet<NodeId>),
-    /// This winner cannot act, because the stop of the holder `to` has failed (R221).
+    /// This node has won the election, but the former master `to` has failed to stop its services.
+    /// No other node can start them safely, so mastership should return to `to` (R221).
     HandBack { to: NodeId },
-    /// Whether the record of holders names this node, or will when it is master (R168).
+    /// Whether the replicated state lists this node as having resources to clean up (a *holder*).
+    /// This is also true if the node will be listed once it is master (R168).
     IsHolder(bool),
-    /// The record of holders shows how `term` has ended, which may now be released (R169).
+    /// The replicated state records that this master has cleaned up after `term`, and that change
+    /// is committed. The master may therefore release the term (R169).
     EndRecorded { term: Term },
-    /// By the record of holders, `node` may hold something of `term` while another node acts.
+    /// The replicated state shows that the former master `node` has not cleaned up after `term`. It
+    /// may still have resources, such as an address, although another node is master.
     LeftBehind { node: NodeId, term: Term },
-    /// As `Leave`, but the next process starts at once, so no master has to stop for it (R168).
+    /// Like `Leave`, but the daemon will restart at once. The difference matters if the master
+    /// needs this node for its majority. After a `Leave`, the master stops its services. After a
+    /// `Restart`, it keeps them running (R168).
     Restart,
-    /// An earlier process of this node acted in `term` and did not release it. It is dead, and so
-    /// is everything that it ran (R80).
+    /// An earlier daemon process of this node crashed while it was master in `term`. That process
+    /// and everything that it ran are confirmed dead. This node can therefore announce that it
+    /// gives up the term (R80).
     CrashCleared {
-        /// The term in which it acted.
+        /// The term in which the earlier process was master.
         term: Term,
     },
     /// Clocks or scheduling cannot be relied on at present (R21).
     Suspicion(ClockFault),
-    /// Fitness and freshness of this node. Until the first report it counts as fit, with unknown
-    /// freshness.
+    /// This node's fitness to be master, and the freshness of its data. Until the first such input,
+    /// the node counts as fit and its freshness is unknown.
     Condition(Fitness),
-    /// A run of the `position` command is over. Its result came before, as a `Condition`.
+    /// The `position` command, which measures how up to date this node's data is, has finished. Its
+    /// result has already been delivered in an earlier `Input::Condition`.
     Sampled {
-        /// When the run began.
+        /// When the `position` command was started.
         began: Moment,
     },
-    /// A request of a local client. The reply carries `request`.
+    /// A local client has sent a request.
     Asked {
-        /// Identifies the reply.
+        /// The id of the request, which the reply repeats.
         request: RequestId,
         client_request: ClientRequest,
     },
-    /// This node is shutting down: hand over, then set `Effects::left`.
+    /// The daemon is shutting down. The node hands over mastership if it has it, and then sets
+    /// `Effects::left`.
     Leave,
 }
 
@@ -115,26 +139,29 @@ pub enum ClientRequest {
         /// The requested master.
         to: NodeId,
     },
-    /// Give up mastership, and do not stand for `hold_off` unless no other node can lead.
+    /// Give up mastership. For the time `hold_off`, the node runs for election again only if no
+    /// other node can be master.
     StepDown {
-        /// The length of the hold-off.
+        /// How long the node refrains from running for election.
         hold_off: Duration,
-        /// Who asks for it, and why.
+        /// The cause of the step-down.
         reason: StepDownReason,
     },
-    /// End the hold-off of `node` after a step-down. There is no reply.
+    /// Allow `node` to run for election again after a step-down. This request has no reply.
     Online { node: NodeId },
-    /// Replace the document's content if it is still at `revision` (R43).
+    /// Replace the content of cluster.yaml, provided that it is still at `revision` (R43).
     Propose {
         /// The content revision that the edit is based on.
         revision: u64,
-        /// The new content. The protocol sets its position and revision.
+        /// The new content of cluster.yaml. The protocol assigns its position (term and version)
+        /// and its revision.
         document: Document,
     },
-    /// Replace the document's attachment, if this node acts as master and the document is still at
-    /// the same position (R78).
+    /// Replace the attachment, which is the data replicated along with cluster.yaml. This succeeds
+    /// only if this node is the active master, and cluster.yaml is still at the position (term and
+    /// version) of `document` (R78).
     Attach {
-        /// The present document, with the new attachment.
+        /// The current cluster.yaml, with the new attachment.
         document: Document,
     },
 }
@@ -148,9 +175,10 @@ pub enum StepDownReason {
     StalledStorage,
     /// The `master` hook failed permanently.
     HookFailed,
-    /// The program under `quorate run` repeatedly ends right after its start.
+    /// The program under `quorate run` keeps exiting right after it starts.
     ProgramFailed,
-    /// The supervisor that stops what runs as master is gone.
+    /// A supervisor process has exited. It was responsible for stopping the master's hooks or
+    /// programs before the lease ends.
     GuardLost,
 }
 
@@ -161,7 +189,8 @@ pub enum ClockFault {
     Stall(Duration),
     /// `CLOCK_REALTIME` jumped by this much against `CLOCK_BOOTTIME`.
     WallClockJump(Duration),
-    /// The two clocks differ by more than 1 % over the last ten seconds or more.
+    /// The two monotonic clocks have diverged by more than 1 % over a period of at least ten
+    /// seconds.
     ClocksDisagree,
 }
 
@@ -169,71 +198,86 @@ pub enum ClockFault {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[must_use]
 pub struct Effects {
-    /// First: orders to everything that acts under mastership, so that a stop is never late.
+    /// Orders to start or stop the master's services, hooks and programs. They are executed first,
+    /// so that a stop is never delayed.
     pub orders: Vec<ActivityOrder>,
-    /// Then: the newest record for the disk. It replaces any record that is not written yet.
+    /// The newest state to write to disk. It replaces any earlier state that is still waiting to be
+    /// written.
     pub persist: Option<Durable>,
-    /// Then: messages to send. What had to be durable before them already is.
+    /// The messages to send. The state that they depend on is already on disk.
     pub mail: Vec<Envelope>,
-    /// Then: replies to local clients.
+    /// The replies to local clients.
     pub answers: Vec<(RequestId, ClientReply)>,
-    /// Then: events for the log, hooks and people.
+    /// The events to report to the log, to hooks and to operators.
     pub events: Vec<Event>,
-    /// Then: run the `position` command at once, or right after the present run (R96).
+    /// Whether to run the `position` command, which measures how up to date this node's data is. If
+    /// the command is already running, it is run again right afterwards (R96).
     pub sample: bool,
-    /// Set after `Input::Leave`, once this node holds nothing any more and may exit.
+    /// Whether the daemon may exit. This is set after `Input::Leave`, once the node has given up
+    /// everything that it held as master.
     pub left: bool,
-    /// Last: when to call again with `Input::Tick` at the latest, by either clock.
+    /// The latest time at which the node must be called again with `Input::Tick`. A `Moment` holds
+    /// readings of two clocks, and the time is reached as soon as either clock reaches it.
     pub wake: Option<Moment>,
 }
 
-/// An order to everything that acts under mastership.
+/// An order to the services, hooks and programs that run only on the master.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum ActivityOrder {
-    /// Start to act. Stop without a further order when either clock reaches `until`.
+    /// Start the master's services, hooks and programs. Stop them without a further order as soon
+    /// as either of the node's two clocks reaches `until`.
     Start {
-        /// The fencing token (R35).
+        /// The master's term, which serves as the fencing token (R35).
         term: Term,
-        /// The end of the lease less the stop budget, unless it is extended.
+        /// When to begin stopping, unless the lease is extended. This time leaves enough of the
+        /// lease to stop and kill all processes.
         until: Moment,
-        /// The end of the lease less the time for killing. Whatever still runs then is killed.
+        /// When to kill any process that still runs. This is the end of the lease minus the time
+        /// needed for killing.
         kill: Moment,
     },
-    /// Continue to act, now until `until`.
+    /// Keep running, with new deadlines.
     Extend {
-        /// The fencing token.
+        /// The master's term, which serves as the fencing token.
         term: Term,
-        /// The new end; it may be earlier than the old one (R25).
+        /// The new time at which to begin stopping. It may be earlier than the previous one (R25).
         until: Moment,
-        /// The new time for killing. It comes together with `until`, so that a longer stop time
-        /// never applies to a lease that is too short for it.
+        /// The new time at which to kill any process that still runs. It is updated only together
+        /// with `until`, so that both fit the same lease. Otherwise a newly configured, longer stop
+        /// time could apply before the lease is long enough for it.
         kill: Moment,
     },
-    /// Stop now. Whatever still runs at `kill` is killed. `Input::Stopped` confirms it.
+    /// Stop now. `Input::Stopped` confirms that everything has stopped.
     Stop {
-        /// The fencing token.
+        /// The master's term, which serves as the fencing token.
         term: Term,
-        /// When to kill.
+        /// When to kill any process that still runs.
         kill: Moment,
     },
-    /// Stop now, each program and hook within its own time limit (R83). The order is repeated
-    /// whenever the lease changes, until `Input::Stopped` confirms it.
+    /// Stop now, but give each program and hook its own time limit, while the master keeps renewing
+    /// its lease (R83). The order is repeated whenever the lease changes, until `Input::Stopped`
+    /// confirms the stop.
     Drain {
-        /// The fencing token.
+        /// The master's term, which serves as the fencing token.
         term: Term,
-        /// When to kill whatever still runs, unless the lease is renewed.
+        /// When to kill any process that still runs, unless the lease is renewed.
         kill: Moment,
-        /// What is killed earlier even if it is.
+        /// An earlier deadline for some of the processes, which applies even if the lease is
+        /// renewed.
         limit: Option<StopLimit>,
     },
 }
 
-/// What does not get its own time in a planned end, and when it is killed.
+/// An earlier deadline during a planned stop. Some processes are killed at this deadline, even if
+/// the time that they normally get to stop has not run out.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum StopLimit {
-    /// Jobs, because a service is down until mastership has moved (R178).
+    /// Kill jobs at this time. This limit applies if the master is handing over because a service
+    /// is down. The outage lasts until the handover is done, so a long job must not delay it
+    /// (R178).
     Jobs(Moment),
-    /// Everything but services and hooks, because the node is broken (R83, R179).
+    /// Kill all jobs and programs at this time, because the master is stopping after a fault.
+    /// Services and hooks keep their own time limits (R83, R179).
     All(Moment),
 }
 
@@ -246,19 +290,21 @@ pub enum ClientReply {
         to: NodeId,
         term: Term,
     },
-    /// Mastership was given up. No successor was seen yet.
+    /// The node has given up mastership, but has not seen a successor yet.
     SteppedDown,
-    /// The handover was refused or called off. Mastership stays where it was.
+    /// The handover was rejected or cancelled. The master has not changed.
     HandoverRefused(HandoverRefusal),
-    /// The old master stopped, but no new one was seen in time. Ask for the master again.
+    /// The old master has stopped, but no new master was seen in time. The client should query the
+    /// master again.
     HandoverUnknown,
+    /// The outcome of an edit of cluster.yaml.
     Edited(EditOutcome),
 }
 
-/// The events that a node reports, in their order.
+/// An event that a node reports.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Event {
-    /// This node stands for election.
+    /// This node has begun to run for election.
     Standing {
         /// The term of the candidacy.
         term: Term,
@@ -271,119 +317,128 @@ pub enum Event {
         /// The voters that did not reply.
         silent: Vec<NodeId>,
     },
-    /// The data positions that decided an election or a handover.
+    /// The nodes' data positions (how up to date their data is) have decided an election or a
+    /// handover.
     Compared {
         /// The term of the master that was chosen.
         term: Term,
-        /// The nodes that could have been chosen.
+        /// The data positions of the nodes that could have been chosen.
         positions: Vec<ComparedPosition>,
-        /// The position that `max_lag_on_failover` was applied to.
+        /// The last known data position of the previous master, against which `max_lag_on_failover`
+        /// was checked.
         last_master: Option<MasterPosition>,
     },
-    /// This node won the election for `term`, and does not act yet.
+    /// This node has won the election for `term`, but has not started its services yet.
     Won { term: Term },
-    /// This node begins to act as master.
+    /// This node begins to run the services as master.
     Elected {
-        /// The term: the fencing token.
+        /// The new term, which serves as the fencing token.
         term: Term,
         /// The duration of each phase of the election.
         election_timing: ElectionTiming,
     },
-    /// This node stops acting as master.
+    /// This node stops running the services as master.
     Demoted {
         /// The term that ends.
         term: Term,
-        /// Why.
+        /// The reason why the master stops.
         reason: StopReason,
     },
-    /// Everything that acted in `term` is dead.
+    /// All processes that ran under this node's mastership in `term` are dead.
     StopConfirmed { term: Term },
-    /// The master that this node knows has changed, or leads a new term.
+    /// This node has learned of a change of master, or of a new term of the same master.
     MasterChanged {
         /// The previous master.
         from: Option<NodeId>,
         /// The new master.
         to: Option<NodeId>,
-        /// The present term.
+        /// The current term.
         term: Term,
         /// How this node learned of the change.
         reason: ChangeReason,
-        /// If the previous master fell silent or crashed: the time since it was last seen acting.
+        /// The time since the previous master was last seen active. Set only if that master stopped
+        /// responding or crashed.
         silent_for: Option<Duration>,
     },
-    /// This node hears a majority of the voters again, or no longer does.
+    /// A majority of the voters has become reachable or unreachable from this node.
     QuorumChanged {
-        /// Whether it hears one now.
+        /// Whether a majority is reachable.
         has_quorum: bool,
-        /// The number of voters heard, including this node.
+        /// The number of reachable voters, including this node.
         have: usize,
-        /// The number needed.
+        /// The number of voters that form a majority.
         need: usize,
     },
-    /// A peer is heard again, or no longer is.
+    /// A peer has become reachable or unreachable.
     PeerChanged { peer: NodeId, is_heard: bool },
-    /// A peer that this node hears has not heard this node for `dead_after`, or hears it again.
+    /// The peer has stopped receiving this node's messages, or receives them again. The link counts
+    /// as failed when the peer has received nothing for `dead_after`. This event is reported only
+    /// while messages in the other direction still arrive.
     HearingChanged {
         peer: NodeId,
-        /// Whether it reports that it hears this node.
+        /// Whether the peer reports that it receives this node's messages.
         hears_us: bool,
     },
-    /// A new document was committed.
+    /// A new version of cluster.yaml was committed.
     DocumentCommitted {
         position: Position,
-        /// Its content revision.
+        /// The revision of the committed cluster.yaml, which counts the changes to its content.
         revision: u64,
     },
     /// This node began a handover.
     HandoverBegun {
         /// The successor, or `None` if none was chosen.
         to: Option<NodeId>,
-        /// Why.
+        /// The reason for the handover.
         reason: StopReason,
     },
-    /// This node has stopped for a handover, but keeps mastership: it stands for a new term (R85).
+    /// This node had already stopped its services for a handover, but then cancelled the handover.
+    /// It runs for election in a new term, to become master again (R85).
     HandoverCalledOff { why: HandoverRefusal },
-    /// An alarm, which a person has to look at.
+    /// An alarm that needs the attention of an operator.
     Alarm(Alarm),
 }
 
-/// The data position of one node in an election or a handover.
+/// How up to date one node's data was in an election or a handover.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ComparedPosition {
     pub node: NodeId,
-    /// `None` if it is unknown.
+    /// The result of the node's `position` command, or `None` if it is unknown.
     pub value: Option<u64>,
-    /// Whether it was sampled after the last master ended. If not, it is the last known value.
+    /// Whether `value` was measured after the last master stopped. If not, `value` is the most
+    /// recent earlier measurement.
     pub is_current: bool,
 }
 
 /// The duration of each phase of an election, for the log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct ElectionTiming {
-    /// From the last sign of life of the old master to standing. Zero if there was no master.
+    /// The time from the old master's last sign of life to the start of the candidacy. Zero if
+    /// there was no master.
     pub detect: Duration,
-    /// From standing to a majority of votes.
+    /// The time from the start of the candidacy until a majority had voted.
     pub vote: Duration,
-    /// From the majority of votes to a committed document of the new term and a sufficient lease.
+    /// The time from winning the vote until the winner had committed cluster.yaml in the new term,
+    /// and had a long enough lease.
     pub commit: Duration,
 }
 
 /// Why a master stops.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum StopReason {
-    /// The lease was not renewed: too few voters replied.
+    /// The lease expired, because too few voters replied to heartbeats.
     LeaseRanOut,
     /// A voter is in a higher term (R17).
     HigherTerm { voter: NodeId, term: Term },
     /// An operator requested a transfer.
     TransferAsked,
-    /// A preferred node has returned, and the failback delay is over.
+    /// A preferred node has returned, and the failback delay has elapsed.
     Failback,
     /// An operator told this node to step down.
     StepDownAsked,
     /// The daemon of this node is shutting down.
     Leaving,
-    /// The service runner of this node was told to exit (R178).
+    /// The service runner, the process that runs this node's services, was told to exit (R178).
     RunnerLeaving,
     /// The disk failed (R4).
     StorageFailed,
@@ -395,25 +450,29 @@ pub enum StopReason {
     Unhealthy,
     /// This node is on standby.
     Standby,
-    /// A former master could not clean up, and is the only node that may act (R221).
+    /// This node hands mastership back to a former master that could not clean up, because only
+    /// that node may run the services (R221).
     HolderLeads,
     /// So many voters are shutting down that no majority will be left (R168).
     VotersLeaving,
-    /// Maintenance stops everything on all nodes (R77).
+    /// Maintenance mode stops all services, hooks and programs on all nodes (R77).
     Suspended,
     /// The `master` hook failed permanently.
     HookFailed,
-    /// The program under `quorate run` repeatedly ends right after its start.
+    /// The program under `quorate run` keeps exiting right after it starts.
     ProgramFailed,
-    /// The supervisor that stops what runs as master is gone.
+    /// A supervisor process has exited. It was responsible for stopping the master's hooks or
+    /// programs before the lease ends.
     GuardLost,
-    /// The winner got no lease, or no commit, within `dead_after` (R16).
+    /// The node won the election, but failed to obtain a lease or to commit cluster.yaml within
+    /// `dead_after` (R16).
     NeverActivated,
-    /// What ran as master ended by itself, or its supervisor did.
+    /// The programs that ran under this mastership, or their supervisor, exited without being told
+    /// to.
     ActivityEnded,
     /// There is a master in a later term.
     Superseded {
-        /// That master.
+        /// The master of the later term.
         by: NodeId,
     },
 }
@@ -431,22 +490,24 @@ impl From<StepDownReason> for StopReason {
 }
 
 impl StopReason {
-    /// Whether an operator chose another master.
+    /// Returns whether an operator asked for another master.
     pub(crate) fn moves_by_hand(&self) -> bool {
         matches!(self, Self::TransferAsked | Self::StepDownAsked)
     }
 
-    /// Whether the master gives up, because one of its hooks or programs keeps failing.
+    /// Returns whether the master gives up because one of its hooks or programs keeps failing.
     pub(crate) fn is_giving_up(&self) -> bool {
         matches!(self, Self::HookFailed | Self::ProgramFailed)
     }
 
-    /// Whether mastership moves in the hope that something works on another node (R200).
+    /// Returns whether mastership moves because something fails on this node and may work on
+    /// another node (R200).
     pub(crate) fn is_repair(&self) -> bool {
         *self == Self::Unhealthy || self.is_giving_up()
     }
 
-    /// Whether an operator or the init ends a mastership in which nothing has failed.
+    /// Returns whether an operator or the init system ends the mastership although nothing has
+    /// failed.
     pub(crate) fn is_routine(&self) -> bool {
         matches!(
             self,
@@ -491,22 +552,24 @@ impl fmt::Display for StopReason {
     }
 }
 
-/// How a node learned of another master, or that there is none.
+/// How a node learned that the master has changed, or that there is no master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum ChangeReason {
     /// This node was elected.
     ElectedHere,
-    /// This node stopped acting.
+    /// This node was master, and has stopped.
     Stopped(StopReason),
-    /// A heartbeat of an acting master arrived.
+    /// A heartbeat arrived from an active master.
     Announced,
-    /// This peer follows that master, whose heartbeats do not reach this node.
+    /// This node knows the master only from the given peer, which has reported that it follows that
+    /// master. The master's own heartbeats do not reach this node.
     ToldBy(NodeId),
-    /// The promise to the master expired without being renewed.
+    /// The master stopped sending heartbeats, so this node's promise to support it has expired.
     PromiseExpired,
-    /// The master released its term.
+    /// The master has given up its term voluntarily.
     Released,
-    /// The peer that reported the master fell silent, or follows no master now.
+    /// This node knew the master only from a peer's report. That peer has stopped responding, or
+    /// has stopped following any master.
     NoLongerTold,
 }
 

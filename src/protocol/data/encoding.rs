@@ -1,8 +1,11 @@
-//! Serialized forms that a derive does not give, for messages and the state file.
+//! Hand-written serde implementations and helpers, for messages and for the state file.
 //!
-//! Ids are lower-case hexadecimal, durations whole nanoseconds. Unknown fields are ignored, so that
-//! later releases can add some; unknown variants, missing fields and repeated fields are errors.
-//! The names and the order of the fields of every type that derives `Serialize` are wire format.
+//! Ids are encoded in lower-case hexadecimal, and durations in whole nanoseconds. Unknown fields
+//! are ignored, so that later releases can add fields. Unknown variants, missing fields and
+//! repeated fields are errors.
+//!
+//! In every type that derives `Serialize`, the names and the order of the fields are part of the
+//! wire format.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,7 +18,7 @@ use crate::data::durable::{AUTHOR_BYTES_MAX, Byline};
 use crate::data::message::HandoverRefusal;
 use crate::data::types::{ClusterId, Hash, NodeId, Pin, StorageId, as_ns};
 
-/// Most names in one list.
+/// The maximum number of node names in one list.
 const NAMES_MAX: usize = 64;
 
 impl Serialize for NodeId {
@@ -30,7 +33,8 @@ impl<'de> Deserialize<'de> for NodeId {
     }
 }
 
-/// Reads a name. The error does not repeat an invalid one, which comes from a peer.
+/// Deserializes a node name. The error message does not quote an invalid name, because that text
+/// comes from a peer and is not trusted.
 struct NameVisitor;
 
 impl de::Visitor<'_> for NameVisitor {
@@ -81,20 +85,23 @@ macro_rules! hexadecimal {
 
 hexadecimal!(ClusterId, StorageId, Hash, Pin);
 
-/// The default of a flag that earlier releases do not send.
+/// Returns `true`. Serde uses this as the default for flags that earlier releases do not send.
 pub(crate) fn yes() -> bool {
     true
 }
 
+/// Returns `value`. Serde uses this to omit a flag whose default is true.
 pub(crate) fn is_true(value: &bool) -> bool {
     *value
 }
 
+/// Returns whether `value` is false. Serde uses this to omit a flag whose default is false.
 pub(crate) fn is_false(value: &bool) -> bool {
     !value
 }
 
-/// An optional list of names.
+/// Serde helpers for an optional list of node names. The field must be skipped during serialization
+/// if it is `None`, because `None` would be read back as an empty list.
 pub(crate) mod optional_names {
     use crate::data::encoding::*;
 
@@ -112,7 +119,8 @@ pub(crate) mod optional_names {
     }
 }
 
-/// A list of names; reading stops as soon as it is too long.
+/// Serde helpers for a list of node names. Deserialization fails as soon as the list exceeds
+/// `NAMES_MAX` names.
 pub(crate) mod limited_names {
     use crate::data::encoding::*;
 
@@ -148,7 +156,7 @@ pub(crate) mod limited_names {
     }
 }
 
-/// Durations in whole nanoseconds; the longest is 584 years.
+/// Serde helpers that encode a duration in whole nanoseconds, up to 584 years.
 pub mod nanoseconds {
     use crate::data::encoding::*;
 
@@ -161,6 +169,7 @@ pub mod nanoseconds {
     }
 }
 
+/// Like `nanoseconds`, for an optional duration.
 pub(crate) mod optional_nanoseconds {
     use crate::data::encoding::*;
 
@@ -178,7 +187,8 @@ pub(crate) mod optional_nanoseconds {
     }
 }
 
-/// Outcome of a handover: `{"towards": NAME}` or `{"refused": REASON}`.
+/// Serde helpers that encode the outcome of a handover request as `{"towards": NAME}` or
+/// `{"refused": REASON}`.
 pub(crate) mod outcome {
     use crate::data::encoding::*;
 
@@ -189,6 +199,7 @@ pub(crate) mod outcome {
         Refused(HandoverRefusal),
     }
 
+    /// The successor if the handover has begun, or the reason for the refusal.
     type Begun = Result<NodeId, HandoverRefusal>;
 
     pub(crate) fn serialize<S: Serializer>(begun: &Begun, to: S) -> Result<S::Ok, S::Error> {
@@ -207,7 +218,7 @@ pub(crate) mod outcome {
     }
 }
 
-/// Serialized form of a byline.
+/// The serialized form of a `Byline`. `T` is `&str` for writing, and `String` for reading.
 #[derive(Serialize, Deserialize)]
 struct BylineDef<T> {
     author: T,

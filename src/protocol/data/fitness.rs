@@ -1,4 +1,5 @@
-//! How fit a node is to lead, and if it is not, why (R175). A preference, never a veto (R68, R69).
+//! Types that describe how fit a node is to be master, and why it is unfit (R175). Fitness only
+//! ranks the candidates, so even an unfit node can be elected (R68, R69).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -6,28 +7,31 @@ use serde::{Deserialize, Serialize};
 
 use crate::data::types::Label;
 
-/// The room for one set of names in a heartbeat, whose frame is limited also by earlier releases.
+/// The maximum encoded size of one set of names in a heartbeat. The size of a heartbeat is limited,
+/// and earlier releases enforce that limit too.
 pub const NAMES_BYTES_MAX: usize = 768;
 
-/// What a node knows about itself.
+/// A node's own assessment of its ability to be master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Fitness {
-    /// Why the node is unfit; `None` if it is fit. An unfit node stands last, and an unfit master
-    /// hands over to a fitter node.
+    /// Why the node is unfit, or `None` if it is fit. An unfit node lets all other nodes run for
+    /// election first, and an unfit master hands over to a fitter node.
     pub unfitness: Option<Unfitness>,
     /// The services that the node would run as master, by name.
     pub services: BTreeMap<Label, ServiceFitness>,
-    /// How fresh its data is, higher is fresher. `None` if unknown, which ranks last.
+    /// How fresh the node's data is, where higher is fresher. `None` means unknown, and ranks last.
     pub freshness: Option<u64>,
 }
 
-/// What is known against a node as master. The placement draws the conclusions.
+/// The known drawbacks of a node as master. They decide whether mastership moves when services
+/// fail, and to which node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Suitability {
-    /// Why it is unfit; `None` if it is fit.
+    /// Why the node is unfit, or `None` if it is fit.
     pub(crate) unfitness: Option<Unfitness>,
-    /// The services whose only fault is that they failed when it last ran them.
+    /// The services that failed when the node last ran them, but have no other known fault.
     pub(crate) failed_runs: BTreeSet<Label>,
+    /// A further reason, besides those above, why the node might not run the services well.
     pub(crate) doubt: Option<Doubt>,
 }
 
@@ -35,84 +39,100 @@ pub struct Suitability {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(tag = "reason", rename_all = "kebab-case")]
 pub enum Unfitness {
-    /// These services do not work on it. Everything else does.
+    /// The given services do not work on the node, but everything else does.
     Failing { services: BTreeSet<Label> },
-    /// It does not know yet whether it could do the work.
+    /// The node is starting, and does not know yet whether it could run the services.
     Starting,
-    /// Its service runner was told to exit.
+    /// The node's service runner was told to exit.
     Leaving,
-    /// It cannot do the work at all. This is also what an unfit node of 0.9 counts as, and any
-    /// reason of a later release.
+    /// The node cannot do a master's work at all. Two other cases are mapped to this variant: any
+    /// unfit node with release 0.9, and an unknown reason from a later release.
     #[serde(other)]
     Broken,
 }
 
-/// Why a node that is fit may not run the services as they run now, the mildest reason first.
+/// A reason why a fit node might not run the services as well as the current master does. The
+/// variants are ordered from the mildest to the most serious.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Doubt {
-    /// A service has failed on it, and is stopped in the whole cluster.
+    /// A service has failed on the node, and has since been stopped in the whole cluster.
     StoppedAfterFailure,
-    /// Its `backup` steps do not run. That may be the fault of the master.
+    /// The service's `backup` steps, which should run on every node that is not master, are not
+    /// running on this node. The master may be the cause, so this does not make the node unfit.
     AwaitsBackup,
-    /// It has a definition that the cluster has replaced.
+    /// The node has an outdated service definition.
     Outdated,
-    /// It gets no answer for an address that the master has (R266).
+    /// The master has a service's IP address, but this node got no reply when it queried that
+    /// address on its own network. The address may therefore not work on this node (R266).
     AddressUnanswered,
-    /// It gave up its last mastership, because a hook or a program kept failing. This is also what
-    /// any reason of a later release counts as.
+    /// The node gave up its last mastership, because a hook or a program kept failing. An unknown
+    /// reason from a later release is also mapped to this variant.
     #[serde(other)]
     GaveUp,
 }
 
-/// One service of a node.
+/// The state of one service on one node, as far as it affects the choice of master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct ServiceFitness {
-    /// Identifies its definition; none if this node has no valid one.
+    /// A digest of the service definition, or `None` if this node has no valid definition.
     pub digest: Option<Label>,
     /// Whether this node is master, and the service does not work at present.
     pub is_down: bool,
-    /// Whether this node is master, and a start or restart is within its time limit.
+    /// Whether this node is master, and the service is starting or restarting and has not exceeded
+    /// its time limit.
     pub is_starting: bool,
-    /// Whether it works on this master, and has yet to outlive its last failure (R252).
+    /// Whether this node is master, and the service works again after a recent failure. For a
+    /// while, that failure still counts against the node (R252).
     pub is_on_trial: bool,
-    /// Whether an operator has stopped it.
+    /// Whether an operator has stopped the service.
     pub is_stopped: bool,
-    /// Whether it is failing because it was started here and did not work. Unlike a failing
-    /// `health`, that cannot be observed on a node that is not master (R177).
+    /// Whether the service failed when this node last started it as master (R177). The service then
+    /// keeps counting as failing on this node. Unlike a `health` check, a start cannot be tried
+    /// again until the node is master again.
     pub has_failed_run: bool,
-    /// Whether its last run has failed for a cause that all nodes shared, and that is over (R177).
+    /// Whether the service's last failure had a cause that affected all nodes, and that has since
+    /// gone away. Such a failure does not count against this node (R177).
     pub is_failure_shared: bool,
-    /// Whether the `stop` of one of its steps has failed, or has not finished in time (R182).
+    /// Whether the `stop` command of one of the service's steps has failed or timed out (R182).
     pub awaits_stop: bool,
-    /// Whether it was started again after its `stop` had failed (R41).
+    /// Whether the service was started again although its `stop` command had failed (R41).
     pub runs_after_failed_stop: bool,
-    /// Whether it has `backup` steps that should run, and are not all started.
+    /// Whether the service's `backup` steps, which run while the node is not master, are not fully
+    /// running although they should be. Either some have not been started yet, or they are being
+    /// restarted because `health` has failed.
     pub awaits_backup: bool,
-    /// Whether it has failed here, and an operator has stopped it since. It may be started again.
+    /// Whether the service has failed on this node, and an operator has stopped it since. The
+    /// operator may start it again.
     pub is_stopped_after_failure: bool,
-    /// Whether its definition is not the one that the cluster wants.
+    /// Whether this node's definition of the service differs from the one that the cluster
+    /// requires.
     pub is_outdated: bool,
-    /// Whether this follower gets no answer for one of its addresses.
+    /// Whether this node, as a follower, has queried one of the service's IP addresses on its own
+    /// network and got no reply.
     pub is_unanswered: bool,
 }
 
-/// The first of `names` that fit into a heartbeat, each with its quotes and a comma.
+/// Returns as many of the leading `names` as fit into a heartbeat.
 pub fn sendable<'a>(names: impl IntoIterator<Item = &'a Label>) -> BTreeSet<Label> {
     let mut fitting = BTreeSet::new();
     let mut bytes = 0;
+
     for name in names {
+        // In the encoded heartbeat, each name takes three more bytes: two quotes and a comma.
         bytes += name.len() + 3;
         if bytes > NAMES_BYTES_MAX {
             break;
         }
         fitting.insert(name.clone());
     }
+
     fitting
 }
 
 impl Fitness {
-    /// A node without services, and with unknown freshness, that is unfit for this reason.
+    /// Returns the fitness of a node that is unfit for the given reason, has no services, and has
+    /// data of unknown freshness.
     pub fn unfit(unfitness: Unfitness) -> Self {
         Self { unfitness: Some(unfitness), ..Self::default() }
     }
@@ -123,8 +143,10 @@ impl Fitness {
 }
 
 impl Unfitness {
-    /// The reason of a node to which both apply. Leaving outweighs all others, because whatever
-    /// depends on the services fails while they stop.
+    /// Combines two reasons why a node is unfit, and returns the more serious one.
+    ///
+    /// `Leaving` takes precedence over all others, because it may be their cause. A leaving node
+    /// stops its services, which makes the checks that depend on them fail.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         match (self, other) {

@@ -1,6 +1,6 @@
 //! The members of a cluster, their roles, and the parsed cluster.yaml.
 //!
-//! Whether a member is alive is the subject of `liveness`.
+//! This module does not track whether a member is alive. See `liveness` for that.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -22,49 +22,52 @@ pub const VOTERS_MAX: usize = 9;
 pub enum MemberRole {
     /// Votes, and can become master.
     Voter,
-    /// Votes and stores the document, but never leads (R50).
+    /// Votes and stores cluster.yaml, but never becomes master (R50).
     Witness,
-    /// Receives the document, but counts for nothing (R49).
+    /// Receives cluster.yaml, but neither votes nor becomes master (R49).
     Observer,
 }
 
-/// One entry of the document's node list.
+/// One entry in the list of nodes in cluster.yaml.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
     pub id: NodeId,
-    /// Its address, `host:port`, which the protocol does not interpret.
+    /// The node's address as `host:port`. The protocol does not interpret it.
     pub address: Label,
     pub role: MemberRole,
-    /// Policy `priority` prefers higher values. The default is 100.
+    /// The node's priority, 100 by default. The election policy `priority` prefers higher values.
     pub priority: u32,
-    /// The fingerprint of its public key, by which it is authenticated (R74).
+    /// The fingerprint of the node's public key, by which its peers authenticate it (R74).
     pub pin: Pin,
-    /// The fingerprint of its next key while the key is being changed. Both are trusted.
+    /// The fingerprint of the node's next key, during a key rotation. Both keys are then trusted.
     pub next_pin: Option<Pin>,
-    /// The disk whose votes count for it (R52).
+    /// The id of the node's disk. The node's votes count only if they come from this disk (R52).
     pub storage: StorageId,
-    /// Whether its data is complete. If the document requires the freshest data, only such a node
-    /// may stand (R68); otherwise every node counts as in sync.
+    /// Whether the node's application data is complete. A node with incomplete data may not run for
+    /// election (R68). The flag is always true unless cluster.yaml requires the freshest data.
     pub is_in_sync: bool,
-    /// Set while an operator keeps it on standby.
+    /// Set while an operator keeps the node on standby.
     pub standby: Option<Override>,
 }
 
-/// A temporary setting by an operator. What it overrides applies again once it is removed.
+/// A temporary setting by an operator, such as standby or maintenance. The normal settings apply
+/// again when it is removed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Override {
-    /// The operator who set it.
+    /// The operator who set the override.
     pub by: Label,
-    /// When it was set, in milliseconds since 1970.
+    /// When the override was set, in milliseconds since 1970.
     pub since: Option<u64>,
-    /// When it should be removed, in milliseconds since 1970. The protocol does not act on it.
+    /// When the override should be removed, in milliseconds since 1970. The protocol itself does
+    /// not remove it.
     pub until: Option<u64>,
-    /// For maintenance: whether nothing acts on any node meanwhile (R77).
+    /// Whether the override stops all services, hooks and programs on all nodes. Only a maintenance
+    /// override uses this flag (R77).
     pub stops: bool,
 }
 
 impl Member {
-    /// Whether its votes and acknowledgements count.
+    /// Returns whether this member's votes and acknowledgements count.
     pub fn votes(&self) -> bool {
         match self.role {
             MemberRole::Voter | MemberRole::Witness => true,
@@ -72,19 +75,20 @@ impl Member {
         }
     }
 
-    /// All keys that are trusted for this node.
+    /// Returns the fingerprints of all keys that are trusted for this member.
     pub fn pins(&self) -> impl Iterator<Item = Pin> {
         [self.pin].into_iter().chain(self.next_pin)
     }
 
-    /// Whether its role allows it to be master.
+    /// Returns whether this member may become master, which requires the voter role and complete
+    /// data.
     pub fn may_lead(&self) -> bool {
         self.role == MemberRole::Voter && self.is_in_sync
     }
 }
 
-/// The members of one document. Names, keys and disks are unique; one to nine members vote, and at
-/// least one may lead.
+/// The validated list of members in one version of cluster.yaml. Names, keys and storage ids are
+/// unique. Between one and nine members vote, and at least one member may become master.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
     members: Arc<[Member]>,
@@ -96,7 +100,8 @@ pub struct Membership {
 pub enum MembershipError {
     /// The member at this index has the same name as an earlier one.
     SameName(usize),
-    /// The member at this index repeats a key, either its own or that of an earlier one.
+    /// The member at this index has a next key that equals its current key, or shares a key with an
+    /// earlier member.
     SameKey(usize),
     /// The member at this index has the same storage id as an earlier one.
     SameStorage(usize),
@@ -123,6 +128,7 @@ impl Membership {
                 return Err(MembershipError::SameStorage(index));
             }
         }
+
         if !members.iter().any(Member::may_lead) {
             return Err(MembershipError::NobodyMayLead);
         }
@@ -130,33 +136,34 @@ impl Membership {
         if voters > VOTERS_MAX {
             return Err(MembershipError::TooManyVoters);
         }
+
         members.sort_by(|one, other| one.id.cmp(&other.id));
         Ok(Self { members: members.into(), majority: quorum::majority(voters) })
     }
 
-    /// All members, ordered by name.
+    /// Returns all members, ordered by name.
     pub fn all(&self) -> impl Iterator<Item = &Member> {
         self.members.iter()
     }
 
-    /// The members that vote, ordered by name.
+    /// Returns the members that vote, ordered by name.
     pub fn voters(&self) -> impl Iterator<Item = &Member> + Clone {
         self.members.iter().filter(|member| member.votes())
     }
 
-    /// The member with that name.
+    /// Returns the member named `id`.
     pub fn find(&self, id: &NodeId) -> Option<&Member> {
-        let place = self.members.binary_search_by(|member| member.id.cmp(id)).ok()?;
-        Some(&self.members[place])
+        let index = self.members.binary_search_by(|member| member.id.cmp(id)).ok()?;
+        Some(&self.members[index])
     }
 
-    /// The voter with that name, if its disk is `storage`. Other disks under the same name do not
-    /// count.
+    /// Returns the voter named `id`, provided that its listed disk is `storage`. A node with the
+    /// same name but another disk is not a voter.
     pub fn voter(&self, id: &NodeId, storage: StorageId) -> Option<&Member> {
         self.find(id).filter(|member| member.votes() && member.storage == storage)
     }
 
-    /// The size of a majority: ⌊voters/2⌋+1.
+    /// Returns the size of a majority, which is ⌊voters/2⌋+1.
     pub fn majority(&self) -> usize {
         self.majority
     }
@@ -165,48 +172,53 @@ impl Membership {
 /// A connection between two members that fails in one direction.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Unheard {
-    /// The member whose messages do not arrive.
+    /// The member whose messages do not reach `listener`.
     pub speaker: NodeId,
-    /// The member that does not receive them.
+    /// The member that does not receive the messages of `speaker`.
     pub listener: NodeId,
 }
 
-/// Why the membership cannot change in this way now. Nothing was changed.
+/// The reason why a change of membership was rejected. The membership is unchanged.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ChangeRefusal {
     /// More than one voter would be added or removed.
     TwoAtOnce,
-    /// The master would no longer be a voter that may lead.
+    /// After the change, the current master would not be a voter that is allowed to be master.
     MasterMustLead,
-    /// A new voter is not yet an observer with the same disk and key.
+    /// The change would add a voter that is not an observer yet. A node must first be an observer,
+    /// with the same disk and key.
     NotAnObserver {
         /// The new voter.
         node: NodeId,
     },
-    /// A new voter has not been connected for long enough, lacks the present document, or has no
-    /// connection with some voter in one direction.
+    /// A new voter is not ready. It has not been connected for long enough, or it lacks the current
+    /// cluster.yaml, or its link with another voter fails in one direction.
     NotCaughtUp {
         /// The new voter.
         node: NodeId,
-        /// The direction that fails, if that is the reason.
+        /// The direction of the link that fails, if that is the reason.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         unheard: Option<Unheard>,
     },
-    /// A voter lacks the document that lists the new voter, or a next key. It would reject that
-    /// key.
+    /// The change introduces a key that one voter does not know yet, because that voter's
+    /// cluster.yaml is outdated. The voter would reject connections that use the key. The key is
+    /// that of a new voter, or a node's next key.
     DocumentMissing {
-        /// The voter that lacks it.
+        /// The voter that has not received the latest cluster.yaml.
         at: NodeId,
     },
-    /// A voter would get a key other than its listed next one, or lose a next key that it may
-    /// already use. Other nodes would reject it (R74).
+    /// The edit would make the other nodes reject the key of the voter `node` (R74). There are two
+    /// such edits:
+    ///
+    /// - Replacing the voter's key by a key that is not listed as its `next_key`.
+    /// - Removing a `next_key` that the voter may already use.
     OtherKey { node: NodeId },
-    /// Fewer than a majority of the new voters could vote now.
+    /// After the change, fewer than a majority of the voters would be able to vote.
     NoMajority {
-        /// How many could vote.
+        /// The number of voters that could vote.
         have: usize,
-        /// How many are needed.
+        /// The number of voters that form a majority.
         need: usize,
     },
 }
@@ -247,31 +259,33 @@ impl fmt::Display for ChangeRefusal {
     }
 }
 
-/// Which of several possible masters is preferred. It orders candidates and is never a veto (R68).
+/// The policy that decides which node is preferred as master. It only ranks the candidates, and
+/// never prevents a node from being elected (R68).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Policy {
-    /// The lowest name by bytes.
+    /// Prefers the lowest name, in byte order.
     LowestId,
-    /// The highest priority, then the freshest data, then the lowest name.
+    /// Prefers the highest priority, then the freshest data, then the lowest name.
     Priority,
-    /// The process that has run longest, then the freshest data, then the highest name.
+    /// Prefers the daemon that has run longest, then the freshest data, then the highest name.
     Seniority,
-    /// The freshest data, then the highest priority, then the lowest name.
+    /// Prefers the freshest data, then the highest priority, then the lowest name.
     Freshest,
-    /// The last master, then the lowest name.
+    /// Prefers the last master, then the lowest name.
     Sticky,
 }
 
 /// When a master hands over to a preferred node that has returned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Failback {
-    /// After the preferred node has been able to lead for this long without a break.
+    /// The master hands over once the preferred node has been continuously able to lead for this
+    /// long.
     After(Duration),
-    /// Never automatically.
+    /// The master never hands over to a preferred node automatically.
     Never,
 }
 
-/// The election settings of a document.
+/// The election settings in cluster.yaml.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Election {
     /// Which node is preferred.
@@ -280,43 +294,48 @@ pub struct Election {
     pub failback: Failback,
     /// Whether another node takes over automatically when the master is lost.
     pub is_automatic: bool,
-    /// How much older a candidate's data may be than a voter's, in the unit of `position`. `None`
-    /// if votes do not depend on the data (R72).
+    /// How far a candidate's data may lag behind a voter's data. If it lags further, that voter
+    /// does not vote for the candidate. The lag is measured in the unit of the operator's
+    /// `position` command. `None` if votes do not depend on the data (R72).
     pub max_lag: Option<u64>,
-    /// How far a candidate's data may be behind the last known position of the lost master. `None`
-    /// if that position does not matter (R98).
+    /// How far a candidate's data may lag behind that of a failed master, as last measured by the
+    /// `position` command. `None` if there is no such limit (R98).
     pub max_lag_on_failover: Option<u64>,
 }
 
-/// The parsed cluster.yaml, as far as the protocol acts on it.
+/// The parts of the parsed cluster.yaml that the protocol needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClusterConfig {
-    /// The cluster's name, for people.
+    /// The human-readable name of the cluster.
     pub name: Label,
     pub cluster: ClusterId,
-    /// Raised by forced recovery only (R62).
+    /// The generation of the cluster, which only a forced recovery increases (R62).
     pub generation: u64,
-    /// A term that was already used under this cluster's name, or zero. Every later mastership has
-    /// a higher term (P2).
+    /// The highest term that was already used under this cluster's name, or zero. Every master's
+    /// term must be higher (P2).
     pub term: Term,
     /// The timing of heartbeats, leases and stopping.
     pub timing: Timing,
-    /// Preference, failback and automatic failover.
+    /// The election settings: which node is preferred, when mastership returns to it, and whether
+    /// failover is automatic.
     pub election: Election,
     pub members: Membership,
-    /// Set during maintenance, when only operators move mastership.
+    /// Set while the cluster is in maintenance mode, in which only operators move mastership.
     pub maintenance: Option<Override>,
-    /// Whether the document has settings for monitoring. The protocol does not use this.
+    /// Whether cluster.yaml has settings for monitoring. The protocol does not interpret those
+    /// settings.
     pub is_monitoring: bool,
-    /// Whether this release knows every key of the document. If not, the node stores it, votes and
-    /// acknowledges, but does not lead (R44).
+    /// Whether this release knows every key in cluster.yaml. If it does not, the node still stores
+    /// the file, votes and acknowledges, but does not become master (R44).
     pub is_understood: bool,
-    /// All sections of the same text, for the rest of the daemon. The protocol does not use this.
+    /// The complete parsed cluster.yaml, for the rest of the daemon. The protocol does not use it.
     pub whole: OpaqueDocument,
 }
 
-/// A parsed cluster.yaml in a type that this crate does not know. It goes wherever its revision
-/// goes, so no reader parses the text again. The text determines it, so comparisons ignore it.
+/// The complete parsed cluster.yaml, as a value whose type this crate does not know.
+///
+/// It is kept with each revision of cluster.yaml, so that the text does not have to be parsed
+/// again. It is derived entirely from that text, so comparisons ignore it.
 #[derive(Clone, Debug, Default)]
 pub struct OpaqueDocument(pub Option<Arc<dyn Any + Send + Sync>>);
 
@@ -329,14 +348,16 @@ impl PartialEq for OpaqueDocument {
 impl Eq for OpaqueDocument {}
 
 impl ClusterConfig {
-    /// Whether mastership moves automatically. If not, only the last master stands by itself; other
-    /// nodes stand on request.
+    /// Returns whether mastership moves automatically. If it does not, only the last master runs
+    /// for election by itself, and any other node needs an operator's request to do so.
     pub fn moves_by_itself(&self) -> bool {
+        // Maintenance normally turns automatic failover off. A maintenance that stops all services
+        // does not, because a new master would run nothing either.
         self.election.is_automatic && (self.maintenance.is_none() || self.is_suspended())
     }
 
-    /// Whether nothing acts on any node. There is a master nevertheless, which decides about edits:
-    /// otherwise nobody could end this (R77).
+    /// Returns whether maintenance mode stops all services, hooks and programs on all nodes. A
+    /// master is still elected, because the edit that ends the maintenance needs one (R77).
     pub fn is_suspended(&self) -> bool {
         self.maintenance.as_ref().is_some_and(|entry| entry.stops)
     }

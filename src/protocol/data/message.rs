@@ -1,19 +1,24 @@
-//! The messages between nodes.
+//! The messages that nodes exchange.
 //!
-//! The session has already authenticated the sender, checked that both nodes belong to the same
-//! cluster and generation, and verified the bytes. Nothing here repeats that. `wire` encodes the
-//! messages.
+//! Before a message gets here, the session has authenticated the sender, checked that both nodes
+//! belong to the same cluster and generation, and verified the bytes. These checks are not
+//! repeated. The `wire` module encodes the messages.
+//!
+//! The *document* is the replicated cluster.yaml, and its *position* is its term and version. A
+//! *promise* is a voter's commitment to vote for no other node for some time. The master's lease
+//! rests on the promises of a majority. A master *releases* its term when it gives up mastership
+//! voluntarily, which frees the voters from their promises.
 //!
 //! | message | sent by | to | answered by |
 //! |---|---|---|---|
 //! | `Beat` | every node, at most once per heartbeat | each peer that got no other message | nothing |
 //! | `Heartbeat` | the master of a term | every peer | `HeartbeatAck` |
-//! | `PreVote` | a node that is about to stand | every other voter | `PreVoteReply` |
+//! | `PreVote` | a node that is about to run for election | every other voter | `PreVoteReply` |
 //! | `Vote` | a candidate, once its term and own vote are durable | every other voter | `VoteReply` |
 //! | `Append` | the master | each node that lacks the document | `AppendAck` |
 //! | `Fetch` | a node that knows of a newer document | a node that has it | `Offer` |
-//! | `Release` | a master whose programs are dead, or its next process | every voter | nothing |
-//! | `TimeoutNow` | the same master | its successor | the successor's `Vote` |
+//! | `Release` | a master (or its restarted daemon), once its programs are dead | every voter | nothing |
+//! | `TimeoutNow` | a master that has released its term | its successor | the successor's `Vote` |
 //! | `Handover` | a node that received an operator's request | the master | `HandoverReply` |
 //! | `Edit` | a node that received an operator's request | the master | `EditReply`, once it is decided |
 
@@ -65,127 +70,140 @@ pub enum Message {
 pub struct PeerState {
     /// The sender's term.
     pub term: Term,
-    /// The position of the sender's accepted document.
+    /// The term and version of the newest cluster.yaml that the sender has accepted.
     pub position: Position,
     /// The disk that holds the sender's votes.
     pub storage: StorageId,
-    /// Whether it can vote now: storage works, no quiet period, and nothing that it ran is still
-    /// alive.
+    /// Whether the sender can vote. This requires that its storage works, that its waiting time
+    /// after a restart has ended, and that no process that it ran as master is still alive.
     #[serde(rename = "vote_ready")]
     pub is_vote_ready: bool,
-    /// Whether it can lead now: it is not held off.
+    /// Whether the sender is willing to become master without restrictions. This is false after a
+    /// step-down, for example.
     #[serde(rename = "electable")]
     pub is_electable: bool,
-    /// Whether something that it ran as master is not confirmed dead. Earlier releases do not send
-    /// this.
+    /// Whether a process that the sender ran as master is not yet confirmed dead. Earlier releases
+    /// do not send this field.
     #[serde(default, rename = "stopping", skip_serializing_if = "encoding::is_false")]
     pub is_stopping: bool,
-    /// Whether it has undone its last mastership (R84). Releases before 0.7 do not send this.
+    /// Whether the sender has cleaned up after its last mastership (R84). Releases before 0.7 do
+    /// not send this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<UndoReport>,
-    /// Whether its disk has failed, and it can neither clean up nor lead (R290). Releases up to
-    /// 0.11 do not send this.
+    /// Whether the sender's disk has failed, so that it can neither clean up nor become master
+    /// (R290). Releases up to 0.11 do not send this field.
     #[serde(default, rename = "defunct", skip_serializing_if = "encoding::is_false")]
     pub is_defunct: bool,
-    /// Whether it is healthy (R69).
-    // The first release does not send it.
+    /// Whether the sender is healthy (R69). The first release of quorate does not send this field.
     #[serde(rename = "healthy", default = "encoding::yes")]
     pub is_healthy: bool,
-    /// How fresh its data is. Higher is fresher.
+    /// How up to date the sender's application data is. A higher value means newer data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freshness: Option<u64>,
-    /// How long its process has been running.
+    /// How long the sender's daemon has been running.
     #[serde(default, rename = "age_ns", with = "encoding::nanoseconds")]
     pub age: Duration,
-    /// The master to which a running promise binds it, or itself while it acts.
+    /// The master to which the sender has given a promise that is still valid. An active master
+    /// names itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<NodeId>,
-    /// The voters that the sender heard within `dead_after`, and whose clocks can be relied on.
+    /// The voters from which the sender has received a message within `dead_after`, except those
+    /// with unreliable clocks.
     #[serde(with = "encoding::limited_names")]
     pub hears: Arc<[NodeId]>,
-    /// From a sender that does not vote: the voters that heard it within `dead_after`. Voters do
-    /// not send this, and neither do releases that do not know it (R46).
+    /// The voters that have received a message from the sender within `dead_after` (R46). Only a
+    /// sender that does not vote sets this field. Earlier releases never set it.
     #[serde(default, with = "encoding::optional_names", skip_serializing_if = "Option::is_none")]
     pub heard_by: Option<Arc<[NodeId]>>,
-    /// The sender's clocks at the time of sending, to measure round trips and clock rates (R27).
+    /// The sender's clock reading at the time of sending, which is used to measure round trips and
+    /// clock rates (R27).
     pub reading: Moment,
-    /// The newest clock reading that the sender got from the receiver, and its age.
+    /// The newest clock reading that the sender got from the receiver of this message, and how long
+    /// ago it arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub echo: Option<Echo>,
-    /// Coming changes of master, if the sender knows of any.
+    /// Information that affects upcoming changes of master, if the sender has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outlook: Option<Arc<Outlook>>,
 }
 
-/// Returns a peer's clock reading, so that the peer can measure the round trip.
+/// A peer's clock reading, sent back to that peer so that it can measure the round trip.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Echo {
     /// The peer's reading.
     pub reading: Moment,
-    /// The time between its arrival and its return.
+    /// The time from receiving the reading to sending it back.
     #[serde(rename = "held_ns", with = "encoding::nanoseconds")]
     pub held: Duration,
 }
 
-/// The master's heartbeat. An acknowledgement renews the promise of the voter that sends it (R23).
+/// The master's heartbeat. A voter that acknowledges it renews its promise not to elect another
+/// master (R23).
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// The term that the sender won.
     pub term: Term,
-    /// Counts this master's heartbeats. The acknowledgement repeats it.
+    /// The sequence number of this heartbeat, which the acknowledgement repeats.
     pub sequence: u64,
-    /// P: the length of the requested promise. It applies whatever the receiver's own document says
-    /// (R24).
+    /// How long the receiver is asked to vote for no other node (the promise, P in the protocol's
+    /// rules). This overrides the timing in the receiver's own cluster.yaml (R24).
     #[serde(rename = "promise_ns", with = "encoding::nanoseconds")]
     pub promise: Duration,
-    /// The position of the master's document.
+    /// The term and version of the master's cluster.yaml.
     pub position: Position,
+    /// The hash of the master's cluster.yaml.
     pub hash: Hash,
-    /// The newest committed position.
+    /// The term and version of the newest committed cluster.yaml.
     pub committed: Position,
-    /// Whether the sender acts as master, or is still stopping before a handover. False if it has
-    /// only won the election so far.
+    /// Whether the sender runs the services as master. This stays true while it stops them for a
+    /// handover. It is false if the sender has won the election, but has not started the services
+    /// yet.
     #[serde(rename = "acting")]
     pub is_acting: bool,
-    /// The last master, if the sender only holds the lease in its absence (N9).
+    /// If the sender is only a *caretaker*, the name of the absent master for which it stands in. A
+    /// caretaker is elected when the master is lost while automatic failover is off. It holds the
+    /// lease to keep monitoring alive, but runs no services (N9).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub caretaker_for: Option<NodeId>,
     /// The sender's state.
     pub presence: PeerState,
 }
 
-/// The reply to a heartbeat: a promise, or the reason for a refusal.
+/// The reply to a heartbeat, which either gives the requested promise or states why it is refused.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct HeartbeatAck {
     /// The term of the heartbeat.
     pub term: Term,
     /// The sequence number of the heartbeat.
     pub sequence: u64,
-    /// The position of the sender's document.
+    /// The term and version of the sender's cluster.yaml.
     pub position: Position,
+    /// The hash of the sender's cluster.yaml.
     pub hash: Hash,
-    /// `Granted` gives the promise of R24.
+    /// The sender's decision. `Granted` means that the sender promises to vote for no other node
+    /// for the requested time (R24).
     pub verdict: HeartbeatReply,
     /// The sender's state.
     pub presence: PeerState,
 }
 
-/// Requests a vote or a pre-vote. In a `PreVote`, `term` is the term in which the sender *would*
-/// stand.
+/// A request for a vote or a pre-vote. A pre-vote only asks whether the sender could win, and
+/// changes no state. Its `term` is the term in which the sender *would* run for election.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct VoteRequest {
     /// The term of the candidacy.
     pub term: Term,
-    /// The position of the candidate's document (R8).
+    /// The term and version of the candidate's cluster.yaml (R8).
     pub position: Position,
-    /// The hash of that document. The first release does not send it.
+    /// The hash of the candidate's cluster.yaml. The first release does not send this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<Hash>,
     /// The disk that holds the candidate's own vote.
     pub storage: StorageId,
-    /// Repeated in the reply.
+    /// Identifies the request, and is repeated in the reply.
     pub nonce: Nonce,
-    /// The release on which this candidacy is based, after a handover (R37).
+    /// In a handover, the old master's statement that it has given up its term. This statement
+    /// frees the voters from their promises to that master (R37).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<Released>,
     /// How fresh the candidate's data is, if that is known (R72).
@@ -199,23 +217,25 @@ pub struct VoteRequest {
 /// The reply to a request for a vote or a pre-vote.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct VoteReply {
+    /// The term in the request.
     pub candidacy: Term,
     /// The nonce of the request.
     pub nonce: Nonce,
     /// The sender's own term.
     pub term: Term,
-    /// The position of the sender's accepted document.
+    /// The term and version of the newest cluster.yaml that the sender has accepted.
     pub position: Position,
     /// The disk that holds this vote (R15).
     pub storage: StorageId,
-    /// The voters of the sender's document, if that is another one at the candidate's position.
+    /// The voters in the sender's cluster.yaml, if that file conflicts with the candidate's. Two
+    /// files conflict if they have the same term and version, but different content.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "encoding::optional_names")]
     pub rivals: Option<Arc<[NodeId]>>,
-    /// Granted, or the reason for the refusal.
+    /// Whether the vote is granted, and if not, why.
     pub verdict: HeartbeatReply,
 }
 
-/// A grant, or a refusal with its reason.
+/// A voter's decision on a heartbeat or on a request for a vote.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HeartbeatReply {
@@ -223,11 +243,12 @@ pub enum HeartbeatReply {
     Refused(VoteRefusal),
 }
 
-/// Why a node refuses a peer's request. Shown to people.
+/// The reason why a node refuses a vote, a pre-vote or a heartbeat. It is shown to operators.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VoteRefusal {
-    /// The sender's term is not above this node's (pre-vote), or is below it (vote, heartbeat).
+    /// The term in the request is too old. A pre-vote needs a term above this node's term, and a
+    /// vote or heartbeat needs at least this node's term.
     StaleTerm {
         /// This node's term.
         mine: Term,
@@ -237,66 +258,73 @@ pub enum VoteRefusal {
         /// This node's term.
         mine: Term,
     },
-    /// This node has voted for another candidate in that term (P3).
+    /// This node has already voted for another candidate in the requested term (P3).
     AlreadyVoted {
-        /// That candidate.
+        /// The candidate that received the vote.
         by: NodeId,
     },
-    /// The candidate's document is older than this node's (R9).
+    /// The candidate's cluster.yaml is older than this node's (R9).
     PositionBehind {
-        /// This node's position.
+        /// The term and version of this node's cluster.yaml.
         mine: Position,
     },
-    /// The candidate's data is older than this node's by more than `max_lag`, or of unknown age
-    /// (R72).
-    // Earlier releases do not lead under a document with `max_lag`, so they hardly ever get this.
+    /// The candidate's data is too old (R72). It is more than `max_lag` behind this node's data, or
+    /// its age is unknown.
+    ///
+    /// Earlier releases of quorate cannot parse this variant. They rarely receive it, because it
+    /// goes only to candidates, and they do not become master if `max_lag` is set.
     DataBehind {
         /// How fresh this node's data is.
         mine: u64,
     },
-    /// The candidate's data is behind the last known position of the lost master by more than
-    /// `max_lag_on_failover`, or of unknown age (R98).
-    // Earlier releases do not stand under a document with `max_lag_on_failover`.
+    /// The candidate's data is too old (R98). It is more than `max_lag_on_failover` behind the last
+    /// known data of the lost master, or its age is unknown.
+    ///
+    /// Earlier releases of quorate cannot parse this variant. They never receive it, because they
+    /// do not run for election if `max_lag_on_failover` is set.
     BehindLastMaster {
         master: NodeId,
-        /// That position.
+        /// The last known freshness of the lost master's data. A higher value is fresher.
         at: u64,
     },
-    /// Two documents have the same position but different bytes: the nodes were created from
-    /// different files, or one document is damaged.
+    /// The two nodes' copies of cluster.yaml have the same term and version, but different content.
+    /// Either the nodes were initialized from different files, or one copy is damaged.
     PositionConflict { at: Position },
-    /// A promise to another node is still running (R8).
+    /// This node has promised its support to another node, and the promise has not expired (R8).
     Promised {
-        /// The node to which it was given.
+        /// The node that received the promise.
         to: NodeId,
-        /// The time left.
+        /// The time until the promise expires.
         #[serde(rename = "remaining_ns", with = "encoding::nanoseconds")]
         remaining: Duration,
     },
     /// This node itself holds the lease.
     LeaseHolder {
-        /// The time left.
+        /// The time until the lease expires.
         #[serde(rename = "remaining_ns", with = "encoding::nanoseconds")]
         remaining: Duration,
     },
     /// Programs that ran under this node's own mastership are not confirmed dead (R34).
     StillStopping,
-    /// The node has just started, and does not know what its last process promised (R12).
+    /// This node has just started. It does not vote yet, because a promise from before the restart
+    /// may still be valid (R12).
     QuietPeriod {
-        /// The time left.
+        /// The time until this node may vote.
         #[serde(rename = "remaining_ns", with = "encoding::nanoseconds")]
         remaining: Duration,
     },
-    /// The disk failed. This node is silent until it is restarted (R4).
+    /// This node's disk has failed. The node neither votes nor acknowledges anything until it is
+    /// restarted (R4).
     StorageFailed,
-    /// The sender is not a voter of this node's document (R48).
+    /// This node's cluster.yaml does not list the sender as a voter (R48).
     NotAVoter,
-    /// Another node is already master of that term. This is a fault, and raises an alarm.
+    /// Another node is already master in the requested term. This should never happen, and raises
+    /// an alarm.
     SecondMaster {
         /// The master that was known first.
         first: NodeId,
     },
-    /// The sender has released this term (R38).
+    /// The node that sent the refused message has already given up mastership of this term (R38).
     Released,
 }
 
@@ -330,73 +358,80 @@ impl fmt::Display for VoteRefusal {
     }
 }
 
-/// Sends the document to a node that lacks it. Only the master of the term sends this.
+/// Sends the current cluster.yaml to a node that lacks it. Only the master of `term` sends this
+/// message.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Append {
-    /// The master's term. An acknowledgement counts in this term only (R18).
+    /// The master's term. The acknowledgement counts toward a commit only in this term (R18).
     pub term: Term,
     pub document: Document,
 }
 
-/// Confirms that exactly this document is on the sender's disk (R2).
+/// Confirms that the sender has written the cluster.yaml with exactly this position and hash to
+/// disk (R2).
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct AppendAck {
     /// The term of the `Append`.
     pub term: Term,
-    /// The document's position.
+    /// The term and version of the stored cluster.yaml.
     pub position: Position,
-    /// The document's hash.
+    /// The hash of the stored cluster.yaml.
     pub hash: Hash,
-    /// The disk it is on.
+    /// The id of the disk on which the file is stored.
     pub storage: StorageId,
 }
 
-/// Requests a document newer than `have` (R14, R70).
+/// Requests a cluster.yaml that is newer than `have` (R14, R70).
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Fetch {
-    /// The position of the sender's document.
+    /// The term and version of the sender's cluster.yaml.
     pub have: Position,
 }
 
-/// The reply to a `Fetch`. Accepting it raises the term, and is never acknowledged (R71).
+/// The reply to a `Fetch`. A node that accepts the offered cluster.yaml also raises its own term to
+/// the file's term. Unlike an `Append`, an offer is not acknowledged (R71).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Offer {
     pub document: Document,
 }
 
-/// The sender ends its mastership of `term` for good (R38).
+/// Announces that the sender has permanently given up its mastership of `term` (R38).
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Release {
     /// The released term.
     pub term: Term,
-    /// The node that is asked to lead next. All others keep their normal delay.
+    /// The node that should become master next, and runs for election at once. All other nodes wait
+    /// for their normal delay first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<NodeId>,
-    /// Whether the effects of the term are undone too (R84).
-    // Releases before 0.7 do not send it.
+    /// Whether the sender has also cleaned up what it set up in the term (R84). Versions of quorate
+    /// before 0.7 do not send this field.
     #[serde(default = "encoding::yes", rename = "undone")]
     #[serde(skip_serializing_if = "encoding::is_true")]
     pub is_undone: bool,
-    /// Whether an operator wants the successor to act although a holder has not cleaned up (R224).
+    /// Whether an operator wants the successor to start the services even if a former master has
+    /// not cleaned up (R224).
     #[serde(default, rename = "forced", skip_serializing_if = "encoding::is_false")]
     pub is_forced: bool,
 }
 
 impl Release {
+    /// Returns the parts of this message that the receiver stores: the term, and whether it was
+    /// cleaned up.
     pub(crate) fn released(&self) -> ReleasedTerm {
         ReleasedTerm { term: self.term, is_undone: self.is_undone }
     }
 }
 
-/// A release, as forwarded by the successor (R37).
+/// The old master's release of its term, as the successor forwards it in a request for votes (R37).
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Released {
     /// The former master.
     pub holder: NodeId,
     /// The released term.
     pub term: Term,
-    /// As in the release.
-    // Releases before 0.7 do not send it.
+    /// Whether the former master has cleaned up, copied from its `Release`. Versions of quorate
+    /// before 0.7 do not send this field.
     #[serde(default = "encoding::yes", rename = "undone")]
     #[serde(skip_serializing_if = "encoding::is_true")]
     pub is_undone: bool,
@@ -405,48 +440,53 @@ pub struct Released {
 /// An operator's request to move mastership, forwarded to the master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Handover {
-    /// Repeated in the reply.
+    /// Identifies the request, and is repeated in the reply.
     pub nonce: Nonce,
     /// The requested successor, or `None` for the best one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeId>,
-    /// Whether the successor's data may be older than the master's. Earlier releases do not send
-    /// this, and do not know the refusal either.
+    /// Whether the transfer is forced, so that the successor's data may be older than the master's.
+    /// `None` means that the sender runs an earlier release, which knows neither this field nor the
+    /// refusal `DataBehind`.
     #[serde(default, rename = "forced", skip_serializing_if = "Option::is_none")]
     pub is_forced: Option<bool>,
 }
 
-/// The reply to a `Handover`: begun, or why nothing was stopped (R36).
+/// The reply to a `Handover`. It reports that the handover has begun, or why the master has
+/// rejected it without stopping anything (R36).
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct HandoverReply {
     /// The nonce of the request.
     pub nonce: Nonce,
-    /// `Ok`: begun, with this successor.
+    /// The successor if the handover has begun, or the reason for the rejection.
     #[serde(with = "encoding::outcome")]
     pub begun: Result<NodeId, HandoverRefusal>,
 }
 
-/// Why a handover did not begin, so that nothing was stopped (R36), or why it was called off.
+/// The reason why a handover was rejected before anything was stopped (R36), or was cancelled
+/// later. The *target* is the intended successor.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HandoverRefusal {
-    /// The node asked is not the acting master.
+    /// The node that received the request is not the active master.
     NotMaster,
     /// The target is not a member, or may not lead.
     NotElectable,
     /// The target is already master.
     AlreadyMaster,
-    /// The target has not replied within two heartbeats.
+    /// The intended successor has not replied within two heartbeat intervals.
     NotFresh,
-    /// The target does not have the committed document.
+    /// The target does not have the committed cluster.yaml.
     Behind,
-    /// The target cannot vote yet: quiet period, failed storage, or programs still stopping.
+    /// The target cannot vote yet. It has just started, its storage has failed, or its programs are
+    /// still stopping.
     NotReady,
-    /// The target is held off after a step-down, or is shutting down.
+    /// The target has stepped down recently and does not run for election yet, or it is shutting
+    /// down.
     HeldOff,
-    /// The target is on standby. Nodes report this to each other as `HeldOff`, because the first
-    /// release knows no other word, and the node that asked can see the standby in the document.
-    // Unknown to the first release.
+    /// The intended successor is on standby. This variant is sent to other nodes as `HeldOff`,
+    /// because the first release of quorate cannot parse it. The receiver can restore the real
+    /// reason, because its own cluster.yaml shows the standby.
     #[serde(rename = "held-off", skip_deserializing)]
     Standby,
     /// The target reports that it is unhealthy.
@@ -459,7 +499,7 @@ pub enum HandoverRefusal {
         #[serde(default)]
         target: Option<u64>,
     },
-    /// The target does not hear a majority.
+    /// The target cannot reach a majority of the voters.
     SeesNoMajority,
     /// Fewer than a majority are ready to vote for the target.
     TooFewVoters,
@@ -467,36 +507,38 @@ pub enum HandoverRefusal {
     EditPending,
     /// Another handover is in progress.
     Underway,
-    /// No operator requested the handover, and only operators move mastership now. Never sent to
-    /// another node.
+    /// The handover is automatic, but only an operator may move mastership at present. This variant
+    /// is never sent to another node.
     ByHandOnly,
-    /// The wait after automatic moves that did not help is running (R200). Never sent to another
-    /// node.
+    /// An automatic handover is not due yet. Earlier handovers did not fix the outage, so the
+    /// master waits before it tries another (R200). This variant is never sent to another node.
     TooSoon,
-    /// Nothing acts on any node, because of maintenance. Never sent to another node.
+    /// Maintenance mode has stopped everything on all nodes. This variant is never sent to another
+    /// node.
     Suspended,
-    /// Called off: the master could not undo its term, and the target has no `fence` hook (R85).
-    /// Never sent to a release before 0.7.
+    /// The handover was cancelled, because the master could not clean up and the intended successor
+    /// has no `fence` hook (R85). This variant is never sent to a release before 0.7.
     NotUndone,
-    /// Called off: after the master had stopped, the target could not take over any more (R86).
-    /// Never sent to a release before 0.7.
+    /// The handover was cancelled, because the target had become unable to take over by the time
+    /// the master had stopped (R86). This variant is never sent to a release before 0.7.
     SuccessorLost,
-    /// Called off: `DataBehind`, found only after the master had stopped (R97). Never sent to a
-    /// release before 0.7.
+    /// The handover was cancelled, because the target's data was found to be behind after the
+    /// master had stopped (R97). The fields are those of `DataBehind`. This variant is never sent
+    /// to a release before 0.7.
     FellBehind {
         master: u64,
         #[serde(default)]
         target: Option<u64>,
     },
-    /// A former master has not cleaned up, and is not fenced yet (R95, R222). Nodes report this to
-    /// each other as `NotReady`, which every release knows.
+    /// A former master has neither cleaned up nor been fenced (R95, R222). This variant is sent to
+    /// other nodes as `NotReady`, which every release knows.
     #[serde(rename = "not-ready", skip_deserializing)]
     NoFence,
 }
 
 impl HandoverRefusal {
-    /// The reason in words. The target is called `subject` where the sentence begins with it, and
-    /// `target` elsewhere.
+    /// Returns a description of the reason for operators. `subject` and `target` both name the
+    /// intended successor: `subject` is used at the start of a sentence, and `target` elsewhere.
     pub fn describe(&self, subject: &str, target: &str) -> String {
         let about = |predicate: &str| format!("{subject} {predicate}");
         match self {

@@ -1,4 +1,4 @@
-//! The values that a node stores, sends and reports. They depend on nothing else in the crate.
+//! The data types that a node stores, sends and reports. They depend on nothing else in the crate.
 
 pub mod types;
 pub mod time;

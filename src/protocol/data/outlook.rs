@@ -1,7 +1,12 @@
-//! What a node reports about coming changes of master: operators' requests, pending failbacks, why
-//! it is unfit, and the data positions that the next election will compare.
+//! The outlook, which is the part of a node's reported state that affects upcoming changes of
+//! master. It includes operators' requests, pending failbacks, the reasons why the node is unfit,
+//! and the data positions that the next election will compare.
 //!
-//! Promises and leases do not depend on it. Releases that do not know it ignore it.
+//! A *data position* is the number that a node's `position` command prints. It shows how up to date
+//! the node's application data is. A *failback* is an automatic handover to a preferred node that
+//! has returned.
+//!
+//! Promises and leases do not depend on the outlook. Earlier releases of quorate ignore it.
 
 use alloc::collections::BTreeSet;
 use core::time::Duration;
@@ -12,156 +17,189 @@ use crate::data::encoding;
 use crate::data::fitness::{Doubt, Unfitness};
 use crate::data::types::{Label, Moment, NodeId, Term};
 
-/// The part of a node's state that concerns the next masterships.
+/// The part of a node's reported state that affects the choice of the next master.
+///
+/// `NodeState::outlook` derives all fields from the sender's current state each time. An outlook
+/// in which every field has its default value is not sent.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct Outlook {
-    /// The last time that an operator moved mastership.
+    /// The most recent change of master that an operator requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<MovedByHand>,
-    /// From the acting master: the node to which it will hand over automatically.
+    /// The automatic handover to a preferred node that the sender is planning. Only the active
+    /// master sends this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failback: Option<PendingFailback>,
-    /// How much longer the sender does not stand after a step-down.
+    /// The remaining time for which the sender does not run for election after a step-down.
     #[serde(default, rename = "hold_off_ns", with = "encoding::optional_nanoseconds")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_off: Option<Duration>,
-    /// The node whose hold-off an operator wants to end.
+    /// The name of a node that has stepped down, and that an operator has allowed to run for
+    /// election again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub online: Option<NodeId>,
-    /// From a node with a `position` command: the age of its value.
+    /// Whether the sender has measured its data position recently enough. Only a node with a
+    /// `position` command sends this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sample: Option<SampleReport>,
-    /// From a master that hands over: asks for new samples, and identifies the request (R97).
+    /// A master's request that all voters measure their data positions again for a handover. The
+    /// timestamp identifies the request (R97).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survey: Option<Moment>,
-    /// With `max_lag_on_failover`: the last known position of the last master (R98).
+    /// The last known data position of the last master. It is sent only if `max_lag_on_failover` is
+    /// set (R98).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<MasterPosition>,
-    /// Whether the sender's daemon is about to exit, and is not known to start again (R168).
+    /// Whether the sender's daemon is about to exit, other than for an immediate restart (R168).
     #[serde(default, rename = "exiting", skip_serializing_if = "encoding::is_false")]
     pub is_exiting: bool,
-    /// What the sender, as master, asks of a voter that exits.
+    /// What a voter that is shutting down has to wait for before it exits. Only the master sends
+    /// this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit_rule: Option<ExitRule>,
-    /// Why the sender is unfit, unless it is broken as a whole (R175).
+    /// Why the sender is unfit to be master (R175). The reason `Broken` is left out, because
+    /// receivers assume `Broken` for an unhealthy node that gives no reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfitness: Option<Unfitness>,
     /// The services that failed when the sender last ran them (R177).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failed_runs: BTreeSet<Label>,
-    /// What else speaks against a move to the sender.
+    /// A further reason, besides `unfitness` and `failed_runs`, against moving mastership to the
+    /// sender.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
-    /// During an outage: when the sender last got another file for that service, by its clocks.
+    /// When the sender last received a new definition of a service that is down, by the sender's
+    /// clocks. The new definition may fix the service. This is sent only during an outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redefined_at: Option<Moment>,
-    /// From the acting master: what does not work (R200).
+    /// The services and programs that are not working. Only the active master sends this (R200).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<OutageReport>,
-    /// From the acting master: what it will do about that.
+    /// What the master plans to do about `outage`. Only the active master sends this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_step: Option<NextStep>,
-    /// The latest count of failbacks that the sender knows (R41).
+    /// The newest count of unsuccessful failbacks that the sender has seen. All nodes pass the
+    /// count on, so that it survives a change of master (R41).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failbacks: Option<UnhelpfulMoves>,
 }
 
-/// What an acting master reports about its workloads.
+/// The active master's report on which of its services, hooks and programs are not working.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OutageReport {
     /// The services that are down.
     pub services: BTreeSet<Label>,
-    /// Whether the master is unfit as a whole, or has more services down than a heartbeat can name.
+    /// Whether the outage counts as affecting all services. That is so if the master is unfit as a
+    /// whole, or if more services are down than a heartbeat can name.
     #[serde(rename = "all")]
     pub is_total: bool,
-    /// Whether a hook or a program has just asked to give mastership up.
+    /// Whether a failing hook or program has just requested that the master step down.
     #[serde(rename = "programs")]
     pub do_programs_fail: bool,
-    /// The services that have neither worked nor failed yet.
+    /// The services that are still starting, and have neither succeeded nor failed.
     pub starting: BTreeSet<Label>,
-    /// Whether that may apply to everything, as while the master waits for a former one.
+    /// Whether the master has not started its services yet, because it waits for a former master to
+    /// clean up or to be fenced. All services then count as still starting.
     #[serde(rename = "waiting")]
     pub is_waiting: bool,
-    /// How many seconds the youngest of these outages has lasted, at least.
+    /// The time since the most recent of the reported outages began, in seconds. This is a lower
+    /// bound.
     pub age_s: u64,
-    /// The voters that have had their second chance in these outages: one bit for each, in the order
-    /// of the document. A heartbeat has no room for their names.
+    /// A bit mask of the voters that have used up their second chance as master. A voter on which
+    /// the services have failed gets such a chance after it restarts or receives a new service
+    /// file.
+    ///
+    /// Bit N is set for the Nth voter, in the order of their names. A mask is used because a
+    /// heartbeat has no room for the names.
     pub second_chances: u16,
 }
 
-/// What a master on which something is down will do next.
+/// What the master will do next about a service or program that is down.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "kebab-case")]
 pub enum NextStep {
-    /// It hands over to `node` at this reading of its clocks.
+    /// The master will try to fix the outage by handing over to `node`. It does so at the time
+    /// `at`, by its own clocks.
     Try { node: NodeId, at: Moment },
-    /// It hands over to `node` once a start that is in progress has ended.
+    /// The master will hand over to `node` when a service start that is in progress has finished.
     TryAfterStart { node: NodeId },
-    /// It would hand over, but no node could do better at present.
+    /// The master would hand over, but no other node could do better at present.
     AwaitNode,
-    /// It plans no move. This is also what any step of a later release counts as.
+    /// The master plans no handover. An unknown step from a later release is also mapped to this
+    /// variant.
     #[serde(other)]
     Stay,
 }
 
-/// The failbacks in a row that have not helped, or not yet.
+/// Counts the consecutive failbacks (automatic handovers to a preferred node) that did not last.
+/// Each failback is counted as soon as it begins. The count is reset once the preferred node has
+/// remained master for long enough.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct UnhelpfulMoves {
-    /// The term from which on the count holds.
+    /// The election term at which `count` was last raised or reset.
     pub term: Term,
     pub count: u32,
 }
 
-/// What a node, once it is master, asks of a voter that is about to exit.
+/// The master's instruction to a voter that has announced its exit.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExitRule {
-    /// Exit once this node has received the announcement.
+    /// The voter may exit as soon as the master has received the announcement of its exit.
     Announce,
-    /// Stay until this node has released its term.
+    /// The voter must keep running until the master has released its term, because the master would
+    /// have no majority without it.
     Wait,
 }
 
-/// How the position that a node reports relates to the master's writes.
+/// A node's report on its last *sample*, which is one run of the `position` command. The report
+/// says whether the sample is recent enough to include the master's last writes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct SampleReport {
-    /// Whether the sample began after `survey` arrived, or else after the master was lost.
+    /// Whether the node has measured its data position recently enough. In a handover, the
+    /// measurement must have begun after the master asked for it (`survey`). In a failover, it must
+    /// have begun after the master was lost.
     pub state: SampleState,
-    /// The master's survey that is being answered.
+    /// The id of the master's request that this report answers, if any. The master sends such a
+    /// request (a *survey*) to make the voters measure their data positions again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survey: Option<Moment>,
-    /// The master's position as the node knew it when the sample began (R99).
+    /// The master's data position, as last known to this node when it began to measure its own. The
+    /// difference from the master's current position is what the master has written since that
+    /// measurement (R99).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<u64>,
 }
 
-/// Whether a node has a sample that is recent enough (R96).
+/// Whether a node has a recent enough result of its `position` command (R96).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SampleState {
-    /// Not yet.
+    /// The node is still waiting for the result.
     Awaited,
+    /// The node has a recent result.
     Taken,
-    /// The run failed or took too long. The node reports its last known value.
+    /// The command failed or timed out. The node reports its last known value.
     Missed,
 }
 
-/// The last known position of the data of a master.
+/// The last known data position of a master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct MasterPosition {
     pub master: NodeId,
-    /// The term in which it acted.
+    /// The term in which the node was master.
     pub term: Term,
+    /// The result of the master's `position` command.
     pub value: u64,
 }
 
-/// A move of mastership by an operator.
+/// A change of master that an operator requested.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct MovedByHand {
-    /// The first term after the move, which identifies it.
+    /// The first term after the change of master. It also serves as the id of that change.
     pub term: Term,
-    /// How long ago it was.
+    /// The time since the change.
     #[serde(rename = "age_ns", with = "encoding::nanoseconds")]
     pub age: Duration,
 }
@@ -171,13 +209,15 @@ pub struct MovedByHand {
 pub struct PendingFailback {
     /// The preferred node.
     pub to: NodeId,
-    /// The rest of the delay. Zero if only a precondition of the handover is missing.
+    /// The remaining delay. Zero if the delay has elapsed, but a precondition of the handover is
+    /// not met.
     #[serde(rename = "left_ns", with = "encoding::nanoseconds")]
     pub left: Duration,
-    /// The whole delay.
+    /// The total delay.
     #[serde(rename = "delay_ns", with = "encoding::nanoseconds")]
     pub delay: Duration,
-    /// How often the delay was doubled because terms ended early.
+    /// How many times the failback delay was doubled. It doubles each time the preferred node fails
+    /// to become master, or remains master only briefly.
     #[serde(default)]
     pub doublings: u32,
 }

@@ -4,13 +4,14 @@ use alloc::collections::BTreeSet;
 
 use crate::data::types::NodeId;
 
-/// ⌊voters/2⌋+1. Any two majorities of the same voters share a voter. All safety rests on this.
+/// Returns the size of a majority, which is ⌊voters/2⌋+1. Any two majorities of the same voters
+/// overlap, and all safety guarantees depend on that.
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// The `rank`-th largest `key` in `values`, counted from 1: the largest that at least `rank` values
-/// reach. `None` if there are fewer values.
+/// Returns the `rank`-th largest `key` among `values`, where rank 1 is the maximum. For the keys 5,
+/// 9 and 7, rank 2 gives 7. Returns `None` if there are fewer than `rank` values.
 pub(crate) fn nth_largest<T, K: Ord>(
     values: &[T],
     rank: usize,
@@ -19,18 +20,21 @@ pub(crate) fn nth_largest<T, K: Ord>(
     if rank == 0 {
         return None;
     }
-    let reaching = |least: &K| values.iter().filter(|value| key(value) >= *least).count();
-    values.iter().map(&key).filter(|key| reaching(key) >= rank).max()
+
+    // For each key, count the keys that are at least as large. The result is the largest key whose
+    // count reaches `rank`. This avoids making a sorted copy.
+    let count_at_least = |least: &K| values.iter().filter(|value| key(value) >= *least).count();
+    values.iter().map(&key).filter(|key| count_at_least(key) >= rank).max()
 }
 
-/// The state of a count.
+/// The result of counting the votes received so far.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum VoteResult {
-    /// Not decided yet.
+    /// The vote is not decided yet.
     Pending,
     /// A majority granted its vote.
     Won,
-    /// So many refused that a majority is no longer possible.
+    /// So many voters have refused that a majority is impossible.
     Lost,
 }
 
@@ -56,22 +60,22 @@ impl VoteTally {
         }
     }
 
-    /// The number of votes in favour.
+    /// Returns the number of votes in favour.
     pub(crate) fn grants(&self) -> usize {
         self.yes.len()
     }
 
-    /// Whether `voter` granted its vote.
+    /// Returns whether `voter` has granted its vote.
     pub(crate) fn has_yes_of(&self, voter: &NodeId) -> bool {
         self.yes.contains(voter)
     }
 
-    /// Whether `voter` has replied.
+    /// Returns whether `voter` has replied.
     pub(crate) fn has_answer_of(&self, voter: &NodeId) -> bool {
         self.yes.contains(voter) || self.no.contains(voter)
     }
 
-    /// The state of the count, out of `voters` voters.
+    /// Returns the result so far, given that there are `voters` voters in total.
     pub(crate) fn outcome(&self, voters: usize) -> VoteResult {
         if self.yes.len() >= majority(voters) {
             VoteResult::Won

@@ -1,6 +1,7 @@
-//! The read-only status of a node, for people, hooks, scripts and the checks of the simulator.
+//! The read-only status of a node, for operators, hooks, scripts and the simulator's checks.
 //!
-//! Every field is copied or derived from the state at one moment.
+//! A status is a snapshot: every field is copied or derived from the node's state at the same
+//! moment.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -13,18 +14,19 @@ use crate::data::outlook::{NextStep, PendingFailback};
 use crate::data::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
 use crate::data::undo::{ReleasedTerm, UndoState};
 
-/// The present role of a node.
+/// The current role of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CurrentRole {
-    /// Acts as master under a valid lease.
+    /// The node is the active master, and has a valid lease.
     Master,
-    /// Has won the election, and is committing its document and collecting its lease.
+    /// The node has won the election, but still has to commit cluster.yaml in its term and obtain a
+    /// lease.
     Winner,
-    /// Is no longer master, but programs that it ran are not confirmed dead.
+    /// The node has ceased to be master, but the programs that it ran are not confirmed dead.
     Stopping,
-    /// Stands for election.
+    /// The node is running for election.
     Candidate,
-    /// Follows a master, or waits for one.
+    /// The node follows a master, or waits for one.
     Follower,
 }
 
@@ -33,9 +35,9 @@ pub enum CurrentRole {
 pub enum MasterSource {
     /// This node is the master.
     Own,
-    /// From the master's own heartbeats.
+    /// This node receives the master's heartbeats.
     Direct,
-    /// From this peer, which hears the master.
+    /// The given peer receives the master's heartbeats, and has reported the master to this node.
     ToldBy(NodeId),
 }
 
@@ -45,7 +47,7 @@ pub struct KnownMaster {
     pub id: NodeId,
     pub address: Label,
     pub term: Term,
-    /// How this node knows.
+    /// How this node learned of the master.
     pub master_source: MasterSource,
 }
 
@@ -60,17 +62,17 @@ pub struct Predecessor {
 /// How a mastership ended, as seen by another node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum TermEnd {
-    /// The promises to it expired without being renewed.
+    /// The master stopped responding, so the voters' promises to it expired.
     Silent,
-    /// Its daemon crashed, and was started again.
+    /// The master's daemon crashed, and was restarted.
     Crashed,
     /// An operator moved mastership.
     ByHand,
-    /// The master handed over to the preferred node.
+    /// The master handed over to a preferred node that had returned.
     Failback,
     /// The master gave up mastership for another reason.
     Released,
-    /// This node was the master, and knows the reason.
+    /// This node was the master itself, and stopped for the given reason.
     Stopped(StopReason),
 }
 
@@ -80,49 +82,58 @@ pub struct PeerStatus {
     pub id: NodeId,
     pub address: Label,
     pub role: MemberRole,
-    /// The storage id that the document lists for it.
+    /// The storage id that cluster.yaml lists for the peer.
     pub storage: StorageId,
-    /// The storage id in its last report.
+    /// The storage id in the peer's last report.
     pub reported_storage: Option<StorageId>,
-    /// Whether the document lets it become master.
+    /// Whether cluster.yaml allows the peer to become master.
     pub may_lead: bool,
-    /// Whether this node heard it within `dead_after`.
+    /// Whether the peer is reachable, which means that a message from it has arrived within
+    /// `dead_after`.
     pub is_heard: bool,
-    /// Whether it reports that it hears this node. `None` while it is not heard, and if this node
-    /// does not vote, because peers report this for voters only.
+    /// Whether the peer reports that it receives this node's messages. `None` if the peer is
+    /// unreachable. Peers make this report only about voters, so it is also `None` if this node is
+    /// not a voter.
     pub hears_us: Option<bool>,
-    /// The time since its last message, or `None` if there never was one.
+    /// The time since the peer's last message, or `None` if no message has ever arrived.
     pub last_heard: Option<Duration>,
-    /// How long it has been heard without a gap of `dead_after`.
+    /// How long the peer has been reachable without a gap of `dead_after`.
     pub streak: Option<Duration>,
     /// The last measured round trip.
     pub round_trip: Option<Duration>,
-    /// The position of its document.
+    /// The term and version of the peer's cluster.yaml.
     pub position: Option<Position>,
     pub term: Option<Term>,
-    /// Whether it can vote now.
+    /// Whether the peer can vote at present.
     pub is_vote_ready: Option<bool>,
-    /// Whether it has undone its last mastership. `None` if it is not heard, or older than 0.7.
+    /// Whether the peer has cleaned up after its last mastership. `None` if the peer is
+    /// unreachable, or runs a release before 0.7.
     pub undo: Option<UndoState>,
-    /// The same by its last report, whether it is still heard or not. While anything that it ran as
-    /// master is alive, that is pending. A release before 0.7 counts as done otherwise.
+    /// The cleanup state in the peer's last report, even if the peer has become unreachable since.
+    ///
+    /// The state is `Pending` while any process that the peer ran as master is alive. Releases
+    /// before 0.7 report no cleanup state, so such a peer counts as `Done` as soon as those
+    /// processes are dead.
     pub last_undo: Option<UndoState>,
-    /// Whether it reports that its disk has failed, and that it can neither clean up nor lead (R290).
+    /// Whether the peer reports that its disk has failed, so that it can neither clean up nor
+    /// become master (R290).
     pub is_defunct: bool,
-    /// Its last release that this process received, whether it is still heard or not.
+    /// The last term that the peer has given up as master, if this daemon process received the
+    /// announcement. The value is kept when the peer becomes unreachable.
     pub release: Option<ReleasedTerm>,
     pub is_healthy: Option<bool>,
-    /// How fresh its data is, as it reports.
+    /// The freshness of the peer's data, as reported by the peer.
     pub freshness: Option<u64>,
-    /// How much longer it does not stand after a step-down.
+    /// The remaining time for which the peer does not run for election after a step-down.
     pub hold_off_left: Option<Duration>,
-    /// The master that it follows.
+    /// The master that the peer follows.
     pub follows: Option<NodeId>,
-    /// The voters that it hears.
+    /// The voters whose messages the peer receives.
     pub hears: Vec<NodeId>,
-    /// Whether its clock deviates too much to count for a lease (R27).
+    /// Whether the peer's clock deviates so much that its acknowledgements do not count for a lease
+    /// (R27).
     pub is_clock_deviant: bool,
-    /// The rate of its clock relative to this node's, as last measured.
+    /// The rate of the peer's clock relative to this node's, as last measured.
     pub clock: Option<ClockRate>,
 }
 
@@ -131,12 +142,12 @@ pub struct PeerStatus {
 pub struct ClockRate {
     /// The deviation in parts per million. Positive if the peer's clock is faster.
     pub off_ppm: i64,
-    /// The uncertainty in parts per million: the peer read its clock at an unknown moment between
-    /// request and reply.
+    /// The uncertainty of `off_ppm`, in parts per million. It arises because the peer read its
+    /// clock at an unknown moment between request and reply.
     pub within_ppm: u64,
 }
 
-/// How far everything that acts has stopped, while maintenance stops it (R77).
+/// The progress of stopping all services, hooks and programs for maintenance (R77).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Suspension {
     /// Something may still run.
@@ -156,95 +167,105 @@ pub struct Status {
     pub storage: StorageId,
     pub cluster_name: Label,
     pub cluster: ClusterId,
-    /// Raised by forced recovery only.
+    /// The generation of the cluster, which only a forced recovery increases.
     pub generation: u64,
-    /// The present role.
+    /// The current role of this node.
     pub current_role: CurrentRole,
-    /// Its durable term.
+    /// The term that this node has stored on disk.
     pub term: Term,
     /// The master, as far as this node knows.
     pub master: Option<KnownMaster>,
-    /// How long this has been so.
+    /// The time since `master` last changed.
     pub since: Duration,
-    /// How this node learned of the present master, or that there is none.
+    /// How this node learned of the current master, or that there is none.
     pub reason: Option<crate::data::effects::ChangeReason>,
     /// The previous master, if this node saw one.
     pub predecessor: Option<Predecessor>,
     /// How many changes of master this node saw, including those to no master.
     pub changes: u64,
-    /// While `current_role` is `Master`: acting ends when either clock reaches this, unless the
-    /// lease is renewed.
+    /// When this master must begin to stop unless its lease is renewed. The deadline applies as
+    /// soon as either of the node's two clocks reaches it. `None` unless `current_role` is
+    /// `Master`.
     pub acting_until: Option<Moment>,
-    /// While a lease is held: the time left until its end.
+    /// The time until this node's lease expires, if it holds one.
     pub lease_left: Option<Duration>,
-    /// While a promise is running: the master to which it was given, and the time left.
+    /// The master to which this node has promised its support, and the time until the promise
+    /// expires.
     pub promise: Option<(NodeId, Duration)>,
-    /// The rest of the quiet period (R12), if it is running.
+    /// The remainder of the quiet period, in which a node does not vote after it has started (R12).
     pub quiet_left: Option<Duration>,
-    /// Whether the disk failed (R4), or this node has withdrawn.
+    /// Whether the disk has failed (R4), or this node has withdrawn from the cluster.
     pub is_storage_failed: bool,
-    /// Why this node has withdrawn (R101).
+    /// Why this node has withdrawn from the cluster, if it has (R101).
     pub withdrawn: Option<Words>,
-    /// Whether this node has undone its last mastership (R84).
+    /// Whether this node has cleaned up after its last mastership (R84).
     pub undo: UndoState,
     /// Whether this node has a `fence` hook.
     pub has_fence: bool,
-    /// Whether a forced transfer has given the present term to this node (R224).
+    /// Whether this node became master of the current term through a forced transfer (R224).
     pub is_forced: bool,
-    /// The master that is stopping its programs and hooks, and still renews its lease (R83).
+    /// The master, if it is in a planned stop. It is then stopping its programs and hooks, but
+    /// still renews its lease (R83).
     pub stopping_master: Option<NodeId>,
-    /// Health and freshness of this node.
+    /// The health of this node, and the freshness of its data.
     pub fitness: Fitness,
     /// Whether a hook or a program kept failing when this node was last master (R41).
     pub has_given_up: bool,
-    /// Whether a hook of this master could not undo its last term, which prevents a failback (R41).
+    /// Whether a hook on this master failed to clean up after the node's previous term. Such a
+    /// failure prevents a failback, which is an automatic handover to a preferred node (R41).
     pub has_failed_to_undo: bool,
-    /// What the master will do about something that is down, by this node's clocks (R200).
+    /// What the master will do about a service or program that is down (R200). Any time in it
+    /// refers to this node's clocks.
     pub next_step: Option<NextStep>,
-    /// The rest of the hold-off after a step-down, if there is one.
+    /// The remaining time for which this node does not run for election after a step-down.
     pub hold_off_left: Option<Duration>,
     /// The automatic handover that the master is going to begin.
     pub failback: Option<PendingFailback>,
-    /// A fault of this master that does not move mastership, because only operators do.
+    /// A fault of this master that would cause a handover if automatic handovers were enabled.
     pub fault: Option<StopReason>,
-    /// The number of voters heard, including this node if it votes.
+    /// The number of reachable voters, including this node if it votes.
     pub quorum_have: usize,
-    /// The number of voters needed.
+    /// The number of voters that form a majority.
     pub quorum_need: usize,
-    /// The position of the accepted document.
+    /// The term and version of the newest cluster.yaml that this node has accepted.
     pub accepted: Position,
-    /// The position of the committed document.
+    /// The term and version of the committed cluster.yaml.
     pub committed: Position,
-    /// The committed document's content revision.
+    /// The revision of the committed cluster.yaml.
     pub revision: u64,
-    /// All other members that this node communicates with. For an observer, only those that vote.
+    /// All other members that this node communicates with. An observer lists only the members that
+    /// vote.
     pub peers: Vec<PeerStatus>,
-    /// What would prevent the election of another master if the present one were lost now.
+    /// The problems that would prevent a failover if the current master were lost now.
     pub blockers: Vec<FailoverBlocker>,
-    /// Whether the document limits the lag of a successor.
+    /// Whether cluster.yaml limits how far the data of a successor may lag.
     pub has_lag_limit: bool,
-    /// The preference policy of the committed document.
+    /// The policy for choosing the master, from the committed cluster.yaml.
     pub policy: Policy,
-    /// Whether mastership moves automatically, by the committed document.
+    /// Whether mastership moves automatically, according to the committed cluster.yaml.
     pub moves_by_itself: bool,
-    /// Set while maintenance stops everything.
+    /// The progress of stopping everything for maintenance. `None` unless that kind of maintenance
+    /// is on.
     pub suspension: Option<Suspension>,
     /// The timing in force.
     pub timing: crate::data::timing::Timing,
-    /// The promise that this node asks for, or would ask for as master, and why.
+    /// The length of the promise that this node requests as master, and the reason for that length.
+    /// A promise is a period in which a voter elects no other node. A node that is not master
+    /// reports the length that it would request.
     pub promise_asked: (Duration, PromiseReason),
 }
 
-/// The most frequently read fields, cheap enough to be taken after every step.
+/// The most frequently read fields of `Status`. They are cheap enough to compute after every step
+/// of the state machine.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StatusSummary {
-    /// The present role.
+    /// The current role of this node.
     pub current_role: CurrentRole,
-    /// Its durable term.
+    /// The term that this node has stored on disk.
     pub term: Term,
     /// The master, as far as this node knows.
     pub master: Option<NodeId>,
-    /// Whether it hears a majority of the voters.
+    /// Whether a majority of the voters is reachable from this node.
     pub has_quorum: bool,
     /// Whether the disk failed (R4).
     pub is_storage_failed: bool,
@@ -252,113 +273,124 @@ pub struct StatusSummary {
     pub is_healthy: bool,
 }
 
-/// The rank of a member among the possible masters, and the reason for it.
+/// A member in the ranking of possible masters, with the facts that determine its rank.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RankedMember {
     pub id: NodeId,
-    /// What prevents it from leading, or makes it a last resort. `None` if it could lead now.
+    /// Why the member cannot become master, or is elected only as a last resort. `None` if it could
+    /// become master now.
     pub ineligibility: Option<Ineligibility>,
-    /// Whether it would run the services.
+    /// The known reasons why the services might not run well on the member.
     pub prospect: Suitability,
-    /// Its priority in the document.
+    /// The member's priority in cluster.yaml.
     pub priority: u32,
-    /// How fresh its data is, as it reports.
+    /// The freshness of the member's data, as reported by the member.
     pub freshness: Option<u64>,
-    /// Whether it is behind the acting master by more than `max_lag` (R99).
+    /// Whether the member's data lags behind the active master's by more than `max_lag` (R99).
     pub is_lagging: bool,
-    /// How long its process has been running, as far as this node can tell.
+    /// How long the member's daemon has been running, as far as this node knows.
     pub age: Duration,
-    /// Whether it was the last master, as far as this node knows.
+    /// Whether the member was the last master, as far as this node knows.
     pub is_incumbent: bool,
 }
 
-/// Why a member could not lead now, or only as a last resort.
+/// The reason why a member cannot become master at present, or is elected only as a last resort.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ineligibility {
-    /// It is a witness or an observer.
+    /// The member is a witness or an observer.
     NeverLeads(MemberRole),
-    /// Its data is incomplete, and the document requires complete data.
+    /// The member's data is incomplete, and cluster.yaml requires complete data.
     OutOfSync,
-    /// Its data is older than that of another possible master by more than `max_lag` (R72).
+    /// The member's data lags behind that of another possible master by more than `max_lag` (R72).
     DataBehind,
-    /// Its data is behind that of the last master by more than `max_lag_on_failover` (R98).
+    /// The member's data lags behind the last master's data by more than `max_lag_on_failover`
+    /// (R98).
     BehindLastMaster,
-    /// It is on standby, and therefore a last resort.
+    /// The member is on standby, so it is elected only if no other node can lead.
     Standby,
-    /// It was not heard within dead_after.
+    /// No message from the member has arrived within `dead_after`.
     NotHeard,
-    /// It is unhealthy, and therefore a last resort.
+    /// The member is unhealthy, so it is elected only if no other node can lead.
     Unhealthy,
-    /// It is held off after a step-down or a crash, and therefore a last resort.
+    /// The member has stepped down or crashed recently, so it is elected only if no other node can
+    /// lead.
     HeldOff,
-    /// It is shutting down, cannot write, has another disk, or does not understand the document.
+    /// The member is shutting down, cannot write to its disk, has a disk other than the listed one,
+    /// or does not understand cluster.yaml.
     Unable,
 }
 
-/// The limits on the lag of a successor.
+/// The settings that limit how far the data of a successor may lag behind the master's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LagLimit {
-    /// `max_lag`: the freshest node is elected even so, and the difference is lost.
+    /// The setting `max_lag`. If the data of every candidate lags by more than this, the one with
+    /// the freshest data is still elected. Any writes that it has missed are lost.
     MaxLag,
-    /// `max_lag_on_failover`: nobody is elected.
+    /// The limit `max_lag_on_failover`. If all nodes exceed it, no master is elected.
     OnFailover,
 }
 
-/// What would prevent a failover now, or keep it from ending with a usable master.
+/// A problem that would prevent a failover now, or would leave the cluster with an unusable master.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FailoverBlocker {
     /// Without the master, too few voters would remain.
     TooFewVoters {
         /// The number of voters that would remain, this node included.
         remaining: usize,
-        /// The number needed.
+        /// The number of voters that form a majority.
         need: usize,
     },
     /// This voter cannot vote now.
     NotVoteReady(NodeId),
     /// This node's disk failed.
     StorageFailed,
-    /// This node has withdrawn (R101).
+    /// This node has withdrawn from the cluster (R101).
     Withdrawn,
     /// None of the remaining nodes may lead.
     NobodyMayLead,
-    /// Every possible successor is further behind the master, present or lost, than `limit` allows.
+    /// The data of every possible successor lags too far behind the data of the current or lost
+    /// master. `limit` names the setting that is exceeded.
     DataBehind {
         limit: LagLimit,
         master: NodeId,
         /// The successor with the newest data.
         freshest: NodeId,
-        /// How far that one is behind. `None` if its position is unknown.
+        /// How far the data of `freshest` lags behind, or `None` if its freshness is unknown.
         lag: Option<u64>,
     },
-    /// There is a limit on the lag, but this master does not know its position.
+    /// A limit on the lag is configured, but the given master does not know how fresh its own data
+    /// is.
     LagUnknown(NodeId),
-    /// Every successor that has the data is unhealthy.
+    /// Every possible successor with recent enough data is unhealthy.
     OnlyUnhealthy,
     /// Enough voters would remain, but no possible master would be connected to a majority in both
     /// directions.
     Apart {
-        /// The node that would be lost: the master, or the node that was asked for its status.
+        /// The node that is assumed to fail. This is either the master or the node that reports
+        /// this status.
         without: NodeId,
-        /// The first direction that fails.
+        /// The first link that was found to fail, with the direction in which it fails.
         unheard: Unheard,
     },
 }
 
-/// Why promises are as long as they are.
+/// Why a master requests promises of their current length. A promise is a period in which a voter
+/// votes for no node other than the master. With adaptive timing, its length depends on the
+/// observed message delays.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum PromiseReason {
-    /// The timing does not adapt.
+    /// Adaptive timing is off.
     Fixed,
-    /// The node has not measured for long enough, or an edit needs a full lease.
+    /// The master requests the longest possible promise. Either it has not measured message delays
+    /// for long enough yet, or an edit of cluster.yaml needs a lease of full length.
     Learning,
-    /// A message of this voter was so late.
+    /// A message from the given voter was late by the given duration.
     Delay(NodeId, Duration),
     /// A message of this voter is overdue.
     Silence(NodeId),
-    /// There is no reason for the present length any more.
+    /// No message has been late recently, so the length of the promises is gradually decreasing.
     Falling,
-    /// Nothing was late.
+    /// No message has been late recently, so the shortest promise is used.
     Quiet,
 }
 

@@ -1,11 +1,12 @@
-//! Times in milliseconds, for records and schedules. Leases use neither: they count in
-//! [`Moment`](crate::data::types::Moment)s.
+//! Timestamps in milliseconds, for records and schedules. Leases use the more precise
+//! [`Moment`](crate::data::types::Moment) instead.
 
 use core::fmt::Display;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+/// Defines a timestamp type that counts milliseconds.
 macro_rules! milliseconds {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -15,17 +16,17 @@ macro_rules! milliseconds {
         pub struct $name(pub u64);
 
         impl $name {
-            /// `span` later.
+            /// Returns the time that is `span` later.
             pub fn after(self, span: Duration) -> Self {
                 Self(self.0.saturating_add(as_ms(span)))
             }
 
-            /// `span` earlier, but not before zero.
+            /// Returns the time that is `span` earlier, but not before zero.
             pub fn before(self, span: Duration) -> Self {
                 Self(self.0.saturating_sub(as_ms(span)))
             }
 
-            /// The time since `earlier`; zero if that is later.
+            /// Returns the time since `earlier`, or zero if `earlier` is later than `self`.
             pub fn since(self, earlier: Self) -> Duration {
                 Duration::from_millis(self.0.saturating_sub(earlier.0))
             }
@@ -34,11 +35,13 @@ macro_rules! milliseconds {
 }
 
 milliseconds! {
-    /// Milliseconds since 1970. For people, and for delays that outlast a mastership.
+    /// A wall-clock time in milliseconds since 1970. It is used for display, and for delays that
+    /// must survive a change of master.
     WallTime
 }
 milliseconds! {
-    /// Milliseconds since one machine booted; monotonic. For schedules and the age of reports.
+    /// A monotonic time in milliseconds since the machine booted. It is used for schedules and for
+    /// the age of reports.
     LocalTime
 }
 
@@ -46,14 +49,14 @@ impl WallTime {
     /// The end of the year 9999. RFC 3339 has no later times.
     pub const LAST_PRINTABLE: Self = Self(253_402_300_799_000);
 
-    /// In UTC and whole seconds, such as `2025-01-31T12:00:00Z`.
+    /// Formats the time in UTC and whole seconds, such as `2025-01-31T12:00:00Z`.
     pub(crate) fn rfc3339(self) -> impl Display {
         let since_1970 = Duration::from_millis(self.min(Self::LAST_PRINTABLE).0);
         humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since_1970)
     }
 }
 
-/// `span` in whole milliseconds.
+/// Returns `span` in whole milliseconds.
 pub fn as_ms(span: Duration) -> u64 {
     span.as_secs().saturating_mul(1000).saturating_add(span.subsec_millis().into())
 }

@@ -1,6 +1,21 @@
-//! The timing of heartbeats, promises and leases, validated once, in [`Timing::new`].
+//! The timing of heartbeats, promises and leases. It is validated once, in [`Timing::new`].
 //!
-//! These are durations only; nothing here reads a clock.
+//! A voter that acknowledges a heartbeat *promises* to vote for no other node for some time. The
+//! promises of a majority give the master a slightly shorter *lease*. The master must stop its
+//! services before the lease ends. This module only computes durations, and never reads a clock.
+//!
+//! The comments here and the protocol's rules use these symbols:
+//!
+//! | symbol | meaning |
+//! |---|---|
+//! | H | the heartbeat interval |
+//! | P | the length of a promise, `dead_after` |
+//! | Lm | the length of the master's lease |
+//! | T | the time for a graceful stop |
+//! | K | the time for killing |
+//! | σ | the safety margin at the end of a lease |
+//! | ρ | the maximum drift of a clock |
+//! | Δ | the delay of a candidacy for each better-ranked node |
 //!
 //! ```text
 //! heartbeat sent                                lease end (Lm after sending)
@@ -11,17 +26,21 @@
 use core::fmt;
 use core::time::Duration;
 
-/// How long a fault or an outage waits for programs and jobs, unless `timing.stop` is longer (R178).
+/// How long programs and jobs get to stop when the master steps down because of a fault or an
+/// outage. If `timing.stop` is longer than this, they get `timing.stop` (R178).
 pub(crate) const FAULT_STOP_MAX: Duration = Duration::from_secs(5);
 
 /// Parts per million.
 const MILLION: u64 = 1_000_000;
-/// Subtracted from every lease for rounding and for the time between two clock readings (R22).
+/// The time that is subtracted from every lease, to allow for rounding and for the delay between
+/// reading the two clocks (R22).
 const LEASE_SLACK: Duration = Duration::from_millis(2);
-/// Followers report to each other at least this often, unless heartbeats are rarer.
+/// The longest interval between the state reports that followers send each other. If the heartbeat
+/// interval is longer than this, the reports use the heartbeat interval instead.
 const BEAT_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
-/// The validated timing of a cluster. Only that of the committed document is in force (R42).
+/// The validated timing of a cluster. The timing in force is always that of the committed
+/// cluster.yaml (R42).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Timing {
     heartbeat: Duration,
@@ -29,7 +48,11 @@ pub struct Timing {
     stop: Duration,
     drift_ppm: u64,
     stagger: Duration,
+    /// With adaptive timing, how long an observed message delay keeps the promises longer. `None`
+    /// if promises have a fixed length.
     adapt: Option<Duration>,
+    /// The shortest promise that a master requests. It equals `dead_after`, unless `adapting` has
+    /// lowered it. The kill time and the safety margin are derived from it.
     shortest_promise: Duration,
 }
 
@@ -48,11 +71,12 @@ pub enum TimingError {
     StaggerOutOfRange,
     /// `adapt` is below `dead_after`.
     AdaptTooShort,
-    /// A lease less the stop budget leaves less than three heartbeats.
+    /// The lease is too short. After the time for stopping, killing and the safety margin is
+    /// subtracted, less than three heartbeat intervals remain.
     NoTimeToAct {
-        /// The part of a lease in which a master may act.
+        /// The part of a lease in which the master may run its services.
         left: Duration,
-        /// The minimum: three heartbeats.
+        /// The minimum for `left`, which is three heartbeat intervals.
         needed: Duration,
     },
 }
@@ -82,18 +106,20 @@ impl fmt::Display for TimingError {
 }
 
 impl Timing {
-    /// Heartbeat 100 ms, `dead_after` 600 ms: for nodes on one switch.
+    /// The preset for nodes on one switch: heartbeat 100 ms, `dead_after` 600 ms.
     pub const LAN: Self = Self::preset(100, 600, 150, 20);
-    /// Heartbeat 500 ms, `dead_after` 4 s: the default.
+    /// The default preset: heartbeat 500 ms, `dead_after` 4 s.
     pub const DEFAULT: Self = Self::preset(500, 4_000, 500, 50);
-    /// Heartbeat 1 s, `dead_after` 8 s: for nodes at different sites.
+    /// The preset for nodes at different sites: heartbeat 1 s, `dead_after` 8 s.
     pub const WAN: Self = Self::preset(1_000, 8_000, 2_000, 100);
 
+    /// Builds a timing from values in milliseconds, without validating them.
     const fn preset(heartbeat: u64, dead_after: u64, stop: u64, stagger: u64) -> Self {
         Self {
             heartbeat: Duration::from_millis(heartbeat),
             dead_after: Duration::from_millis(dead_after),
             stop: Duration::from_millis(stop),
+            // The default drift is 1 %.
             drift_ppm: 10_000,
             stagger: Duration::from_millis(stagger),
             adapt: None,
@@ -101,41 +127,53 @@ impl Timing {
         }
     }
 
-    /// The preset `auto`: heartbeat 100 ms, and promises between 1 s and 4 s.
+    /// Returns the preset `auto`: heartbeat 100 ms, and adaptive promises between 1 s and 4 s.
     pub fn auto() -> Self {
         let adapting = Self::preset(100, 4_000, 500, 20).adapting(Duration::from_secs(3_600));
         adapting.expect("an hour is longer than dead_after")
     }
 
-    /// The same timing with promises that adapt to the delays of the last `memory` (R82). The
-    /// shortest one leaves three and a half heartbeats to act, so that two may be lost.
+    /// Returns a copy of this timing in which the length of promises adapts to observed message
+    /// delays (R82). `memory` is how long an observed delay is remembered.
+    ///
+    /// The lower bound for promises is chosen so that the master survives the loss of two
+    /// heartbeats. It can run its services for 3.5 heartbeat intervals without renewing its lease.
     pub fn adapting(mut self, memory: Duration) -> Result<Self, TimingError> {
         if memory < self.dead_after {
             return Err(TimingError::AdaptTooShort);
         }
         self.adapt = Some(memory);
+
         let acting = self.heartbeat * 7 / 2;
         self.shortest_promise = self.stop + acting;
-        // K and σ grow with the promise.
+        // Find the shortest promise whose lease is long enough to run the services for the time
+        // `acting`, and then to stop them. Search in steps of 10 ms, because the time to stop
+        // (`stop_budget`) itself grows with the promise.
         while self.lease_length(self.shortest_promise) < self.stop_budget() + acting {
             self.shortest_promise += Duration::from_millis(10);
         }
         self.shortest_promise = self.shortest_promise.min(self.dead_after);
+
         Ok(self)
     }
 
-    /// For how long delays lengthen promises; none if their length is fixed.
+    /// Returns how long an observed message delay keeps the promises longer under adaptive timing.
+    /// Returns `None` if promises have a fixed length.
     pub fn adapt(&self) -> Option<Duration> {
         self.adapt
     }
 
-    /// The shortest promise that a master asks for: P, unless promises adapt.
+    /// Returns the shortest promise that a master requests. This is `dead_after` unless the timing
+    /// is adaptive.
     pub fn shortest_promise(&self) -> Duration {
         self.shortest_promise
     }
 
-    /// How long a reply is waited for: a heartbeat. An adapting timing has quick heartbeats, but
-    /// has to work on any link that the default timing works on.
+    /// Returns how long a node waits for a reply, which is normally one heartbeat interval.
+    ///
+    /// Adaptive timing uses such frequent heartbeats that one interval may be too short for a slow
+    /// link. With adaptive timing, the wait is therefore at least an eighth of `dead_after`. By
+    /// default that gives 500 ms, as in the default preset with fixed timing.
     pub fn reply_time(&self) -> Duration {
         if self.adapt.is_none() {
             return self.heartbeat;
@@ -143,26 +181,36 @@ impl Timing {
         self.heartbeat.max(self.dead_after / 8)
     }
 
-    /// How long all others wait for the successor of a handover (R40). It is silent while it writes
-    /// its own vote (R2), and disks stall for longer than networks. If it has died instead, that
-    /// still costs much less than the loss of a master.
+    /// Returns how long the other nodes wait for the successor in a handover before they run for
+    /// election themselves (R40).
+    ///
+    /// The successor asks for votes only after it has written its own vote to disk (R2). The wait
+    /// must therefore cover a slow disk, not just a network round trip. If the successor has died,
+    /// the wait still costs much less than a failover.
     pub(crate) fn head_start(&self) -> Duration {
         self.reply_time().max(self.shortest_promise / 3)
     }
 
-    /// How often followers without news report to each other: a whole number of heartbeats.
+    /// Returns the interval at which followers send each other their state if it has not changed.
+    /// The interval is a multiple of the heartbeat interval.
     pub(crate) fn beat_interval(&self) -> Duration {
-        let longest = (self.dead_after * 2 / 5).min(BEAT_INTERVAL_MAX).subsec_nanos();
-        let heartbeat = u32::try_from(self.heartbeat.as_nanos()).unwrap_or(u32::MAX);
-        self.heartbeat * (longest / heartbeat).max(1)
+        // `longest_ns` is the upper limit of the interval. It is below one second, so
+        // `subsec_nanos` returns the whole duration.
+        let longest_ns = (self.dead_after * 2 / 5).min(BEAT_INTERVAL_MAX).subsec_nanos();
+        let heartbeat_ns = u32::try_from(self.heartbeat.as_nanos()).unwrap_or(u32::MAX);
+
+        // Round down to whole heartbeat intervals, but use at least one.
+        self.heartbeat * (longest_ns / heartbeat_ns).max(1)
     }
 
-    /// The default of `stagger`: a tenth of a heartbeat, at least 20 ms.
+    /// Returns the default for `stagger`, which is a tenth of the heartbeat interval but at least
+    /// 20 ms.
     pub fn default_stagger(heartbeat: Duration) -> Duration {
         (heartbeat / 10).max(Duration::from_millis(20))
     }
 
-    /// Validates the values (R28). `drift_ppm` is ρ in parts per million (1 % = 10,000).
+    /// Creates a timing, and validates the values (R28). `drift_ppm` is the maximum clock drift in
+    /// parts per million, so 1 % is 10,000.
     pub fn new(
         heartbeat: Duration,
         dead_after: Duration,
@@ -179,6 +227,7 @@ impl Timing {
             adapt: None,
             shortest_promise: dead_after,
         };
+
         let range = Duration::from_millis(200)..=Duration::from_secs(300);
         if !range.contains(&dead_after) {
             return Err(TimingError::DeadAfterOutOfRange);
@@ -195,78 +244,90 @@ impl Timing {
         if stagger < Duration::from_millis(20) || stagger > dead_after {
             return Err(TimingError::StaggerOutOfRange);
         }
+
         let left = timing.lease_length(dead_after).saturating_sub(timing.stop_budget());
-        // Two heartbeats to begin acting (R30), and one for the round trip (R28).
+        // A master needs two heartbeat intervals of lease to start its services (R30), and one more
+        // for the round trip (R28).
         let needed = heartbeat * 3;
         if left < needed {
             return Err(TimingError::NoTimeToAct { left, needed });
         }
+
         Ok(timing)
     }
 
-    /// H: the interval between heartbeats.
+    /// Returns the interval between heartbeats (H).
     pub fn heartbeat(&self) -> Duration {
         self.heartbeat
     }
 
-    /// P: the length of a voter's promise, and the silence after which a peer counts as gone.
+    /// Returns how long a voter that has acknowledged a heartbeat will vote for no other node (the
+    /// promise, P). A peer that sends nothing for this long counts as unreachable.
     pub fn dead_after(&self) -> Duration {
         self.dead_after
     }
 
-    /// T: how long hooks and programs may take to stop by themselves.
+    /// Returns how long hooks and programs get to stop before they are killed (T).
     pub fn stop(&self) -> Duration {
         self.stop
     }
 
-    /// ρ in parts per million: the maximum rate error of each clock.
+    /// Returns the maximum rate error of each clock (ρ), in parts per million.
     pub fn drift_ppm(&self) -> u64 {
         self.drift_ppm
     }
 
-    /// How far the slowest and the fastest clock within the bound advance in one second, in
-    /// microseconds (R22).
+    /// Returns how many microseconds the slowest and the fastest permitted clock advance in one
+    /// real second (R22).
     pub(crate) fn clock_rates(&self) -> [u64; 2] {
         [MILLION - self.drift_ppm, MILLION + self.drift_ppm]
     }
 
-    /// Δ: how long a node waits for each better-ranked one before it stands for election.
+    /// Returns how long a node delays its candidacy for each node that ranks above it. The rules
+    /// call this delay Δ.
     pub fn stagger(&self) -> Duration {
         self.stagger
     }
 
-    /// K: how long killing may take, a twelfth of the shortest promise within 20 to 250 ms (R29).
+    /// Returns the time reserved for killing processes (K). It is a twelfth of the shortest
+    /// promise, clamped to between 20 and 250 ms (R29).
     pub fn kill(&self) -> Duration {
         (self.shortest_promise / 12).clamp(Duration::from_millis(20), Duration::from_millis(250))
     }
 
-    /// σ: the margin at the end of a lease in which nothing may run, a twentieth of the shortest
-    /// promise within 10 to 100 ms (R29).
+    /// Returns the safety margin at the end of a lease, in which nothing may run (σ). It is a
+    /// twentieth of the shortest promise, clamped to between 10 and 100 ms (R29).
     pub fn margin(&self) -> Duration {
         (self.shortest_promise / 20).clamp(Duration::from_millis(10), Duration::from_millis(100))
     }
 
-    /// T + K + σ: how long before the end of a lease stopping begins (R31).
+    /// Returns how long before the end of its lease a master begins to stop. This is the sum of the
+    /// stop time, the kill time and the margin (R31).
     pub fn stop_budget(&self) -> Duration {
         self.stop + self.kill() + self.margin()
     }
 
-    /// The remaining lease that a master needs to begin acting, and to propose new voters (R25,
-    /// R30).
+    /// Returns how much of its lease a master must have left to start its services, or to propose
+    /// new voters. This is `stop_budget` plus two heartbeat intervals (R25, R30).
     pub fn activation_reserve(&self) -> Duration {
         self.stop_budget() + self.heartbeat * 2
     }
 
-    /// The longest round trip with which a node can win an election, begin to act and remain master
-    /// (R28, R30). Requests wait that long for replies, and a lease leaves that much beyond the
-    /// activation reserve.
+    /// Returns the longest network round trip at which a node can still win an election, start its
+    /// services and remain master (R28, R30).
+    ///
+    /// A round trip must fit into two limits: the time that a candidate waits for replies, and the
+    /// part of a lease that remains after subtracting `activation_reserve`.
     pub fn slack(&self) -> Duration {
         let spare = self.lease_length(self.dead_after).saturating_sub(self.activation_reserve());
         spare.min(self.round_limit())
     }
 
-    /// Lm(P) = P·(1−ρ)/(1+ρ) − 2 ms: the lease that `promise` is worth once it is acknowledged,
-    /// counted from the sending of the heartbeat (R22).
+    /// Returns the length of the lease that an acknowledged `promise` gives the master, counted
+    /// from when the heartbeat was sent (R22).
+    ///
+    /// The formula is Lm(P) = P·(1−ρ)/(1+ρ) − 2 ms, where ρ is the maximum drift. It assumes that
+    /// the master has the slowest permitted clock, and the voter the fastest.
     pub fn lease_length(&self, promise: Duration) -> Duration {
         let [slowest, fastest] = self.clock_rates();
         let scaled = promise.as_nanos() * u128::from(slowest) / u128::from(fastest);
@@ -274,28 +335,33 @@ impl Timing {
         lease.saturating_sub(LEASE_SLACK)
     }
 
-    /// The real duration of a promise by the slowest clock within the bound. After the loss of a
-    /// master, no other node can replace it earlier.
+    /// Returns how long a promise lasts in real time on the slowest permitted clock. After a master
+    /// is lost, its replacement may have to wait this long.
     pub fn longest_promise(&self) -> Duration {
         let [slowest, _] = self.clock_rates();
-        let truly = self.dead_after.as_nanos() * u128::from(MILLION) / u128::from(slowest);
-        Duration::from_nanos(u64::try_from(truly).unwrap_or(u64::MAX))
+        let real_ns = self.dead_after.as_nanos() * u128::from(MILLION) / u128::from(slowest);
+        Duration::from_nanos(u64::try_from(real_ns).unwrap_or(u64::MAX))
     }
 
-    /// The longest timeout that a hardware watchdog may have. It is pinged after each renewal of
-    /// the lease, and must fire σ before the end of the lease, with two heartbeats to spare (R31).
+    /// Returns the longest allowed timeout of a hardware watchdog, which is the time from its last
+    /// ping until it resets the machine (R31).
+    ///
+    /// The watchdog is pinged after each renewal of the lease, and must fire before that lease
+    /// ends. The timeout is thus the length of the shortest lease, minus the safety margin and two
+    /// heartbeat intervals.
     pub fn reset_reach(&self) -> Duration {
         let reserve = self.margin() + self.heartbeat * 2;
         self.lease_length(self.shortest_promise).saturating_sub(reserve)
     }
 
-    /// How long a candidate waits for votes, each of which is written to disk first. A voter does
-    /// not stand itself for as long after it has granted one.
+    /// Returns how long a candidate waits for votes. The wait is long, because each voter first
+    /// writes its vote to disk. A voter that has granted its vote waits equally long before it runs
+    /// for election itself.
     pub fn vote_limit(&self) -> Duration {
         self.dead_after
     }
 
-    /// How long a candidate waits for replies that need no disk write, such as pre-votes.
+    /// Returns how long a candidate waits for replies that need no disk write, such as pre-votes.
     pub(crate) fn round_limit(&self) -> Duration {
         self.reply_time().max(self.stagger * 2)
     }

@@ -1,29 +1,36 @@
-//! Whether the effects of a mastership are undone (R84).
+//! Types that describe whether a node has cleaned up after being master (R84). The code calls this
+//! cleanup *undo*.
 //!
-//! *Stopped* means that no process of a term is alive. *Undone* means that what those processes set
-//! up, such as an address or a mount, is gone too. Votes depend on the first only. The second
-//! decides whether a handover may go ahead, and whether the next master has to fence this node.
+//! A term is *stopped* when none of its processes is alive. It is *undone* when the resources that
+//! those processes set up, such as an address or a mount, are gone too.
+//!
+//! A node may vote again as soon as its term is stopped. Whether the term is also undone decides
+//! two other things: whether a handover may proceed, and whether the next master has to fence this
+//! node.
 
 use serde::{Deserialize, Serialize};
 
 use crate::data::encoding;
 use crate::data::types::Term;
 
-/// What a node may still hold of its last mastership. The term is zero if it is not known.
+/// The progress of a node's cleanup after its last mastership. A term of zero means that the term
+/// is not known.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UndoState {
-    /// Nothing.
+    /// Nothing is left to clean up.
     #[default]
     Done,
-    /// It acts in that term, or the first attempts to undo it have not ended.
+    /// The cleanup after the given term is still to be done. Either the node is still master in
+    /// that term, or its first attempts to clean up have not finished.
     Pending(Term),
-    /// Undoing that term failed, or was cut short.
+    /// The cleanup after the given term has failed or was interrupted.
     Failed(Term),
 }
 
 impl UndoState {
-    /// The term that could not be undone. A node that never was master has none.
+    /// Returns the term whose cleanup has failed, if there is one. A failure for term zero is
+    /// ignored, because zero means that the node is not known to have been master.
     pub(crate) fn failed_term(self) -> Option<Term> {
         match self {
             Self::Done | Self::Pending(_) | Self::Failed(Term(0)) => None,
@@ -31,7 +38,8 @@ impl UndoState {
         }
     }
 
-    /// The state of a node that has both: the worse one, or the one with the later term.
+    /// Combines two states of the same node. Returns the worse state, where `Failed` is worse than
+    /// `Pending`. If both are equally bad, returns the state with the later term.
     pub fn and(self, other: Self) -> Self {
         match (self, other) {
             (Self::Pending(one), Self::Pending(another)) => Self::Pending(one.max(another)),
@@ -41,7 +49,7 @@ impl UndoState {
         }
     }
 
-    /// The term that is not undone, whether or not an attempt has failed.
+    /// Returns the term that still needs cleanup, whether or not an attempt has failed.
     pub fn open_term(self) -> Option<Term> {
         match self {
             Self::Done | Self::Pending(Term(0)) | Self::Failed(Term(0)) => None,
@@ -50,25 +58,27 @@ impl UndoState {
     }
 }
 
-/// What a node reports about its hooks.
+/// A node's report on its cleanup state and on its ability to fence other nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct UndoReport {
     pub state: UndoState,
-    /// Whether it fences a former master that is not undone before it acts itself.
+    /// Whether the node has a `fence` hook. Before it starts its services, such a node fences any
+    /// former master that has not cleaned up.
     #[serde(default, rename = "fence", skip_serializing_if = "encoding::is_false")]
     pub has_fence: bool,
 }
 
-/// A term that its master has released.
+/// A term that its master has given up voluntarily.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct ReleasedTerm {
     pub term: Term,
-    /// Whether it was undone by then. Releases before 0.7 always claim so.
+    /// Whether the master had cleaned up when it released the term. Versions of quorate before 0.7
+    /// always count as having done so.
     pub is_undone: bool,
 }
 
 impl ReleasedTerm {
-    /// Whether its master holds nothing of `term` any more.
+    /// Returns whether this announcement proves that its sender has cleaned up after `term`.
     pub fn undoes(self, term: Term) -> bool {
         self.is_undone && self.term >= term
     }

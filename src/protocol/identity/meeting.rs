@@ -1,21 +1,30 @@
-//! Decides which cluster continues when a recovered one meets the old one, or another recovery
-//! (R62, R101-R105). No rule compares the clocks of two machines.
+//! Decides which cluster continues when a recovered cluster meets the old cluster or another
+//! recovered cluster (R62, R101-R105).
 //!
-//! The voters of a recovered cluster ask the old voters, and each old voter gives a [`Verdict`]:
+//! A *recovery* is a cluster that an operator has rebuilt by force after the *old* cluster lost its
+//! majority. If the old nodes come back, only one of the two clusters may continue. An old node
+//! that *stays out* neither votes nor runs for election. No rule compares the clocks of two
+//! machines.
 //!
-//! | old voter | recovery | old voter does | verdict |
+//! The voters of a recovered cluster query the old voters. Each old voter replies with a
+//! [`Verdict`]:
+//!
+//! | the old voter | the recovery | action of the old voter | verdict |
 //! |---|---|---|---|
-//! | has no master | any | stays out; durably if a member's key is proved | `NoMaster` |
-//! | follows a master | any | nothing | `Undecided` |
-//! | is master; all daemons are new | complete, proves a member's key | yields, durably | `Yields` |
-//! | is master; all daemons are new | complete, proves no key | waits for a voter that does | `Undecided` |
-//! | is master | otherwise | nothing | `Continues` |
+//! | has no master | any | stays out; stores that on disk if the recovery proves a member's key | `NoMaster` |
+//! | follows a master | any | none | `Undecided` |
+//! | is master; all daemons started recently | is complete, proves a member's key | yields, and stores that on disk | `Yields` |
+//! | is master; all daemons started recently | is complete, proves no key | waits for a voter that proves a key | `Undecided` |
+//! | is master | otherwise | none | `Continues` |
 //!
-//! Two clusters share no majority, so they cannot agree on one outcome: after a crash or a lost
-//! message, one old master may yield and another continue. The two outcomes are therefore unequal.
-//! A recovered cluster ends permanently. An old one only stays out, and resumes when it learns that
-//! the recovery has ended. Whatever was decided, one cluster remains.
-//! [`Ground`] says what else makes an old node take part again.
+//! The two clusters share no majority, so their decisions can contradict each other. For example,
+//! one master of the old cluster yields and then crashes. Its successor replies `Continues`, which
+//! ends the recovery. Both clusters have then given way.
+//!
+//! To keep one cluster running even then, only the end of a recovered cluster is permanent. An old
+//! cluster merely stays out, and resumes when it learns that the recovery has ended.
+//!
+//! [`Ground`] describes the other ways in which an old node resumes.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -28,13 +37,16 @@ use crate::state::cluster_view::ClusterView;
 use crate::state::node_state::NodeState;
 use crate::state::selection::preference;
 
-/// An old cluster with a daemon that has run for this long did not merely come back.
+/// The uptime after which a cluster never gives way to a cluster that was recovered from it by
+/// force. It is enough that one daemon has run for this long, because the cluster has then not just
+/// come back from an outage.
 pub(crate) const ESTABLISHED_AFTER: Duration = Duration::from_secs(3600);
-/// How long a complete recovery waits for an old master to yield.
+/// How long a recovered cluster waits for the old cluster's master to give way. The wait applies
+/// only once the operator has completed the recovery.
 pub(crate) const DECISION_WITHIN: Duration = Duration::from_secs(10);
-/// The longest pause between two questions of a recovered cluster.
+/// The longest interval between two queries that a recovered cluster sends to the old voters.
 pub const ASK_EVERY: Duration = Duration::from_secs(5);
-/// The pause between two notices of a node whose cluster has ended.
+/// The interval at which a node repeats the notice that its cluster has ended.
 pub const NOTICE_EVERY: Duration = Duration::from_secs(2);
 /// The maximum number of recoveries that a node remembers.
 const RECOVERIES_MAX: usize = 32;
@@ -42,138 +54,181 @@ const RECOVERIES_MAX: usize = 32;
 /// Identifies a recovered cluster without revealing its id.
 pub type Tag = Hash;
 
-/// Who leads a node's cluster, as that node sees it.
+/// Which node is the master of a node's cluster, from that node's point of view.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Leadership {
-    /// The node itself.
+    /// This node is the master.
     Master,
-    /// Another node.
+    /// Another node is the master.
     Follower,
-    /// No master is known, but one may be heard or elected in a moment.
+    /// No master is known, but a master may send a heartbeat or be elected shortly.
     Pending,
     /// No master has been known since the daemon started.
     NeverLed,
-    /// The master was lost, and no other was elected.
+    /// The master was lost, and no successor was elected.
     Lost,
 }
 
-/// What the decision needs to know of a node of the old cluster.
+/// The facts that decide whether a node of the old cluster gives way to a recovered cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Standing {
     pub leadership: Leadership,
-    /// The longest uptime among this daemon and those of the voters that it hears.
+    /// The longest daemon uptime among this node and the reachable voters.
     pub uptime: Duration,
 }
 
 impl Standing {
+    /// Collects the facts about `voter` at `now`: whether its cluster has a master, and how long
+    /// its daemons have run.
     pub(crate) fn of(voter: &NodeState, view: &ClusterView, now: Moment) -> Self {
-        let unled_for = now.held_since(view.since);
+        let without_master_for = now.held_since(view.since);
         let dead_after = voter.dead_after();
+
         let leadership = match &view.master {
             Some(master) if master.id == voter.me => Leadership::Master,
             Some(_) => Leadership::Follower,
-            // By then a living master has been heard, and no node stands before a whole promise is
-            // over.
-            None if view.changes == 0 && unled_for >= dead_after / 4 => Leadership::NeverLed,
-            None if unled_for >= dead_after * 2 => Leadership::Lost,
+            // This daemon has seen no master since it started (`changes` is 0). A live master would
+            // have sent a heartbeat within a quarter of `dead_after`, so the cluster has none. No
+            // election is about to finish either, because nodes do not vote right after they start.
+            None if view.changes == 0 && without_master_for >= dead_after / 4 => {
+                Leadership::NeverLed
+            }
+            // There has been no master for longer than an ordinary failover takes (R104).
+            None if without_master_for >= dead_after * 2 => Leadership::Lost,
             None => Leadership::Pending,
         };
-        let heard = voter.other_voters().filter(|other| voter.heard(other, now).is_some());
-        let ages = heard.map(|other| preference::age(voter, &other.id, now));
+
+        let reachable = voter.other_voters().filter(|other| voter.heard(other, now).is_some());
+        let ages = reachable.map(|other| preference::age(voter, &other.id, now));
         Self { leadership, uptime: ages.fold(voter.age(now), Duration::max) }
     }
 }
 
-/// What a node of the old cluster learns of a recovery.
+/// The information that a node of the old cluster receives about a recovered cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Claim {
-    /// None from a release before 0.7.
+    /// The tag of the recovered cluster, or `None` if the sender runs a release before 0.7.
     pub tag: Option<Tag>,
-    /// Whether `forced` was removed there, and no voter on either side runs a release before 0.7.
-    /// Such a release ends the recovery at the sight of an old master, and understands no notice.
+    /// Whether the recovery is complete, which requires two things:
+    ///
+    /// - The operator has removed the key `forced` from the recovered cluster.yaml.
+    /// - No voter of either cluster runs a release before 0.7. Those releases cannot negotiate
+    ///   which cluster continues. They always end the recovered cluster when they see an old
+    ///   master.
     pub is_complete: bool,
-    /// Whether the sender proved the key of a member of the old cluster.
+    /// Whether the sender has authenticated with the key of a member of the old cluster.
     pub has_member_key: bool,
 }
 
-/// An old voter's answer to a recovery.
+/// The reply of a voter of the old cluster to the query of a recovered cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// It knows no master.
+    /// The voter of the old cluster knows of no master.
     NoMaster,
-    /// The old cluster has a master, which may still yield.
+    /// The old cluster has a master, which has not yet decided whether to give way to the recovered
+    /// cluster.
     Undecided,
-    /// The old cluster gives way.
+    /// The old cluster gives way to the recovered cluster.
     Yields,
     /// The old cluster continues.
     Continues,
 }
 
-/// Why a node of the old cluster stays out for a recovery. A later variant lasts longer (R160).
+/// Why a node of the old cluster stays out of elections after it has learned of a recovered
+/// cluster. The variants are ordered from the shortest exclusion to the longest (R160).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Ground {
-    /// It had no master, and no member's key was proved. This lasts as long as the process.
+    /// While this node had no master, a recovered cluster contacted it without proving possession
+    /// of an old member's key. The node stays out of elections only until its daemon exits.
     MetStranger,
-    /// It had no master, and a member's key was proved. This lasts until the daemon is restarted.
-    /// The other voters are not told: they may have a master, which alone decides (R102).
+    /// While this node had no master, a recovered cluster contacted it and proved possession of an
+    /// old member's key. The node stays out of elections until its daemon is restarted cleanly.
+    ///
+    /// The node does not tell the other voters to stay out too. They may have a master, and only a
+    /// master may decide for the whole cluster (R102).
     MetMember,
-    /// The master has yielded for the whole cluster. No start ends this.
+    /// The old cluster's master has given way to the recovered cluster, on behalf of all its nodes.
+    /// The node stays out of elections even after a restart.
     Yielded,
 }
 
-/// How a daemon came to start.
+/// The reason why the daemon has started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum StartCause {
-    /// The last process stopped in order, and the machine has been running since. That is how an
-    /// operator chooses the old cluster.
+    /// The previous process stopped cleanly, and the machine has not rebooted since. This counts as
+    /// an operator's decision to keep the old cluster instead of a recovered one.
     Restart,
-    /// A crash, a reboot or a power cut, none of which is a decision.
+    /// The daemon starts after a crash, a reboot or a power cut. Unlike a clean restart, this is
+    /// not taken as an operator's decision.
     #[default]
     Interruption,
 }
 
-/// The recoveries for which a node of the old cluster stays out.
+/// The recoveries that keep a node of the old cluster from voting and from running for election.
+///
+/// | entry in `grounds` | added by | removed by | survives a start of the daemon |
+/// |---|---|---|---|
+/// | `MetStranger` | `meet`, without a master | `recovery_ended`, `stranger_ended` | no |
+/// | `MetMember` | `meet`, without a master | `recovery_ended` | only after an `Interruption` |
+/// | `Yielded` | `meet`, as master; `peer_yielded` | `recovery_ended` | yes |
+///
+/// An entry can be replaced only by one from a later row. Both methods that remove entries need a
+/// tag, so only a start of the daemon (`after`) can remove the entry with the key `None`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Exclusions {
-    /// At most one has the ground `Yielded`, and that one has a tag.
+    /// For each recovered cluster that keeps this node out of elections, the reason. The key is the
+    /// tag that identifies that cluster.
+    ///
+    /// The key `None` is shared by all clusters whose tag is unknown, or for which the map had no
+    /// room. At most one entry is `Yielded`, and its key is never `None`.
     grounds: BTreeMap<Option<Tag>, Ground>,
-    /// Those that have ended. Their last nodes exclude nobody.
+    /// The recovered clusters that are known to have ended. Meeting a leftover node of such a
+    /// cluster does not keep this node out of elections. Only `recovery_ended` changes this set,
+    /// and it is not stored on disk.
     ended: BTreeSet<Tag>,
 }
 
 impl Exclusions {
-    /// From a state file, which holds [`Self::met_members`] and [`Self::yielded_to`].
+    /// Restores the exclusions from a state file, which stores the results of [`Self::met_members`]
+    /// and [`Self::yielded_to`].
     pub fn new(met_members: &BTreeSet<Option<Tag>>, yielded_to: Option<Tag>) -> Self {
         let met = met_members.iter().map(|tag| (*tag, Ground::MetMember));
         let yielded = yielded_to.map(|tag| (Some(tag), Ground::Yielded));
         Self { grounds: met.chain(yielded).collect(), ended: BTreeSet::new() }
     }
 
-    /// What remains for the next process (R160).
+    /// Returns the exclusions from elections that still apply after the daemon has started again
+    /// for the reason `cause` (R160).
     pub fn after(&self, cause: StartCause) -> Self {
         match cause {
+            // A clean restart is how an operator lets the node take part in elections again. It
+            // lifts every exclusion, unless the node's cluster has yielded to a recovered one.
             StartCause::Restart => Self::new(&BTreeSet::new(), self.yielded_to()),
             StartCause::Interruption => Self::new(&self.met_members(), self.yielded_to()),
         }
     }
 
-    /// The recoveries that proved a member's key while this node had no master.
+    /// Returns the tags of the recovered clusters that keep this node out of elections for the
+    /// reason `MetMember`. These clusters have authenticated with an old member's key, at a time
+    /// when this node had no master.
     pub fn met_members(&self) -> BTreeSet<Option<Tag>> {
         self.with_ground(Ground::MetMember).collect()
     }
 
-    /// The recovery to which the cluster has yielded.
+    /// Returns the recovery to which the old cluster has yielded, if any.
     pub fn yielded_to(&self) -> Option<Tag> {
         self.with_ground(Ground::Yielded).next().flatten()
     }
 
-    /// Whether the node must neither stand nor vote.
+    /// Returns whether the node must neither vote nor run for election.
     pub fn is_out(&self) -> bool {
         !self.grounds.is_empty()
     }
 
-    /// The node meets a recovery of its cluster (R102, R104).
+    /// Handles a query from a cluster that was recovered by force from this node's cluster, and
+    /// returns the reply. The node excludes itself from elections if the rules require it (R102,
+    /// R104).
     pub fn meet(&mut self, ours: Standing, claim: Claim) -> Verdict {
         if claim.tag.is_some_and(|tag| self.ended.contains(&tag)) {
             return Verdict::Continues;
@@ -181,28 +236,29 @@ impl Exclusions {
         if self.yielded_to().is_some() {
             return Verdict::Yields;
         }
-        let may_yield = claim.is_complete && ours.uptime < ESTABLISHED_AFTER;
+
         match ours.leadership {
-            Leadership::Master if !self.is_out() => {
-                let Some(tag) = claim.tag else { return Verdict::Continues };
-                if !may_yield {
-                    return Verdict::Continues;
-                }
-                if !claim.has_member_key {
-                    return Verdict::Undecided;
-                }
-                self.exclude_self(Some(tag), Ground::Yielded);
-                Verdict::Yields
-            }
+            Leadership::Master if !self.is_out() => self.decide_as_master(ours.uptime, claim),
+            // Only the master decides for its cluster (R102).
             Leadership::Follower => Verdict::Undecided,
+            // Reply that there is no master, but do not exclude this node from elections. There are
+            // two cases:
+            // - `Master`: this master has already withdrawn from elections, and is about to stop.
+            // - `Pending`: the cluster may be in the middle of an ordinary failover, which needs
+            //   this node's vote (R104).
             Leadership::Master | Leadership::Pending => Verdict::NoMaster,
-            // A copy of cluster.yaml must not suffice to stop a cluster that has worked.
+            // Reply that there is no master, but keep taking part in elections. The sender has not
+            // proved that it has a member's key, so it could be anyone with a copy of cluster.yaml.
+            // Such a stranger must not be able to stop a cluster that has had a master.
             Leadership::Lost if !claim.has_member_key => Verdict::NoMaster,
             Leadership::Lost | Leadership::NeverLed => {
+                // If the table of recoveries (`grounds`) is full, record this one under the key
+                // `None`. All recoveries that do not fit share that key.
                 let has_room =
                     self.grounds.len() < RECOVERIES_MAX || self.grounds.contains_key(&claim.tag);
                 let ground =
                     if claim.has_member_key { Ground::MetMember } else { Ground::MetStranger };
+
                 let tag = if has_room { claim.tag } else { None };
                 self.exclude_self(tag, ground);
                 Verdict::NoMaster
@@ -210,46 +266,83 @@ impl Exclusions {
         }
     }
 
-    /// A member reports that the cluster has yielded to that recovery (R101).
+    /// Decides, as the master of the old cluster, whether that cluster yields to the recovery in
+    /// `claim` (R102). `uptime` is the longest daemon uptime among the reachable voters.
+    fn decide_as_master(&mut self, uptime: Duration, claim: Claim) -> Verdict {
+        // The recovered cluster has sent no tag (its identifier), so it runs an old release. That
+        // release would not understand the reply `Yields`, so this cluster does not yield.
+        let Some(tag) = claim.tag else { return Verdict::Continues };
+        let is_established = uptime >= ESTABLISHED_AFTER;
+        if !claim.is_complete || is_established {
+            return Verdict::Continues;
+        }
+
+        // The sender has not authenticated with a member's key. Postpone the decision, because
+        // another voter of the recovered cluster may still do so.
+        if !claim.has_member_key {
+            return Verdict::Undecided;
+        }
+
+        self.exclude_self(Some(tag), Ground::Yielded);
+        Verdict::Yields
+    }
+
+    /// Handles a member's report that the cluster has yielded to the recovery `tag` (R101).
     pub fn peer_yielded(&mut self, tag: Tag) {
         if !self.ended.contains(&tag) && self.yielded_to().is_none() {
             self.exclude_self(Some(tag), Ground::Yielded);
         }
     }
 
-    /// The holder of a member's key reports that this recovery has ended (R103).
+    /// Handles a report that the recovered cluster `tag` has ended, from a sender that has
+    /// authenticated with a member's key. If this node stayed out of elections because of that
+    /// cluster, it takes part again (R103).
     pub fn recovery_ended(&mut self, tag: Tag) {
         self.grounds.remove(&Some(tag));
+
+        // If the set is full, forget an arbitrary recovery to make room.
         if self.ended.len() >= RECOVERIES_MAX && !self.ended.contains(&tag) {
             self.ended.pop_first();
         }
         self.ended.insert(tag);
     }
 
-    /// A node without such a key reports the same. It only undoes what needed no key.
+    /// Handles an unauthenticated report that the recovered cluster `tag` has ended.
+    ///
+    /// If an equally unauthenticated message from that cluster has excluded this node from
+    /// elections (`Ground::MetStranger`), the exclusion is lifted. Any other exclusion stays.
     pub fn stranger_ended(&mut self, tag: Tag) {
         self.grounds.retain(|met, ground| (*met, *ground) != (Some(tag), Ground::MetStranger));
     }
 
+    /// Records that this node stays out of elections because of the recovered cluster `tag`. If a
+    /// reason is already recorded for that cluster, keeps the one that excludes the node for
+    /// longer.
     fn exclude_self(&mut self, tag: Option<Tag>, ground: Ground) {
-        let known = self.grounds.entry(tag).or_insert(ground);
-        *known = ground.max(*known);
+        let current = self.grounds.entry(tag).or_insert(ground);
+        *current = ground.max(*current);
     }
 
+    /// Returns the tags of the recovered clusters for which this node stays out of elections for
+    /// the reason `wanted`.
     fn with_ground(&self, wanted: Ground) -> impl Iterator<Item = Option<Tag>> {
         self.grounds.iter().filter(move |(_, ground)| **ground == wanted).map(|(tag, _)| *tag)
     }
 }
 
-/// How long a voter of a recovered cluster has been waiting for the decision of an old master.
+/// Tracks how long a voter of a recovered cluster has waited for the old cluster's master to decide
+/// whether it gives way.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DecisionWait {
+    /// The uptime at which the wait began, or `None` if the voter is not waiting. `ends_for` sets
+    /// it in the first round of replies with an `Undecided`, and clears it in a round without one.
     since: Option<Duration>,
 }
 
 impl DecisionWait {
-    /// Evaluates one round of answers at the uptime `now`. Returns the verdict for which the
-    /// recovered cluster has to end, if there is one (R62, R102).
+    /// Evaluates one round of replies from the old cluster's voters. Returns the verdict that
+    /// forces this recovered cluster to end, or `None` if it may continue (R62, R102). `now` is the
+    /// current uptime.
     pub fn ends_for(
         &mut self,
         verdicts: &[Verdict],
@@ -259,10 +352,16 @@ impl DecisionWait {
         if verdicts.contains(&Verdict::Continues) {
             return Some(Verdict::Continues);
         }
+        // No voter has replied that the old cluster's master is still deciding, so stop waiting.
         if !verdicts.contains(&Verdict::Undecided) {
             self.since = None;
             return None;
         }
+
+        // The old cluster has a master, which has not decided yet whether to give way to this
+        // recovered cluster. It never gives way to a recovery that the operator has not completed,
+        // so such a recovery ends at once. A completed recovery waits up to `DECISION_WITHIN` for
+        // the decision, and then ends.
         let waited = now.saturating_sub(*self.since.get_or_insert(now));
         if ours == Completion::Incomplete || waited >= DECISION_WITHIN {
             return Some(Verdict::Undecided);
@@ -275,18 +374,24 @@ impl DecisionWait {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Completion {
     Incomplete,
-    /// `forced` was removed, and no voter is known to run a release before 0.7.
+    /// The recovery is finished: the operator has removed the key `forced` from cluster.yaml, and
+    /// no voter is known to run a release before 0.7.
     Complete,
 }
 
-/// Whether the recovery `ours` ends beside `theirs`, which has not ended (R105). If both began in
-/// the same term, the tags decide; a release without a tag ends by itself then.
+/// Returns whether the recovered cluster `ours` must end because the recovered cluster `theirs` is
+/// running too (R105).
+///
+/// `Recovery::ends_beside` ranks the two clusters. In a tie, the cluster with the higher tag
+/// (identifier) ends. If `theirs` has no tag, it runs an old release. Such a release always ends
+/// its own cluster in a tie, so `ours` continues.
 pub fn ends_beside_rival(ours: (Recovery, Tag), theirs: (Recovery, Option<Tag>)) -> bool {
     let (our_recovery, our_tag) = ours;
     let (their_recovery, their_tag) = theirs;
     if !our_recovery.ends_beside(&their_recovery) {
         return false;
     }
+
     let is_tie = their_recovery.ends_beside(&our_recovery);
     !is_tie || their_tag.is_some_and(|their_tag| our_tag > their_tag)
 }

@@ -1,5 +1,5 @@
-//! The founding and the forced recovery of a cluster, and conflicts between two clusters or two
-//! processes with the same identity.
+//! Cluster identity: the founding of a cluster, forced recovery, and conflicts between two clusters
+//! or two processes that have the same identity.
 
 pub mod founding;
 pub mod recovery;

@@ -1,98 +1,122 @@
 //! Forced recovery of a cluster that has lost its majority (R61, R63).
 //!
-//! Ranks the surviving states, and creates the first state of the new generation's only voter. The
-//! daemon reads the files, and checks that the other nodes are gone.
+//! A recovery creates a new generation of the cluster with a single voter. This module ranks the
+//! surviving node states and creates the first state of that voter. The daemon reads the state
+//! files and checks that the other nodes are gone.
 
 use core::time::Duration;
 
 use crate::data::durable::{Document, Durable, Identity};
 use crate::data::types::{Position, TERM_JUMP_MAX, Term};
 
-/// Without a usable clock the new term is this far above every known one. No node of the old
-/// generation gets there.
+/// The amount that a recovery adds to the highest known term if it cannot derive its first term
+/// from the wall clock. It is so large that no node of the old cluster will reach the new term.
 const TERM_STEP: u64 = TERM_JUMP_MAX / 2;
 
-/// The first day of 2026, before the first release. A clock that shows less was never set.
+/// The earliest plausible wall-clock time: 1 January 2026, before the first release. A clock that
+/// shows an earlier time was never set.
 pub const CLOCK_MIN_MS: u64 = 1_767_225_600_000;
 
-/// Distinguishes two clusters that were recovered from the same one.
+/// The first and the newest election term of a recovered cluster. If two clusters were recovered
+/// from the same cluster, these terms decide which of them continues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Recovery {
-    /// The term that its document names, taken from the clock.
+    /// The first term of the recovered cluster. It is taken from the wall clock and written into
+    /// cluster.yaml.
     pub began: Term,
-    /// The term of its newest document. It is higher once the cluster has had a master.
+    /// The term of the recovered cluster's newest cluster.yaml. It becomes higher than `began` when
+    /// that cluster elects its first master.
     pub newest: Term,
 }
 
 impl Recovery {
-    /// The recovery from which the cluster of `document` came.
+    /// Returns the recovery that created the cluster to which `document` belongs.
     pub fn of(document: &Document) -> Self {
         Self { began: document.config.term, newest: document.position.term }
     }
 
-    /// Whether the cluster has not had a master since.
+    /// Returns whether the cluster has had no master since the recovery.
     pub fn awaits_first_master(&self) -> bool {
         self.newest <= self.began
     }
 
-    /// Whether this cluster does not rank before `other`: one that has had no master yet ranks
-    /// last, otherwise the one with the higher first term. Both sides see the same numbers.
+    /// Returns whether this recovered cluster loses against `other`, or ties with it. The rules
+    /// are, in order:
+    ///
+    /// 1. A cluster that has never had a master loses against one that has.
+    /// 2. The cluster with the higher first term loses.
+    ///
+    /// Both sides compare the same numbers, so they reach the same result.
     pub(crate) fn ends_beside(&self, other: &Self) -> bool {
-        let age = |one: &Self| (one.awaits_first_master(), one.began);
-        age(self) >= age(other)
+        // The cluster with the greater key loses. That is a cluster that has never had a master, or
+        // else the one with the higher first term.
+        let key = |recovery: &Self| (recovery.awaits_first_master(), recovery.began);
+        key(self) >= key(other)
     }
 }
 
 /// The state of one node of the old generation, from its state file or a backup.
 #[derive(Clone, Copy, Debug)]
 pub struct Survivor<'a> {
-    /// The generation of its cluster.
+    /// The generation of the node's cluster.
     pub generation: u64,
-    /// The highest term in which it took part.
+    /// The highest term in which the node took part.
     pub term: Term,
-    /// The newest document that it accepted.
+    /// The newest cluster.yaml that the node accepted.
     pub accepted: &'a Document,
-    /// The newest document that it knew to be committed.
+    /// The newest cluster.yaml that the node knew to be committed.
     pub committed: &'a Document,
-    /// The longest promise that it gave or asked for.
+    /// The longest promise that the node gave or requested. (With a promise, a voter agrees not to
+    /// elect another master for a given time.)
     pub promise_high_water: Duration,
 }
 
 impl Survivor<'_> {
-    /// Recovery continues from the survivor with the highest rank (R61).
+    /// Returns the survivor's rank. Recovery continues from the survivor that ranks highest (R61).
     pub fn rank(&self) -> (u64, Position) {
         (self.generation, self.accepted.position)
     }
 
-    /// The longest promise on which an old master may still rely. A node that never gave one may
-    /// have been outvoted by nodes that did, for as long as its documents say.
+    /// Returns the longest time for which a voter may have promised to support an old master.
+    ///
+    /// `promise_high_water` covers only this node's own promises. Other voters may have promised as
+    /// much as `dead_after`, so that setting counts too, from both the accepted and the committed
+    /// cluster.yaml.
     fn longest_promise(&self) -> Duration {
-        let asked = [self.accepted, self.committed].map(|one| one.config.timing.dead_after());
-        asked.into_iter().fold(self.promise_high_water, Duration::max)
+        let configured =
+            [self.accepted, self.committed].map(|document| document.config.timing.dead_after());
+        configured.into_iter().fold(self.promise_high_water, Duration::max)
     }
 }
 
-/// The first term of the new generation (R63): the wall clock in milliseconds, because nobody can
-/// know which terms were used after the surviving states were written. No cluster elects a thousand
-/// masters per second.
+/// Returns the first term of the new generation, which is normally the wall clock in milliseconds
+/// (R63).
+///
+/// The new term must exceed all terms of the old cluster, including those used after the surviving
+/// states were written. The clock is safely ahead of them. It rises by a thousand per second,
+/// whereas a term rises by one per election.
 pub fn first_term(survivors: &[Survivor<'_>], wall_ms: u64) -> Term {
-    let known = survivors.iter().map(|one| one.term.0).max().unwrap_or_default();
-    let is_set = wall_ms >= CLOCK_MIN_MS;
-    if is_set && wall_ms > known {
+    let highest_term = survivors.iter().map(|survivor| survivor.term.0).max().unwrap_or_default();
+    let is_clock_set = wall_ms >= CLOCK_MIN_MS;
+    if is_clock_set && wall_ms > highest_term {
         return Term(wall_ms);
     }
-    // The clock is behind that of an earlier recovery. It still keeps two recoveries from the same
-    // state apart.
-    let spread = if is_set { wall_ms % TERM_STEP } else { 0 };
-    Term(known.saturating_add(TERM_STEP + spread))
+
+    // The wall clock cannot serve as the term. Either it is unset, or an earlier recovery has
+    // already raised the term above it. Use the highest known term plus `TERM_STEP` instead.
+    // `offset` comes from the clock, if that is set, so that two recoveries from the same state get
+    // different terms.
+    let offset = if is_clock_set { wall_ms % TERM_STEP } else { 0 };
+    Term(highest_term.saturating_add(TERM_STEP + offset))
 }
 
-/// The state of the new generation's only voter. It first waits for as long as any old promise can
-/// last.
+/// Returns the initial state of the recovered cluster's only voter. The state makes that voter wait
+/// until every promise given in the old cluster has expired. Only then does it run for election.
 pub fn first_state(identity: Identity, document: Document, survivors: &[Survivor<'_>]) -> Durable {
     let longest = survivors.iter().map(Survivor::longest_promise).max();
     Durable {
-        // If mastership moves only on request, only the last master stands. That is now this node.
+        // A vote for itself marks this node as the last master. The mark is needed if automatic
+        // failover is off, because only the last master then runs for election.
         vote: Some(identity.node.clone()),
         promise_high_water: longest.unwrap_or_default(),
         ..Durable::founding(identity, document)

@@ -1,7 +1,10 @@
-//! The record of jobs (`quorate run --once`): which slots have started, and how each run ended.
+//! The replicated record of jobs (`quorate run --once`): which slots have started, and how each run
+//! ended.
 //!
-//! Every node's cron fires for the same slot, and every node waits. The master commits the start of
-//! the slot, and only then runs the job (R125). The others see that in the record, and leave.
+//! A *slot* is a period in which a job starts at most once. Cron starts the same command on every
+//! node, and each command waits for the current slot. The master commits the start of the slot, and
+//! only then runs the job (R125). The commands on the other nodes see the start in the record, and
+//! exit.
 //!
 //! ```text
 //!            ┌─► skipped: the job still runs (R127)     ┌─► succeeded, failed
@@ -10,7 +13,8 @@
 //!     └──────────────┴───────────── with `--again` ─────────────┘
 //! ```
 //!
-//! Its serialized form is stored and sent between releases: a new field needs a default.
+//! The serialized record is stored on disk and exchanged between different releases, so every new
+//! field needs a default.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -21,21 +25,27 @@ use crate::data::text::{Name, one_line};
 use crate::data::time::{WallTime, as_ms};
 use crate::mastership::job_mutant::{JobRule, keeps};
 
-/// Its name among the named records (R94).
+/// The name under which the job record is stored among the replicated records (R94).
 pub const JOB_RECORD: &str = "jobs";
+/// The maximum number of jobs in the record.
 pub const JOBS_MAX: usize = 50;
 pub(crate) const JOB_NAME_BYTES_MAX: usize = 40;
-/// How many runs are kept of one job, and of all together.
+/// The maximum number of runs that the record keeps for one job.
 pub(crate) const RUNS_PER_JOB_MAX: usize = 10;
+/// The maximum number of runs that the record keeps for all jobs together.
 pub const RUNS_MAX: usize = 2 * JOBS_MAX;
-/// How much output is kept of the last failed run of each job.
+/// The maximum number of output lines that are kept from the last failed run of each job.
 pub const OUTPUT_LINES_MAX: usize = 5;
+/// The maximum total size of the output lines that are kept for one job.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 300;
-/// How often one slot starts with `--again`. A job may itself be what brings its machine down.
+/// The maximum number of times that a job with `--again` is started in one slot. The limit exists
+/// because the job itself may be what crashes its machine.
 pub const ATTEMPTS_MAX: u8 = 3;
-/// A job makes room for a new one when its last slot ended this long ago.
+/// If the record is full, a job may be evicted from it once this long has passed since the end of
+/// the job's last slot.
 const UNUSED_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
-/// A record that is further ahead of a node's clock shows that a clock is or was wrong.
+/// The tolerated clock skew. If a time in the record is further ahead of a node's clock than this,
+/// some clock is or was wrong.
 const SKEW_MAX: Duration = Duration::from_secs(600);
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -47,7 +57,8 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// The slot of that length in which `time` lies, counted from 1970 in UTC.
+    /// Returns the slot of the given length that contains `time`. Slots are aligned to the Unix
+    /// epoch.
     pub fn containing(time: WallTime, length: Duration) -> Self {
         let from = WallTime(time.0 - time.0 % as_ms(length).max(1));
         Self { from, until: from.after(length) }
@@ -57,44 +68,50 @@ impl Slot {
         (self.from..self.until).contains(&time)
     }
 
-    /// Slots of different lengths meet while `--per` is being changed.
+    /// Returns whether the two slots have any time in common. Different slots overlap only if their
+    /// lengths differ, which happens while a user changes `--per`.
     fn overlaps(self, other: Self) -> bool {
         self.from < other.until && other.from < self.until
     }
 }
 
-/// What one `quorate run --once` waits for.
+/// The request of one `quorate run --once` command to run a job in a slot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Claim {
     pub job: Name,
     pub slot: Slot,
-    /// Whether an interrupted run starts again.
+    /// Whether an interrupted run is started again (`--again`).
     pub repeats: bool,
-    /// If the local time of this claim occurs twice because the clocks were put back: the time of
-    /// its first occurrence.
+    /// If the clocks were put back at the end of daylight saving time, so that the claim's local
+    /// time occurs twice, this is the time of the first occurrence. Otherwise it is `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_pass: Option<WallTime>,
 }
 
-/// Identifies a claim: the term of its master, and a count within that daemon.
+/// Identifies a claim. The first number is the term of the master that handled the claim, and the
+/// second is a counter of that master's daemon.
 pub type RunId = (u64, u64);
 
+/// The state or the result of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobOutcome {
     Running,
     Succeeded,
-    /// It was stopped, or its result is not known.
+    /// The run was stopped, or its result is unknown.
     Interrupted,
+    /// The slot did not start, because an earlier run of the job had not ended.
     Skipped,
+    /// A node waited for the slot, but no master started it.
     Missed,
-    /// It exited with another code than 0. Outcomes of later releases are read as this.
+    /// The job exited with a non-zero code. Unknown outcomes from later releases are also
+    /// deserialized as this variant.
     #[serde(other)]
     Failed,
 }
 
 impl JobOutcome {
-    /// Its name in all output.
+    /// Returns the name of the outcome, as it appears in all output.
     pub fn word(self) -> &'static str {
         match self {
             Self::Running => "running",
@@ -107,36 +124,56 @@ impl JobOutcome {
     }
 }
 
-/// What became of one slot, or of one attempt at it.
+/// The result of one slot, or of one attempt to run the job in that slot.
+///
+/// These methods of `JobRecord` write a run:
+///
+/// | `outcome` | `id` | `end` | written by |
+/// |---|---|---|---|
+/// | `Running` | set | `None` | `claim` |
+/// | `Skipped` | set | `None` | `claim`, while another run of the job is `Running` |
+/// | `Missed` | `None` | `None` | `miss` |
+/// | `Succeeded`, `Failed` | set | set, with an exit code | `settle` |
+/// | `Interrupted` | set | set, without an exit code | `settle`, if the run was stopped |
+/// | `Interrupted` | set | `None` | `settle`, if the master does not know the run |
+///
+/// Every outcome but `Running` is final. If an interrupted or missed slot starts later, `claim`
+/// adds a new run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct JobRun {
     pub slot: Slot,
-    /// The node that ran or skipped it, or gave up waiting for it.
+    /// The node that ran or skipped the slot, or that gave up waiting for it.
     pub node: Name,
-    /// None if it was missed.
+    /// The id of the claim that led to this run, or `None` if the slot was missed.
     pub id: Option<RunId>,
-    /// Counted from 1.
+    /// The number of this attempt within the slot, starting at 1.
     pub attempt: u8,
-    /// When it was first recorded, by the master's clock.
+    /// The time on the master's clock at which the run was first recorded.
     pub at: WallTime,
     pub outcome: JobOutcome,
+    /// How the run ended, if the node that ran it has reported that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<RunEnd>,
-    /// The value of [`JobRecord::changes`] after its last change.
+    /// The value of [`JobRecord::changes`] after this run was added, or after it ended.
     pub change: u64,
 }
 
 impl JobRun {
-    /// What went wrong, in one line.
+    /// Returns a one-line description of the failure, or `None` if the run has succeeded or is
+    /// still running.
     pub fn failure(&self) -> Option<String> {
         let node = &self.node;
         let slot = self.slot.from.rfc3339();
-        let what = match (self.outcome, self.end.as_ref().map(|end| end.code)) {
+
+        let exit_code = self.end.as_ref().and_then(|end| end.code);
+        let description = match (self.outcome, exit_code) {
             (JobOutcome::Running | JobOutcome::Succeeded, _) => return None,
-            (JobOutcome::Failed, Some(Some(code))) => format!("failed on {node}: exit code {code}"),
-            (JobOutcome::Failed, _) => format!("failed on {node}"),
-            (JobOutcome::Interrupted, Some(_)) => format!("was interrupted on {node}"),
-            (JobOutcome::Interrupted, None) => {
+            (JobOutcome::Failed, Some(code)) => format!("failed on {node}: exit code {code}"),
+            (JobOutcome::Failed, None) => format!("failed on {node}"),
+            (JobOutcome::Interrupted, _) if self.end.is_some() => {
+                format!("was interrupted on {node}")
+            }
+            (JobOutcome::Interrupted, _) => {
                 format!("was interrupted on {node}, which recorded no result")
             }
             (JobOutcome::Skipped, _) => "was skipped: an earlier run had not ended".to_owned(),
@@ -144,10 +181,12 @@ impl JobRun {
                 format!("was missed: {node} waited for it, and no master started it")
             }
         };
-        Some(format!("the run of {slot} {what}"))
+
+        Some(format!("the run of {slot} {description}"))
     }
 
-    /// The same with the end of its output, for an alert.
+    /// Returns the description from `failure`, followed by the last lines of output. Alerts use
+    /// this text.
     pub fn failure_with_output(&self) -> Option<String> {
         let failure = self.failure()?;
         if let Some(end) = &self.end
@@ -162,31 +201,38 @@ impl JobRun {
         matches!(self.outcome, JobOutcome::Skipped | JobOutcome::Missed)
     }
 
-    /// Whether the run comes from a clock that was ahead. Dropping it would raise the floor of its
-    /// job into the future.
+    /// Returns whether the run's time slot lies in the future. That happens if the job was started
+    /// by a node whose clock was ahead.
+    ///
+    /// Such a run is kept in the record for as long as possible. Dropping a run forbids all slots
+    /// up to the end of that run's slot (`Job::floor`), so the job could not start again until that
+    /// future time.
     fn is_ahead_of(&self, now: WallTime) -> bool {
         self.outcome != JobOutcome::Missed && self.slot.from.since(now) > SKEW_MAX
     }
 }
 
-/// How a run ended, as its own node saw it.
+/// How a run ended, as observed by the node that ran it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RunEnd {
-    /// None if it was stopped.
+    /// The exit code, or `None` if the run was stopped.
     pub code: Option<u8>,
     pub took_ms: u64,
-    /// The last lines of its output, if it has failed (R274). Releases up to 0.10 drop them.
+    /// The last lines of output, if the run has failed (R274). Releases up to 0.10 discard this
+    /// field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
 }
 
 impl RunEnd {
-    /// The same within the limits for output, whatever a client has sent.
+    /// Truncates the output to the limits for lines and bytes, and keeps the last lines. A client
+    /// may send any amount.
     pub fn bounded(mut self) -> Self {
         self.output.drain(..self.output.len().saturating_sub(OUTPUT_LINES_MAX));
         for line in &mut self.output {
             *line = one_line(line, OUTPUT_BYTES_MAX);
         }
+
         while self.output.iter().map(String::len).sum::<usize>() > OUTPUT_BYTES_MAX {
             self.output.remove(0);
         }
@@ -194,60 +240,105 @@ impl RunEnd {
     }
 }
 
+/// The recent runs of one job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Job {
-    /// A slot that begins before this time never starts, because the record no longer shows whether
-    /// it has already run.
+    /// The job may start only in slots that begin at this time or later. For earlier slots, the
+    /// record may have forgotten whether the job has run, so a start could run it a second time.
+    ///
+    /// The value is zero at first, and only `drop_run` raises it. It is lost with the job, when
+    /// the job is forgotten or evicted.
     pub floor: WallTime,
-    /// In the order in which they were first recorded.
+    /// The runs, in the order in which they were first recorded.
     pub runs: Vec<JobRun>,
 }
 
 impl Job {
-    /// The last attempt at `slot`. A missed slot may still start.
-    fn attempt_at(&self, slot: Slot) -> Option<&JobRun> {
+    /// Returns the last run whose slot overlaps `slot`. Missed runs are ignored, because a missed
+    /// slot may still start.
+    fn last_attempt_in(&self, slot: Slot) -> Option<&JobRun> {
         if !keeps(JobRule::SlotOnce) {
             return None;
         }
         self.runs.iter().rfind(|run| run.slot.overlaps(slot) && run.outcome != JobOutcome::Missed)
     }
 
-    /// Whether the job has a fixed time of day, and has run at it before the clocks were put back.
-    /// BusyBox's crond fires in both passes of the repeated hour (miscutils/crond.c). A job that was
-    /// also due an hour before its first pass has an interval, and continues (R125).
+    /// Returns whether this job runs at a fixed time of day, and has already run at `first_pass`.
+    ///
+    /// When daylight saving time ends, some local times occur twice, and `first_pass` is the first
+    /// occurrence. BusyBox's crond fires both times (miscutils/crond.c). That is right for an
+    /// hourly job, but a daily job at 02:30 must run only once. The two are told apart by whether
+    /// the job was also due one hour before `first_pass` (R125).
     fn has_run_at_fixed_time(&self, first_pass: WallTime) -> bool {
         let mut runs = self.runs.iter().filter(|run| run.outcome != JobOutcome::Missed);
         let Some(first) = runs.find(|run| run.slot.contains(first_pass)) else { return false };
-        let earlier = WallTime(first_pass.0.saturating_sub(as_ms(HOUR)));
-        let has_interval =
-            self.runs.iter().any(|run| run.slot != first.slot && run.slot.contains(earlier));
-        self.floor <= earlier && !has_interval
+
+        let hour_before = WallTime(first_pass.0.saturating_sub(as_ms(HOUR)));
+        let was_due_hour_before =
+            self.runs.iter().any(|run| run.slot != first.slot && run.slot.contains(hour_before));
+
+        // The record may already have dropped the runs from an hour earlier (`floor` is then later
+        // than `hour_before`). That happens only to a job that runs often, so such a job has no
+        // fixed time of day.
+        let is_on_record = self.floor <= hour_before;
+        is_on_record && !was_due_hour_before
+    }
+
+    /// Returns the state of the slot of `claim`, given that no run overlaps that slot.
+    fn state_without_run(&self, claim: &Claim, now: WallTime) -> SlotState {
+        // When the clocks are put back, a local time occurs twice. A job at a fixed time of day
+        // must not run the second time (R125).
+        if claim.first_pass.is_some_and(|time| self.has_run_at_fixed_time(time)) {
+            return SlotState::Closed;
+        }
+        if claim.slot.from >= self.floor {
+            return SlotState::Open;
+        }
+
+        // The slot begins before `floor`, so the record may have forgotten a run in this slot. The
+        // job must therefore not start (R126). If `floor` lies far in the future, some clock is or
+        // was wrong, which `Behind` reports.
+        if self.floor.since(now) > SKEW_MAX {
+            return SlotState::Behind(self.floor);
+        }
+        SlotState::Closed
     }
 
     fn is_running(&self) -> bool {
         self.runs.iter().any(|run| run.outcome == JobOutcome::Running)
     }
 
-    /// The run to drop first: the one that changed longest ago, but never one that is running, nor
-    /// the last change (R126).
-    fn droppable(&self, now: WallTime) -> Option<usize> {
-        let last = self.runs.iter().map(|run| run.change).max()?;
-        let unstarted = self.runs.iter().filter(|run| run.is_unstarted()).count();
-        let is_crowded = unstarted > RUNS_PER_JOB_MAX / 2;
-        let runs = self.runs.iter().enumerate();
-        let runs = runs.filter(|(_, run)| run.outcome != JobOutcome::Running && run.change != last);
-        let (index, _) = runs.min_by_key(|(_, run)| {
-            // A burst of slots that did not start must not displace a result that is still unread.
-            let is_protected = is_crowded && !run.is_unstarted();
+    /// Returns the index of the run to drop first, which is normally the least recently changed
+    /// run. A run is never dropped while it is running or is the job's most recently changed run
+    /// (R126).
+    fn run_to_drop(&self, now: WallTime) -> Option<usize> {
+        let last_change = self.runs.iter().map(|run| run.change).max()?;
+        let unstarted_count = self.runs.iter().filter(|run| run.is_unstarted()).count();
+        let has_many_unstarted = unstarted_count > RUNS_PER_JOB_MAX / 2;
+
+        let candidates = self
+            .runs
+            .iter()
+            .enumerate()
+            .filter(|(_, run)| run.outcome != JobOutcome::Running && run.change != last_change);
+
+        // Choose the run with the smallest key, in which `false` sorts before `true`. A run whose
+        // slot lies in the future is thus dropped last, and a protected run second to last. Among
+        // equals, the least recently changed run is dropped.
+        let (index, _) = candidates.min_by_key(|(_, run)| {
+            // If the record has many skipped or missed slots, drop those first. They must not push
+            // out the result of a real run, which nobody may have read yet.
+            let is_protected = has_many_unstarted && !run.is_unstarted();
             (run.is_ahead_of(now), is_protected, run.change)
         })?;
         Some(index)
     }
 
-    /// Returns whether there was a run to drop.
+    /// Drops one run, and raises `floor` so that its slot cannot start again. Returns `false` if no
+    /// run can be dropped.
     fn drop_run(&mut self, now: WallTime) -> bool {
-        let Some(index) = self.droppable(now) else { return false };
+        let Some(index) = self.run_to_drop(now) else { return false };
         let run = self.runs.remove(index);
         if run.outcome != JobOutcome::Missed && keeps(JobRule::SlotFloor) {
             self.floor = self.floor.max(run.slot.until);
@@ -256,48 +347,48 @@ impl Job {
     }
 }
 
-/// What the record shows of a claim.
+/// The state of a claimed slot according to the job record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SlotState {
-    /// The master may start it.
+    /// The master may start the job in this slot.
     Open,
-    /// It runs, and would start again if it were interrupted.
+    /// The job is running in this slot. It has `--again`, so it may be started again if this run is
+    /// interrupted.
     Running,
-    /// It will not start, or not again.
+    /// The job will not start in this slot. Either it has already started there, or the slot is too
+    /// old, or it repeats a local time at the end of daylight saving time.
     Closed,
-    /// It will not start, because the record has reached this time, far ahead of the node's clock.
+    /// The job will not start in this slot, because the record forbids all slots before the given
+    /// time. That time lies far in the future by this node's clock, so some node's clock is or was
+    /// wrong.
     Behind(WallTime),
     /// The record has no room for another job.
     NoRoom,
 }
 
+/// The replicated state of all jobs.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct JobRecord {
-    /// How often a run was added or ended.
+    /// A counter that increases whenever a run is added or ends.
     pub changes: u64,
     pub jobs: BTreeMap<Name, Job>,
 }
 
 impl JobRecord {
-    /// The state of the slot of `claim`, for a node whose clock shows `now` (R125, R126).
+    /// Returns the state of the slot of `claim`, for a node whose clock shows `now` (R125, R126).
     pub fn state_of(&self, claim: &Claim, now: WallTime) -> SlotState {
         let Some(job) = self.jobs.get(&claim.job) else {
-            let has_room = self.jobs.len() < JOBS_MAX || self.unused(now).is_some();
+            let has_room = self.jobs.len() < JOBS_MAX || self.evictable_job(now).is_some();
             return if has_room { SlotState::Open } else { SlotState::NoRoom };
         };
-        let Some(run) = job.attempt_at(claim.slot) else {
-            if claim.first_pass.is_some_and(|time| job.has_run_at_fixed_time(time)) {
-                return SlotState::Closed;
-            }
-            if claim.slot.from >= job.floor {
-                return SlotState::Open;
-            }
-            if job.floor.since(now) > SKEW_MAX {
-                return SlotState::Behind(job.floor);
-            }
-            return SlotState::Closed;
+
+        let Some(run) = job.last_attempt_in(claim.slot) else {
+            return job.state_without_run(claim, now);
         };
+
+        // A job that has already started in this slot starts again only if it was interrupted and
+        // has `--again`.
         let may_repeat = claim.repeats && run.attempt < ATTEMPTS_MAX;
         match run.outcome {
             JobOutcome::Running if may_repeat => SlotState::Running,
@@ -311,56 +402,72 @@ impl JobRecord {
         }
     }
 
-    /// The slot of another length whose run keeps that of `claim` from starting (R125).
+    /// Returns the slot of an earlier run that blocks `claim`, if that slot differs from the
+    /// claimed one. This happens when the job has run with another slot length (`--per`), so that
+    /// the two slots overlap (R125).
     pub fn displacing(&self, claim: &Claim) -> Option<Slot> {
-        let slot = self.jobs.get(&claim.job)?.attempt_at(claim.slot)?.slot;
+        let slot = self.jobs.get(&claim.job)?.last_attempt_in(claim.slot)?.slot;
         (slot != claim.slot).then_some(slot)
     }
 
-    /// The master `node` starts the slot if it is open, or skips it if the job still runs (R127).
-    /// A repetition waits for that run instead. [`Self::run`] shows the result.
+    /// Records that the master `node` starts the job in the claimed time slot, provided that the
+    /// job may still run in that slot. Use [`Self::run`] to read the result.
+    ///
+    /// If the job is still running from another slot, the claimed slot is recorded as skipped
+    /// (R127). The exception is a claim that retries an interrupted run. Nothing is recorded for
+    /// such a claim, so it can succeed once the job has ended.
     pub fn claim(&mut self, claim: &Claim, id: RunId, node: &Name, now: WallTime) {
         if self.state_of(claim, now) != SlotState::Open {
             return;
         }
+
         let job = self.jobs.get(&claim.job);
-        let previous = job.and_then(|job| job.attempt_at(claim.slot));
+        let previous = job.and_then(|job| job.last_attempt_in(claim.slot));
         let attempt = previous.map_or(1, |run| run.attempt + 1);
+
         let is_busy = job.is_some_and(Job::is_running) && keeps(JobRule::OneRunAtATime);
         if is_busy && attempt > 1 {
             return;
         }
+
         let outcome = if is_busy { JobOutcome::Skipped } else { JobOutcome::Running };
-        self.add(claim, Some(id), node, attempt, outcome, now);
+        self.add_run(claim, Some(id), node, attempt, outcome, now);
     }
 
-    /// Whether a master has started exactly this slot, or has skipped it.
+    /// Returns whether a master has started or skipped exactly this slot.
     pub fn has_started(&self, job: &Name, slot: Slot) -> bool {
-        let run = self.jobs.get(job).and_then(|job| job.attempt_at(slot));
+        let run = self.jobs.get(job).and_then(|job| job.last_attempt_in(slot));
         run.is_some_and(|run| run.slot == slot && run.id.is_some())
     }
 
-    /// `node` gave up waiting for a slot (R129). The record stays as it is if it has that slot.
+    /// Records that `node` gave up waiting for the claimed slot (R129). Does nothing if the record
+    /// already has a run that overlaps the slot.
     pub fn miss(&mut self, claim: &Claim, node: &Name, now: WallTime) {
         let job = self.jobs.get(&claim.job);
         let is_known =
             job.is_some_and(|job| job.runs.iter().any(|run| run.slot.overlaps(claim.slot)));
         if !is_known && self.state_of(claim, now) == SlotState::Open {
-            self.add(claim, None, node, 1, JobOutcome::Missed, now);
+            self.add_run(claim, None, node, 1, JobOutcome::Missed, now);
         }
     }
 
-    /// Ends the runs that are not running. `local` has all runs of this master, each with its end
-    /// once it has one. Any other run has lost its client or its master (R128).
+    /// Records the outcome of every run that is marked as running but has ended.
+    ///
+    /// `local` contains all runs of this master, each with its result once it has finished. A run
+    /// that is missing from `local` was started by an earlier master, or its client has gone away.
+    /// It is recorded as interrupted (R128).
     pub fn settle(&mut self, local: &BTreeMap<RunId, Option<RunEnd>>) {
         let runs = self.jobs.values_mut().flat_map(|job| &mut job.runs);
         for run in runs.filter(|run| run.outcome == JobOutcome::Running) {
             run.end = match run.id.and_then(|id| local.get(&id)) {
+                // The run is still in progress on this master.
                 Some(None) => continue,
+                Some(Some(end)) => Some(end.clone()),
                 None if !keeps(JobRule::InterruptedRuns) => continue,
-                Some(end) => end.clone(),
+                // This master does not know the run, so its result is lost (R128).
                 None => None,
             };
+
             run.outcome = match run.end.as_ref().and_then(|end| end.code) {
                 Some(0) => JobOutcome::Succeeded,
                 Some(_) => JobOutcome::Failed,
@@ -369,19 +476,20 @@ impl JobRecord {
             self.changes += 1;
             run.change = self.changes;
         }
+
+        // Keep only the newest output of each job, to limit the size of the record.
         for job in self.jobs.values_mut() {
-            let ends = job.runs.iter_mut().rev().filter_map(|run| run.end.as_mut());
-            // Only the newest output of each job is kept.
-            for end in ends.filter(|end| !end.output.is_empty()).skip(1) {
+            let newest_first = job.runs.iter_mut().rev().filter_map(|run| run.end.as_mut());
+            for end in newest_first.filter(|end| !end.output.is_empty()).skip(1) {
                 end.output.clear();
             }
         }
     }
 
-    /// Removes a job, and with it what is known of its slots.
+    /// Removes a job and the history of its slots.
     ///
     /// # Errors
-    /// Why nothing was changed, for people.
+    /// Returns a message for the user if the job does not exist or is running.
     pub fn forget(&mut self, name: &str) -> Result<(), String> {
         match self.jobs.get(name) {
             None => Err("no job has that name: see quorate job list".to_owned()),
@@ -393,12 +501,13 @@ impl JobRecord {
         }
     }
 
-    /// The run that the claim `id` has led to.
+    /// Returns the run that was recorded for the claim `id`.
     pub fn run(&self, id: RunId) -> Option<&JobRun> {
         self.jobs.values().flat_map(|job| &job.runs).find(|run| run.id == Some(id))
     }
 
-    /// The runs that have changed since [`Self::changes`] was `seen`, in that order.
+    /// Returns the runs that have changed since [`Self::changes`] had the value `seen`, oldest
+    /// change first.
     pub fn changed_since(&self, seen: u64) -> Vec<(&Name, &JobRun)> {
         let all =
             self.jobs.iter().flat_map(|(name, job)| job.runs.iter().map(move |it| (name, it)));
@@ -407,7 +516,8 @@ impl JobRecord {
         changed
     }
 
-    fn add(
+    /// Adds a run. Evicts an unused job and old runs as needed to stay within the limits.
+    fn add_run(
         &mut self,
         claim: &Claim,
         id: Option<RunId>,
@@ -416,12 +526,14 @@ impl JobRecord {
         outcome: JobOutcome,
         now: WallTime,
     ) {
+        // Make room for a new job.
         if !self.jobs.contains_key(&claim.job)
             && self.jobs.len() >= JOBS_MAX
-            && let Some(unused) = self.unused(now).cloned()
+            && let Some(unused) = self.evictable_job(now).cloned()
         {
             self.jobs.remove(&unused);
         }
+
         self.changes += 1;
         let job = self.jobs.entry(claim.job.clone()).or_default();
         job.runs.push(JobRun {
@@ -434,12 +546,16 @@ impl JobRecord {
             end: None,
             change: self.changes,
         });
+
         while job.runs.len() > RUNS_PER_JOB_MAX {
             if !job.drop_run(now) {
                 break;
             }
         }
-        // Above the limit, the longest list has more than the two runs that cannot be dropped.
+
+        // While the record has more than `RUNS_MAX` runs, drop a run of the job that has the most.
+        // There is always one to drop. `RUNS_MAX` is twice `JOBS_MAX`, so this job has at least
+        // three runs, and only two must be kept: the running one and the most recently changed one.
         while self.jobs.values().map(|job| job.runs.len()).sum::<usize>() > RUNS_MAX {
             let Some(longest) = self.jobs.values_mut().max_by_key(|job| job.runs.len()) else {
                 break;
@@ -450,19 +566,23 @@ impl JobRecord {
         }
     }
 
-    /// The job that has not been used for the longest time, if that is long enough.
-    fn unused(&self, now: WallTime) -> Option<&Name> {
+    /// Returns the least recently used job, provided that it has been idle for `UNUSED_AFTER`.
+    fn evictable_job(&self, now: WallTime) -> Option<&Name> {
         let idle = self.jobs.iter().filter(|(_, job)| !job.is_running());
-        let ends = idle.map(|(name, job)| (job.runs.iter().map(|run| run.slot.until).max(), name));
-        let (end, name) = ends.min()?;
-        end.is_none_or(|end| now.since(end) >= UNUSED_AFTER).then_some(name)
+        // Find the idle job whose last slot ended first. A job without runs yields `None`, which
+        // sorts before any time.
+        let last_slot_end = |job: &Job| job.runs.iter().map(|run| run.slot.until).max();
+        let (end, name) = idle.map(|(name, job)| (last_slot_end(job), name)).min()?;
+
+        let is_unused = end.is_none_or(|end| now.since(end) >= UNUSED_AFTER);
+        is_unused.then_some(name)
     }
 }
 
-/// Checks the name of a job, which ends up in logs, alerts and the keys of incidents.
+/// Validates the name of a job. The name appears in logs, alerts and the keys of incidents.
 ///
 /// # Errors
-/// What a name has to look like, for people.
+/// Returns a message for the user that describes a valid name.
 pub fn check_name(name: &str) -> Result<(), String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let is_valid = name.starts_with(|first: char| first.is_ascii_alphanumeric())
@@ -471,6 +591,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
     if is_valid {
         return Ok(());
     }
+
     Err(format!(
         "the name of a job has 1 to {JOB_NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`, and \
          begins with a letter or digit"

@@ -1,6 +1,7 @@
-//! What runs under a mastership, and what a former master may have left behind.
+//! Rules for the programs and jobs that run on the master, and for the resources that a former
+//! master may have left behind.
 //!
-//! The daemon calls these rules beside the election.
+//! These rules are not part of the election's state machine. The daemon calls them directly.
 
 pub mod lease_holders;
 pub mod holders;

@@ -1,7 +1,7 @@
-//! Edits on their way to the master and back (R43).
+//! Routes edits of cluster.yaml to the master, and the results back to the client (R43).
 //!
-//! A node forwards the edit of a local client to the master. The master decides, replicates the
-//! document, and replies.
+//! A node forwards the edit of a local client to the master. The master validates the edit,
+//! replicates the new cluster.yaml, and replies.
 
 use crate::data::durable::Document;
 use crate::data::edit::{Edit, EditOutcome, EditReply, Rejection};
@@ -13,11 +13,14 @@ use crate::node::{Node, Role};
 use crate::roles::edit_check;
 use crate::roles::edit_tracker::{self, EditOrigin};
 
-/// An edit that was forwarded, and for which a local client waits.
+/// An edit that this node has forwarded to the master. A local client is waiting for the result.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct ForwardedEdit {
+    /// The client's request, to which the result is sent.
     request: RequestId,
+    /// The nonce that the master's reply must echo.
     nonce: Nonce,
+    /// The time at which the client is informed that the outcome is unknown.
     deadline: Moment,
 }
 
@@ -28,7 +31,8 @@ impl ForwardedEdit {
 }
 
 impl Node {
-    /// A local client requests that the document become this one.
+    /// Handles a local client's request to replace cluster.yaml with `document`. `revision` is the
+    /// revision on which the edit is based. A node that is not master forwards the request.
     pub(crate) fn ask_edit(
         &mut self,
         now: Moment,
@@ -40,14 +44,17 @@ impl Node {
         if matches!(self.role, Role::Master(_)) {
             return self.handle_edit(now, asker, revision, &document);
         }
-        let Some((master, term)) = self.editor(now) else {
-            let nobody = EditOutcome::Rejected(Rejection::NotMaster { master: None });
-            return edit_tracker::reply(&mut self.voter, &asker, nobody);
+
+        let Some((master, term)) = self.edit_recipient(now) else {
+            let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
+            return edit_tracker::reply(&mut self.voter, &asker, no_master);
         };
+        // A node forwards only one edit at a time.
         if self.forwarded_edit.is_some() {
             let pending = EditOutcome::Rejected(Rejection::EditPending);
             return edit_tracker::reply(&mut self.voter, &asker, pending);
         }
+
         let nonce = self.voter.nonce();
         let edit = Edit { term, nonce, revision, document };
         self.voter.send(&master, Message::Edit(edit));
@@ -55,44 +62,60 @@ impl Node {
         self.forwarded_edit = Some(ForwardedEdit { request, nonce, deadline });
     }
 
-    /// The daemon requests another attachment. Unlike an edit, this is never forwarded (R78).
+    /// Handles the daemon's request to replace the attachment, the data that is replicated along
+    /// with cluster.yaml. Unlike an edit, this request is never forwarded to the master (R78).
     pub(crate) fn ask_attach(&mut self, now: Moment, request: RequestId, document: Document) {
         let asker = EditOrigin::Client(request);
         let Role::Master(master) = &mut self.role else {
-            let nobody = EditOutcome::Rejected(Rejection::NotMaster { master: None });
-            return edit_tracker::reply(&mut self.voter, &asker, nobody);
+            let no_master = EditOutcome::Rejected(Rejection::NotMaster { master: None });
+            return edit_tracker::reply(&mut self.voter, &asker, no_master);
         };
-        // A handover waits for a settled document, so attachments must not keep it waiting.
-        let validated = if !master.is_settled() || master.plan.is_some() {
+
+        // Reject changes to the attachment while a handover is planned. A handover waits until all
+        // changes are committed, so a stream of new changes would keep delaying it.
+        let is_busy = !master.is_settled() || master.plan.is_some();
+        let validated = if is_busy {
             Err(Rejection::EditPending)
         } else if master.held_until(&self.voter).is_some() || master.awaits_record(&self.voter, now)
         {
+            // This node may commit the change in two cases: it holds the lease, or it is shutting
+            // down and must commit that its services have stopped (R169).
             edit_check::validate_attachment(&self.voter, document)
         } else {
             Err(Rejection::NotMaster { master: None })
         };
+
         master.decide_edit(&mut self.voter, asker, validated, now);
     }
 
-    /// The node that decides about edits, and its term: the master. While everything is suspended,
-    /// that is the winner of the last election, which does not act (R77).
-    fn editor(&self, now: Moment) -> Option<(NodeId, Term)> {
+    /// Returns the node that decides on edits, and its term. This is normally the master. While a
+    /// maintenance stops all services, it is the winner of the last election, which does not act as
+    /// master (R77).
+    fn edit_recipient(&self, now: Moment) -> Option<(NodeId, Term)> {
         if let Some(master) = &self.cluster_view.master {
             return Some((master.id.clone(), master.term));
         }
+
         if !self.voter.is_suspended() {
             return None;
         }
+        // During the maintenance, the election winner does not announce itself as master. It still
+        // sends heartbeats, so it is the node that this node has promised to support.
         let promise = self.voter.running_promise(now)?;
         Some((promise.holder.clone(), promise.term))
     }
 
-    /// Another node forwards an operator's edit. A node that does not lead the term of the message
-    /// cannot know the outcome, because the message may have arrived twice.
+    /// Handles an operator's edit that another node has forwarded.
+    ///
+    /// If this node is not the master of the edit's term, it replies that the outcome is unknown. A
+    /// rejection could be untrue, because the message may be a duplicate of one that was already
+    /// applied.
     pub(crate) fn on_edit(&mut self, now: Moment, from: &NodeId, edit: &Edit) {
         let asker = EditOrigin::Peer(from.clone(), edit.nonce);
-        let known = match &self.role {
+        let known_outcome = match &self.role {
             Role::Master(master) if master.term() == edit.term => {
+                // The message may be a duplicate (R43). If the edit is still pending, the reply
+                // follows later. If it has been decided, repeat the outcome.
                 if master.edit_tracker().is_pending(&asker) && self.voter.keeps(Rule::EditOnce) {
                     return;
                 }
@@ -104,12 +127,14 @@ impl Node {
             }
             Role::Follower(_) | Role::Candidate(_) | Role::Master(_) => Some(EditOutcome::Unknown),
         };
-        match known {
+
+        match known_outcome {
             Some(outcome) => edit_tracker::reply(&mut self.voter, &asker, outcome),
             None => self.handle_edit(now, asker, edit.revision, &edit.document),
         }
     }
 
+    /// Validates an edit on the master, and either rejects it or begins to replicate it.
     fn handle_edit(&mut self, now: Moment, asker: EditOrigin, revision: u64, document: &Document) {
         let Role::Master(master) = &mut self.role else { return };
         let master_context = master.master_context(&self.voter, &document.config.members);
@@ -117,17 +142,23 @@ impl Node {
             EditOrigin::Client(_) => &self.voter.me,
             EditOrigin::Peer(from, _) => from,
         };
+
         let validated =
             edit_check::validate(&master_context, &self.voter, editor, revision, document, now);
         if let Err(Rejection::LeaseTooShort) = &validated
             && let Some(adaptive) = &mut self.voter.adaptive
         {
-            // The daemon tries again when the lease has grown.
+            // The edit was rejected because the current lease is too short. Switch the adaptive
+            // timing back to its longest lease, so that the edit can succeed when the daemon
+            // retries it.
             adaptive.learn_again(now);
         }
+
         master.decide_edit(&mut self.voter, asker, validated, now);
     }
 
+    /// Passes the master's reply on to the client, if it answers the edit that this node has
+    /// forwarded.
     pub(crate) fn on_edit_reply(&mut self, reply: EditReply) {
         if let Some(edit) = &self.forwarded_edit
             && edit.nonce == reply.nonce
@@ -136,7 +167,7 @@ impl Node {
         }
     }
 
-    /// If no reply can be expected any more, the client is told that the outcome is unknown.
+    /// Reports an unknown outcome to the client if the master has not replied by the deadline.
     pub(crate) fn expire_forwarded_edit(&mut self, now: Moment) {
         if let Some(edit) = &self.forwarded_edit
             && now.has_surely_reached(edit.deadline)

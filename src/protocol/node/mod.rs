@@ -1,13 +1,19 @@
-//! The node as a state machine: one input and the time in, one set of effects out.
+//! The node's state machine. Each step takes one input and the current time, and returns a set of
+//! effects.
 //!
-//! A step handles the time first, then the input, then everything that has become due, then events,
-//! and checks the invariants last. This module passes inputs to the roles, and performs the changes
-//! of role that they request.
+//! A step first handles the passage of time, then the input, then all work that has become due.
+//! Finally it emits events and checks the invariants. This module passes inputs to the current role
+//! (follower, candidate or master), and performs the role changes that the roles request.
+//!
+//! A master *acts* while it runs the services. A node can hold the lease without acting: during a
+//! maintenance stop, or as a *caretaker*, which only keeps monitoring alive until the last master
+//! returns. A *promise* is a voter's commitment not to elect another master for a given time.
 
 mod inbox;
 mod pending_handover;
 mod forwarded_edit;
 mod view;
+mod shutdown;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -38,42 +44,65 @@ use crate::state::selection::ranking;
 
 pub use crate::mutant::Rule;
 
-/// The maximum number of role changes in one step. More would be a loop.
-const TURNS_MAX: usize = 8;
+/// The maximum number of role changes in one step. The limit guards against an endless loop.
+const ROLE_CHANGES_MAX: usize = 8;
 
-/// The present role. Each variant owns the state that only this role needs.
+/// The node's current role. Each variant owns the state that only this role needs.
 #[derive(Clone, Hash, Debug)]
 pub(crate) enum Role {
-    /// Follows a master, or waits for one.
+    /// The node follows a master, or waits for one.
     Follower(Follower),
-    /// Stands for election.
+    /// The node is running for election.
     Candidate(Candidate),
-    /// Won a term.
+    /// The node has won an election. It has not necessarily begun to act as master yet.
     Master(Box<Master>),
 }
 
 /// One node of the cluster. Every input goes through [`Node::step`].
+///
+/// The optional fields begin as `None`, and survive a change of role:
+///
+/// | field | set by | cleared by |
+/// |---|---|---|
+/// | `pending_handover` | `await_new_master` | `check_pending_handover` or `refuse_handover` |
+/// | `forwarded_edit` | `ask_edit` | `end_forwarded_edit`, on the master's reply or a timeout |
+/// | `leave_by` | `leave`; `check_left` postpones it while this master stops | never |
+/// | `timeout_now_of` | `on_timeout_now`, for each accepted message | never |
 #[derive(Clone, Hash, Debug)]
 pub struct Node {
+    /// The state that all roles share. Every node has it, even a node that may not vote.
     pub(crate) voter: NodeState,
+    /// The current role. Only `enter_role` replaces it, which discards the state of the old role.
     pub(crate) role: Role,
+    /// What this node reports about the master and the quorum. It is updated near the end of a
+    /// step, so the handlers of an input see the view of the previous step.
     pub(crate) cluster_view: ClusterView,
+    /// The transfer or step-down for which a local client awaits the reply.
     pub(crate) pending_handover: Option<PendingHandover>,
+    /// The edit of a local client that this node has sent to the master, until the client has its
+    /// reply.
     pub(crate) forwarded_edit: Option<ForwardedEdit>,
+    /// The schedule on which a node that is not master sends its state to its peers.
     beats: Beats,
+    /// Set once the node is shutting down: the time at which it stops waiting for a successor. Only
+    /// a master waits. In any other role, this is the time at which the shutdown began.
     leave_by: Option<Moment>,
-    /// The term of the last `TimeoutNow` that was followed. Each is valid once (R39).
+    /// The term of the last `TimeoutNow` message that this node has accepted. With that message, a
+    /// master that hands over tells its successor to run for election at once. The term is stored
+    /// so that a duplicate of the message is ignored (R39).
     pub(crate) timeout_now_of: Option<Term>,
 }
 
 impl Node {
-    /// A node at the start of its process. `durable` has just been written back to disk (R5), and
-    /// nothing that an earlier process of this node ran still acts. `seed` determines all
-    /// randomness.
+    /// Creates the node when its process starts. `seed` determines all randomness.
+    ///
+    /// The caller must have just written `durable` back to disk (R5). All programs that an earlier
+    /// process of this node started as master must have stopped.
     pub fn new(durable: Durable, now: Moment, seed: u64) -> Self {
         let mut voter = NodeState::new(durable, now, seed);
         let role = Role::Follower(Follower::new(&mut voter, StandDelay::from(now)));
         let cluster_view = ClusterView::new(now);
+
         Self {
             voter,
             role,
@@ -86,159 +115,52 @@ impl Node {
         }
     }
 
-    /// The same as `new`, but without randomness: every random span is the middle of its range.
-    #[cfg(test)]
-    pub(crate) fn without_jitter(durable: Durable, now: Moment, seed: u64) -> Self {
-        let mut node = Self::new(durable, now, seed);
-        node.voter.rng = node.voter.rng.without_jitter();
-        node.role = Role::Follower(Follower::new(&mut node.voter, StandDelay::from(now)));
-        node
-    }
-
-    /// The same node with `rule` disabled, to show that tests notice.
-    #[cfg(test)]
-    pub fn without(mut self, rule: Rule) -> Self {
-        self.voter.disk_state.mutation = crate::mutant::Mutation::breaking(rule);
-        self
-    }
-
-    /// The disabled rule, for the decisions that the daemon makes outside of `step`.
-    #[cfg(test)]
-    pub(crate) fn mutation(&self) -> &crate::mutant::Mutation {
-        &self.voter.disk_state.mutation
-    }
-
-    /// The same node, held off for another `left`, because of a step-down before this process
-    /// started.
-    pub fn held_off(mut self, left: Duration, now: Moment) -> Self {
-        self.voter.hold_off = Some(now.after(left));
-        self
-    }
-
-    /// The same node with the [`Self::has_given_up`] of its previous process.
-    pub fn with_given_up(mut self, has_given_up: bool) -> Self {
-        self.voter.has_given_up = has_given_up;
-        self
-    }
-
-    /// Whether a hook or a program kept failing in its last mastership. That has to survive a
-    /// restart (R41).
-    pub fn has_given_up(&self) -> bool {
-        self.voter.has_given_up
-    }
-
-    /// The same node with a `position` command, which answers `Effects::sample`.
-    pub fn with_position_command(mut self) -> Self {
-        self.voter.sampler.has_command = true;
-        self
-    }
-
-    /// Sets whether there is a `position` command from now on: that of a service comes and goes.
-    pub fn set_position_command(&mut self, has_command: bool) {
-        self.voter.sampler.has_command = has_command;
-    }
-
-    /// Sets whether the cluster has removed the service that had the `position` (R98).
-    pub fn set_position_removed(&mut self, is_removed: bool) {
-        self.voter.sampler.is_position_removed = is_removed;
-    }
-
-    /// The services whose last failure on this node had a cause that all nodes shared (R177).
-    pub fn shared_failures(&self) -> &BTreeSet<Label> {
-        &self.voter.placement.shared_failures.verdicts
-    }
-
-    /// What this node was last told about undoing its mastership.
-    pub fn undo(&self) -> UndoReport {
-        self.voter.undo
-    }
-
-    /// The same node with the [`Self::stored_last_master`] of its previous process.
-    pub fn with_last_master(mut self, stored: Option<MasterPosition>) -> Self {
-        self.voter.last_master = LastMaster::restored(stored);
-        self
-    }
-
-    /// The master's position that has to survive a restart. It changes rarely (R98).
-    pub fn stored_last_master(&self) -> Option<&MasterPosition> {
-        self.voter.last_master.stored.as_ref()
-    }
-
-    /// The same node with hooks, whose state is part of its very first message.
-    pub fn with_undo(mut self, report: UndoReport) -> Self {
-        self.voter.undo = report;
-        self
-    }
-
-    /// Until when this node is held off after a step-down, if it is.
-    pub fn hold_off(&self) -> Option<Moment> {
-        self.voter.hold_off
-    }
-
-    /// The newest record, which may not be on disk yet.
-    pub fn durable(&self) -> &Durable {
-        self.voter.durable()
-    }
-
-    /// The newest document known to be committed.
-    pub fn committed(&self) -> &Document {
-        &self.voter.durable().committed
-    }
-
-    /// All other members of the accepted and the committed document: the nodes to connect to, and
-    /// whose keys to trust (R74).
-    pub fn known_members(&self) -> Vec<Member> {
-        self.voter.known_members()
-    }
-
-    /// The status of this node at `now`.
-    pub fn status(&self, now: Moment) -> Status {
-        view::of(self, now)
-    }
-
-    /// The most frequently read fields, as of the last step, with the role at `now`.
-    pub fn summary(&self, now: Moment) -> StatusSummary {
-        view::summary(self, now)
-    }
-
-    /// All members in the order in which they would lead at `now`. Those that could not come last.
-    pub fn ranking(&self, now: Moment) -> Vec<RankedMember> {
-        ranking::of(&self.voter, now)
-    }
-
-    /// What decides at `now` whether this node gives way to a recovery of its cluster.
-    pub fn standing(&self, now: Moment) -> Standing {
-        Standing::of(&self.voter, &self.cluster_view, now)
-    }
-
-    /// Handles one input, and returns the effects. `now` is read after the last operation that
-    /// could block (R20).
+    /// Handles one input, and returns the effects. The caller must read `now` after the last
+    /// operation that could block (R20).
+    ///
+    /// A step proceeds in this order:
+    ///
+    /// 1. End the lease if it has expired, so that no input is handled under an expired lease.
+    /// 2. Update the state from the input and the `watch_*` calls.
+    /// 3. Let the role do its work, which may change the role.
+    /// 4. Based on the final role, reply to clients, decide whether to exit, and compute the next
+    ///    wake-up.
     pub fn step(&mut self, now: Moment, input: Input) -> Effects {
         self.check_expired_lease(now);
         self.voter.adapt_promise(now);
-        self.take(now, input);
+
+        self.handle_input(now, input);
+
+        // Do the work that the input or the passage of time has made due.
         self.voter.watch_outages(now);
         self.voter.watch_failbacks(now);
         self.watch_data(now);
         self.answer_deferred_votes(now);
         self.advance_plan(now);
         self.advance(now);
+        // Call `watch_data` again, because `advance` may have changed this node's role. The role
+        // determines whether the node has to measure how up to date its data is.
         self.watch_data(now);
         self.share_sample(now);
+
         if !matches!(self.role, Role::Master(_)) {
             self.beats.send_if_due(&mut self.voter, now);
         }
+
+        // Report changes of master, and reply to waiting clients.
         self.cluster_view.observe(&mut self.voter, now);
         self.check_pending_handover(now);
         self.expire_forwarded_edit(now);
         self.check_left(now);
+
         self.check_invariants();
         let mut effects = self.voter.take_effects(now);
         effects.wake = self.wake(now);
         effects
     }
 
-    /// A lease that ended while this node was not running ends before anything else happens.
+    /// Ends a lease that has expired since the last step, for example while the process was paused.
+    /// This must happen before the input is handled.
     fn check_expired_lease(&mut self, now: Moment) {
         if let Role::Master(master) = &mut self.role
             && let Some(transition) = master.check_expired_lease(&mut self.voter, now)
@@ -248,7 +170,8 @@ impl Node {
         self.voter.watch_stop(now);
     }
 
-    fn take(&mut self, now: Moment, input: Input) {
+    /// Applies one input. Most inputs only update the state, and the rest of `step` acts on it.
+    fn handle_input(&mut self, now: Moment, input: Input) {
         match input {
             Input::Tick => {}
             Input::Received { from, message } => self.receive(now, &from, message),
@@ -295,6 +218,8 @@ impl Node {
             }
             Input::Sampled { began } => self.voter.sampled(began),
             Input::Asked { request, client_request } => self.ask(now, request, client_request),
+            // `Leave` and `Restart` both shut the daemon down, but only `Leave` announces that this
+            // node will not be back soon (R168).
             Input::Leave => {
                 self.voter.departure.announced.get_or_insert(now);
                 self.leave(now);
@@ -303,19 +228,159 @@ impl Node {
         }
     }
 
+    // ---- settings and queries for the daemon ----------------------------------------------------
+
+    /// Like `new`, but without randomness: every random delay is the midpoint of its range.
+    #[cfg(test)]
+    pub(crate) fn without_jitter(durable: Durable, now: Moment, seed: u64) -> Self {
+        let mut node = Self::new(durable, now, seed);
+        node.voter.rng = node.voter.rng.without_jitter();
+        node.role = Role::Follower(Follower::new(&mut node.voter, StandDelay::from(now)));
+        node
+    }
+
+    /// Disables `rule` in this node, for mutation tests.
+    #[cfg(test)]
+    pub fn without(mut self, rule: Rule) -> Self {
+        self.voter.disk_state.mutation = crate::mutant::Mutation::breaking(rule);
+        self
+    }
+
+    /// Returns the disabled rule, so that tests can also apply it to the decisions that the daemon
+    /// makes outside of `step`.
+    #[cfg(test)]
+    pub(crate) fn mutation(&self) -> &crate::mutant::Mutation {
+        &self.voter.disk_state.mutation
+    }
+
+    /// Restores the hold-off that began when the previous process stepped down. For the duration
+    /// `left`, the node runs for election only if no other node can lead.
+    pub fn held_off(mut self, left: Duration, now: Moment) -> Self {
+        self.voter.hold_off = Some(now.after(left));
+        self
+    }
+
+    /// Restores the value of [`Self::has_given_up`] from the previous process.
+    pub fn with_given_up(mut self, has_given_up: bool) -> Self {
+        self.voter.has_given_up = has_given_up;
+        self
+    }
+
+    /// Returns whether this node gave up its last term as master because a hook or a program kept
+    /// failing. The caller must preserve this value across restarts (R41).
+    pub fn has_given_up(&self) -> bool {
+        self.voter.has_given_up
+    }
+
+    /// Declares that the node has a `position` command, which reports how up to date its data is.
+    /// The daemon runs the command when `Effects::sample` is set.
+    pub fn with_position_command(mut self) -> Self {
+        self.voter.sampler.has_command = true;
+        self
+    }
+
+    /// Sets whether the node has a `position` command. This can change at runtime, because the
+    /// command may belong to a service that is added or removed.
+    pub fn set_position_command(&mut self, has_command: bool) {
+        self.voter.sampler.has_command = has_command;
+    }
+
+    /// Sets whether the service that provided the `position` command has been removed from the
+    /// cluster (R98).
+    pub fn set_position_removed(&mut self, is_removed: bool) {
+        self.voter.sampler.is_position_removed = is_removed;
+    }
+
+    /// Returns the services whose last failure on this node had a cause common to all nodes (R177).
+    pub fn shared_failures(&self) -> &BTreeSet<Label> {
+        &self.voter.placement.shared_failures.verdicts
+    }
+
+    /// Returns the daemon's last report on the cleanup after this node's term as master.
+    pub fn undo(&self) -> UndoReport {
+        self.voter.undo
+    }
+
+    /// Restores the value of [`Self::stored_last_master`] from the previous process.
+    pub fn with_last_master(mut self, stored: Option<MasterPosition>) -> Self {
+        self.voter.last_master = LastMaster::restored(stored);
+        self
+    }
+
+    /// Returns how up to date the last master's data was, as measured by the `position` command.
+    /// The caller must preserve this value across restarts. The value changes rarely (R98).
+    pub fn stored_last_master(&self) -> Option<&MasterPosition> {
+        self.voter.last_master.stored.as_ref()
+    }
+
+    /// Sets the initial cleanup state of a node with hooks, so that even the node's first message
+    /// reports that state.
+    pub fn with_undo(mut self, report: UndoReport) -> Self {
+        self.voter.undo = report;
+        self
+    }
+
+    /// Returns the end of the hold-off after a step-down, if there is one. Until then, the node
+    /// runs for election only if no other node can lead.
+    pub fn hold_off(&self) -> Option<Moment> {
+        self.voter.hold_off
+    }
+
+    /// Returns the newest persistent state, which may not be on disk yet.
+    pub fn durable(&self) -> &Durable {
+        self.voter.durable()
+    }
+
+    /// Returns the newest cluster.yaml that is known to be committed.
+    pub fn committed(&self) -> &Document {
+        &self.voter.durable().committed
+    }
+
+    /// Returns the other members that the accepted or the committed cluster.yaml lists. The daemon
+    /// connects to these nodes and trusts their keys (R74).
+    pub fn known_members(&self) -> Vec<Member> {
+        self.voter.known_members()
+    }
+
+    /// Returns the status of this node at `now`.
+    pub fn status(&self, now: Moment) -> Status {
+        view::of(self, now)
+    }
+
+    /// Returns the most frequently read status fields. The role is evaluated at `now`, and the
+    /// other fields are as of the last step.
+    pub fn summary(&self, now: Moment) -> StatusSummary {
+        view::summary(self, now)
+    }
+
+    /// Returns all members in the order in which they would become master at `now`. Members that
+    /// cannot lead come last.
+    pub fn ranking(&self, now: Moment) -> Vec<RankedMember> {
+        ranking::of(&self.voter, now)
+    }
+
+    /// Returns whether this node's cluster has a master, and how long its daemons have been
+    /// running. These facts are needed if some nodes have split off by forced recovery. They decide
+    /// whether this node gives way to the recovered cluster.
+    pub fn standing(&self, now: Moment) -> Standing {
+        Standing::of(&self.voter, &self.cluster_view, now)
+    }
+
     // ---- roles -------------------------------------------------------------------------------
 
-    /// Does what has become due, until nothing is left.
+    /// Lets the current role do the work that is due, and repeats this until the role stops
+    /// changing.
     fn advance(&mut self, now: Moment) {
-        for _ in 0..TURNS_MAX {
+        for _ in 0..ROLE_CHANGES_MAX {
             let transition = match &mut self.role {
                 Role::Follower(follower) => {
-                    let is_my_turn = follower.wants_to_stand(&mut self.voter, now);
+                    let is_my_turn = follower.decide_to_stand(&mut self.voter, now);
                     if is_my_turn { Transition::Stand(None) } else { Transition::Stay }
                 }
                 Role::Candidate(candidate) => candidate.advance(&mut self.voter, now),
                 Role::Master(master) => master.advance(&mut self.voter, now),
             };
+
             if transition == Transition::Stay {
                 return;
             }
@@ -323,12 +388,15 @@ impl Node {
         }
     }
 
+    /// Performs the role change that `transition` requests. The new role is always built afresh,
+    /// even if a follower becomes a follower.
     pub(crate) fn enter_role(&mut self, transition: Transition, now: Moment) {
         let failed_elections = match &self.role {
             Role::Follower(follower) => follower.failed_elections(),
             Role::Candidate(candidate) => candidate.failed_elections(),
             Role::Master(_) => 0,
         };
+
         let next = match transition {
             Transition::Stay => return,
             Transition::Follow(timeout) => Role::Follower(Follower::new(&mut self.voter, timeout)),
@@ -336,6 +404,7 @@ impl Node {
                 match Candidate::begin(&mut self.voter, release, failed_elections, now) {
                     Some(candidate) => Role::Candidate(candidate),
                     None => {
+                        // The node may not run for election yet. Try again later.
                         let floor = now.after(self.voter.timing().round_limit());
                         let timeout = StandDelay { floor, failed_elections, is_eager: false };
                         Role::Follower(Follower::new(&mut self.voter, timeout))
@@ -346,6 +415,8 @@ impl Node {
                 Role::Master(Box::new(Master::begin(&mut self.voter, election_win, now)))
             }
         };
+
+        // If this node leaves the master role, end the work that only a master can finish.
         if let Role::Master(master) = &mut self.role {
             master.abandon_edit(&mut self.voter);
             self.voter.sampler.end_survey();
@@ -353,7 +424,7 @@ impl Node {
         self.role = next;
     }
 
-    /// The remaining time of this node's own lease, if it holds one.
+    /// Returns the remaining time of this node's own lease, if it holds one.
     pub(crate) fn lease_left(&self, now: Moment) -> Option<Duration> {
         match &self.role {
             Role::Master(master) => master.lease_left(&self.voter, now),
@@ -361,8 +432,9 @@ impl Node {
         }
     }
 
-    /// The term in which this node may commit attachments, and until when, whether or not it acts
-    /// (N9).
+    /// Returns the term and the expiry time of this node's lease, if it holds one. A node can hold
+    /// the lease without running services. The lease then still lets it commit replicated data,
+    /// such as the monitoring state (N9).
     pub fn held_lease(&self) -> Option<(Term, Moment)> {
         match &self.role {
             Role::Master(master) => Some((master.term(), master.held_until(&self.voter)?)),
@@ -370,67 +442,80 @@ impl Node {
         }
     }
 
-    /// The master, or the winner of a term in which nothing acts.
+    /// Returns the node that holds the lease. This is the master, or else an election winner that
+    /// does not act, such as during a maintenance.
     pub fn lease_holder(&self, now: Moment) -> Option<NodeId> {
         if let Some(master) = &self.cluster_view.master {
             return Some(master.id.clone());
         }
+
         if self.held_lease().is_some_and(|(_, until)| !now.may_have_reached(until)) {
             return Some(self.voter.me.clone());
         }
+
+        // No master is running the services, but an idle election winner may hold the lease. The
+        // only candidate for that is the node that this node has promised to support. Return that
+        // node if both of these hold:
+        // - It has committed cluster.yaml in its term.
+        // - It is idle on purpose, either for a maintenance, or as a caretaker that only keeps
+        //   monitoring alive.
         let promise = self.voter.running_promise(now)?;
-        let is_caretaker =
-            self.durable().incumbent.as_ref().is_some_and(|it| *it != promise.holder);
-        let is_settled = promise.term == self.committed().position.term;
-        if is_settled && (is_caretaker || self.voter.is_suspended()) {
+        let last_master = self.durable().incumbent.as_ref();
+        let is_caretaker = last_master.is_some_and(|id| *id != promise.holder);
+        let has_committed = promise.term == self.committed().position.term;
+        if has_committed && (is_caretaker || self.voter.is_suspended()) {
             return Some(promise.holder.clone());
         }
         None
     }
 
-    /// The master that is stopping under a lease which it still renews, if there is one (R83).
+    /// Returns the current master if it is in a planned stop, during which it keeps renewing its
+    /// lease (R83). Returns `None` otherwise.
     pub(crate) fn stopping_master(&self, now: Moment) -> Option<&NodeId> {
         let voter = &self.voter;
         if let Role::Master(master) = &self.role {
             let is_in_time = master.has_planned_stop() && !voter.activity.is_overdue();
             return is_in_time.then_some(&voter.me);
         }
+
+        // This node is not the master. The master is the node that it has promised to support, so
+        // check whether that node last reported a planned stop.
         let master = &voter.running_promise(now)?.holder;
-        voter.peers.get(master)?.presence.is_stopping.then_some(master)
+        let is_stopping = voter.peers.get(master)?.presence.is_stopping;
+        is_stopping.then_some(master)
     }
 
-    /// Whether this master has planned a handover, and waits for the replies that let it begin.
+    /// Returns whether this node is master, has planned a handover, and is waiting for its peers'
+    /// replies before it begins.
     pub fn plans_handover(&self) -> bool {
         matches!(&self.role, Role::Master(master) if master.plan.is_some())
     }
 
-    /// The term whose release waits for `Input::EndRecorded` (R169).
-    pub fn unrecorded_end(&self, now: Moment) -> Option<Term> {
-        let Role::Master(master) = &self.role else { return None };
-        master.awaits_record(&self.voter, now).then(|| master.term())
-    }
-
-    /// The master for which this node delays its exit (R168).
-    pub fn awaited_master(&self, now: Moment) -> Option<&NodeId> {
-        self.voter.awaited_master(now)
-    }
-
     // ---- state reports -----------------------------------------------------------------------
 
+    /// Sends this node's state to `to` at once. A master sends it in a heartbeat, and any other
+    /// node in a `Beat` message.
     fn heartbeat_new_peer(&mut self, now: Moment, to: &NodeId) {
         if let Role::Master(master) = &mut self.role {
             master.heartbeat_new_peer(&mut self.voter, to, now);
             return;
         }
-        self.voter.introduce(to, now);
+        self.voter.send_state_to(to, now);
     }
 
+    /// Requests a run of the `position` command if one is due, and tracks how up to date the last
+    /// master's data was (R96, R98).
     fn watch_data(&mut self, now: Moment) {
         self.voter.watch_samples(matches!(self.role, Role::Master(_)), now);
         self.voter.watch_last_master(now);
     }
 
-    /// Other voters may be waiting for a new sample, or have to be asked for theirs (R96, R97).
+    /// Sends this node's state to the other voters at once if there is news about *samples* (R96,
+    /// R97). A sample is a result of the `position` command, which measures how up to date a node's
+    /// data is. There are two kinds of news:
+    ///
+    /// - This node has a new sample, for which the voters may be waiting.
+    /// - This node needs new samples from the voters.
     fn share_sample(&mut self, now: Moment) {
         if self.voter.sampler.take_news() {
             for to in self.voter.other_voter_names() {
@@ -439,58 +524,9 @@ impl Node {
         }
     }
 
-    // ---- shutdown ----------------------------------------------------------------------------
-
-    fn leave(&mut self, now: Moment) {
-        if self.leave_by.is_some() {
-            return;
-        }
-        let timing = self.voter.timing();
-        self.voter.is_leaving = true;
-        self.leave_by = Some(now);
-        match &mut self.role {
-            Role::Follower(_) => {}
-            Role::Candidate(_) => self.enter_role(Transition::Follow(StandDelay::from(now)), now),
-            Role::Master(master) => {
-                self.leave_by =
-                    Some(now.after(timing.stop_budget()).after(timing.dead_after() / 2));
-                if !master.has_planned_stop() {
-                    self.plan_to_leave(now);
-                }
-                return;
-            }
-        }
-        self.announce_leave(now);
-    }
-
-    /// Without this, peers would count a follower as present for `dead_after` after its exit.
-    fn announce_leave(&mut self, now: Moment) {
-        for to in self.voter.peer_names() {
-            self.voter.introduce(&to, now);
-        }
-    }
-
-    /// Whether this node holds nothing any more, and its vote is no longer needed.
-    fn check_left(&mut self, now: Moment) {
-        let Some(mut leave_by) = self.leave_by else { return };
-        if self.stopping_master(now) == Some(&self.voter.me) {
-            // The wait for the successor begins when the stop is complete.
-            leave_by = leave_by.latest(now.after(self.voter.dead_after() / 2));
-            self.leave_by = Some(leave_by);
-        }
-        let is_free =
-            !matches!(self.role, Role::Master(_)) && self.voter.activity == Activity::Idle;
-        let is_replaced = self.cluster_view.master.as_ref().is_some_and(|m| m.id != self.voter.me);
-        let is_alone = self.voter.other_voters().next().is_none();
-        let is_done = is_replaced || is_alone || now.has_surely_reached(leave_by);
-        let may_settle = is_free || !self.voter.keeps(Rule::SettledWhenFree);
-        let is_settled = !is_alone || (may_settle && self.voter.settle(now));
-        let is_needed = self.voter.awaited_master(now).is_some();
-        self.voter.effects.left = is_free && is_done && is_settled && !is_needed;
-    }
-
     // ---- the end of a step -------------------------------------------------------------------
 
+    /// Returns the earliest deadline at which the node needs its next step.
     fn wake(&self, now: Moment) -> Option<Moment> {
         let mut next_deadline = NextDeadline::new(now);
         match &self.role {
@@ -500,6 +536,7 @@ impl Node {
             Role::Candidate(candidate) => candidate.add_deadlines(&mut next_deadline),
             Role::Master(master) => master.add_deadlines(&self.voter, &mut next_deadline),
         }
+
         if !matches!(self.role, Role::Master(_)) {
             next_deadline.waits_until(self.beats.deadline(&self.voter, now));
         }
@@ -507,13 +544,19 @@ impl Node {
         if let Some(promise) = self.voter.running_promise(now) {
             next_deadline.waits_until(promise.until);
         }
+
+        // Wake up when the stop would become overdue. That is the kill deadline plus the time for
+        // killing and the safety margin, by when every process should be dead.
         if let Activity::Stopping { kill, is_overdue: false, .. } = self.voter.activity {
             let timing = self.voter.timing();
             next_deadline.ends_at(kill.after(timing.kill()).after(timing.margin()));
         }
+
+        // Wake up when a peer would begin to count as unreachable.
         for silence in self.voter.peers.silences(now, self.voter.dead_after()) {
             next_deadline.waits_until(silence);
         }
+
         let edit_deadline = self.forwarded_edit.as_ref().map(ForwardedEdit::deadline);
         let handover_deadline = self.pending_handover.as_ref().map(PendingHandover::deadline);
         for end in [edit_deadline, handover_deadline, self.leave_by].into_iter().flatten() {
@@ -521,16 +564,19 @@ impl Node {
                 next_deadline.waits_until(end);
             }
         }
+
         next_deadline.wake()
     }
 
-    /// Checks what must hold after every step, in release builds too.
+    /// Asserts the invariants that must hold after every step. The checks run in release builds
+    /// too.
     fn check_invariants(&self) {
         let durable = self.voter.durable();
         let acting_in = match self.voter.activity {
             Activity::Acting { term, .. } => Some(term),
             Activity::Idle | Activity::Stopping { .. } => None,
         };
+
         match &self.role {
             Role::Master(master) => {
                 assert_eq!(master.term(), durable.term, "a master is in its own term");

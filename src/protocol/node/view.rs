@@ -1,4 +1,7 @@
 //! Builds the read-only status of a node.
+//!
+//! The parameter `voter` is always this node's own state. A peer's `presence` is the state that the
+//! peer has last reported.
 
 use alloc::vec::Vec;
 
@@ -14,7 +17,7 @@ use crate::state::activity::Activity;
 use crate::state::node_state::NodeState;
 use crate::state::selection::succession;
 
-/// The status of `node` at `now`.
+/// Returns the status of `node` at `now`.
 pub(crate) fn of(node: &Node, now: Moment) -> Status {
     let voter = &node.voter;
     let durable = voter.durable();
@@ -24,6 +27,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         Activity::Acting { until, .. } if !now.may_have_reached(until) => Some(until),
         Activity::Acting { .. } | Activity::Idle | Activity::Stopping { .. } => None,
     };
+
     Status {
         at: now,
         node: voter.me.clone(),
@@ -45,9 +49,10 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         changes: node.cluster_view.changes,
         acting_until,
         lease_left: node.lease_left(now),
-        promise: voter
-            .running_promise(now)
-            .and_then(|p| p.remaining(now).map(|left| (p.holder.clone(), left))),
+        promise: voter.running_promise(now).and_then(|promise| {
+            let left = promise.remaining(now)?;
+            Some((promise.holder.clone(), left))
+        }),
         quiet_left: voter.quiet_left(now),
         is_storage_failed: voter.is_storage_failed(),
         withdrawn: voter.withdrawn.clone(),
@@ -62,7 +67,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         hold_off_left: voter.hold_off_left(now),
         failback: master.and_then(|master| voter.failback_by(&master.id, now)),
         fault: voter.standing_fault(now).cloned(),
-        quorum_have: voter.voters_heard(now),
+        quorum_have: voter.reachable_voter_count(now),
         quorum_need: voter.members().majority(),
         accepted: durable.accepted.position,
         committed: durable.committed.position,
@@ -78,31 +83,43 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
     }
 }
 
-/// Nothing acts any more once a master was elected that does not act: its voters are bound to
-/// nobody else, so every earlier lease has ended, and with it all that ran under it (P6). A process
-/// that cannot be killed may outlive its lease, so the nodes that report one are waited for.
+/// Returns whether all nodes have stopped their services for a maintenance. This requires two
+/// things:
+///
+/// - A new master has been elected, and runs nothing. The election proves that every earlier lease
+///   has expired, and programs stop before their lease expires (P6).
+/// - No reachable node reports that it is still stopping. This catches a process that cannot be
+///   killed, and so has outlived its lease.
 fn suspension(node: &Node, now: Moment) -> Suspension {
     let voter = &node.voter;
-    let is_led = match &node.role {
+    let has_idle_master = match &node.role {
         Role::Master(master) => master.is_settled(),
-        Role::Follower(_) | Role::Candidate(_) => voter.running_promise(now).is_some_and(|held| {
-            let settled_in = voter.durable().committed.position.term;
-            !held.is_acting && held.term == settled_in
-        }),
+        // This node is not the master, so check the node that it has promised to support. That node
+        // counts as an idle master if it runs no services, and has committed cluster.yaml in its
+        // own term.
+        Role::Follower(_) | Role::Candidate(_) => {
+            voter.running_promise(now).is_some_and(|promise| {
+                let committed_term = voter.durable().committed.position.term;
+                !promise.is_acting && promise.term == committed_term
+            })
+        }
     };
-    let mut heard = voter.peers.all_heard(now, voter.dead_after());
-    let is_idle =
-        voter.activity == Activity::Idle && !heard.any(|(_, peer)| peer.presence.is_stopping);
-    if is_led && is_idle { Suspension::Complete } else { Suspension::Stopping }
+
+    let mut reachable = voter.peers.all_heard(now, voter.dead_after());
+    let have_all_stopped =
+        voter.activity == Activity::Idle && !reachable.any(|(_, peer)| peer.presence.is_stopping);
+    if has_idle_master && have_all_stopped { Suspension::Complete } else { Suspension::Stopping }
 }
 
-/// The most frequently read fields of `node` as of its last step, with the role at `now`.
+/// Returns the most frequently read status fields of `node`. The role is evaluated at `now`, and
+/// the other fields are as of the last step.
 pub(crate) fn summary(node: &Node, now: Moment) -> StatusSummary {
     let voter = &node.voter;
     let is_acting = match voter.activity {
         Activity::Acting { until, .. } => !now.may_have_reached(until),
         Activity::Idle | Activity::Stopping { .. } => false,
     };
+
     StatusSummary {
         current_role: current_role(node, is_acting),
         term: voter.durable().term,
@@ -113,6 +130,8 @@ pub(crate) fn summary(node: &Node, now: Moment) -> StatusSummary {
     }
 }
 
+/// Returns the role to show in the status. `is_acting` is whether this node runs the services under
+/// a lease that has not expired. A node that runs them with an expired lease is shown as stopping.
 fn current_role(node: &Node, is_acting: bool) -> CurrentRole {
     match (&node.role, node.voter.activity) {
         (Role::Master(_), _) if is_acting => CurrentRole::Master,
@@ -123,18 +142,23 @@ fn current_role(node: &Node, is_acting: bool) -> CurrentRole {
     }
 }
 
+/// Returns the address of `id` from the committed cluster.yaml, or else from the accepted one.
+/// Returns an empty string if neither lists the node.
 fn address_of(voter: &NodeState, id: &NodeId) -> Label {
     let committed = voter.durable().committed.config.members.find(id);
     let member = committed.or_else(|| voter.members().find(id));
     member.map_or_else(|| "".into(), |member| member.address.clone())
 }
 
+/// Returns the status of the peer `member`. Fields that must be current are set only while the peer
+/// is reachable.
 fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
     let dead_after = voter.dead_after();
-    let known = voter.peers.get(&member.id);
-    let heard = voter.peers.heard(&member.id, now, dead_after);
-    let presence = known.map(|peer| &peer.presence);
-    let is_voter = voter.counts(&voter.me, voter.durable().identity.storage);
+    let last_known = voter.peers.get(&member.id);
+    let reachable = voter.peers.heard(&member.id, now, dead_after);
+    let presence = last_known.map(|peer| &peer.presence);
+    let is_voter = voter.is_voter_with_disk(&voter.me, voter.durable().identity.storage);
+
     PeerStatus {
         id: member.id.clone(),
         address: member.address.clone(),
@@ -142,98 +166,130 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         storage: member.storage,
         reported_storage: presence.map(|presence| presence.storage),
         may_lead: member.may_lead(),
-        is_heard: heard.is_some(),
-        // Peers report only which voters they hear, so nothing can be concluded for other nodes.
-        hears_us: if is_voter { heard.map(|peer| peer.hears_us) } else { None },
-        last_heard: known.map(|peer| now.held_since(peer.last_heard)),
-        streak: heard.map(|peer| now.held_since(peer.streak_start)),
-        round_trip: heard.and_then(|peer| peer.round_trip),
+        is_heard: reachable.is_some(),
+        // Peers report only which voters they can reach. If this node is not a voter, it cannot
+        // tell whether the peer receives its messages.
+        hears_us: if is_voter { reachable.map(|peer| peer.hears_us) } else { None },
+        last_heard: last_known.map(|peer| now.held_since(peer.last_heard)),
+        streak: reachable.map(|peer| now.held_since(peer.streak_start)),
+        round_trip: reachable.and_then(|peer| peer.round_trip),
         position: presence.map(|presence| presence.position),
         term: presence.map(|presence| presence.term),
-        is_vote_ready: heard.map(|peer| peer.presence.is_vote_ready),
-        undo: heard.and_then(|peer| peer.presence.undo).map(|report| report.state),
+        is_vote_ready: reachable.map(|peer| peer.presence.is_vote_ready),
+        undo: reachable.and_then(|peer| peer.presence.undo).map(|report| report.state),
         last_undo: presence.map(last_undo),
-        is_defunct: heard.is_some_and(|peer| peer.presence.is_defunct),
+        is_defunct: reachable.is_some_and(|peer| peer.presence.is_defunct),
         release: voter.releases.get(&member.id).copied(),
-        is_healthy: heard.map(|peer| peer.presence.is_healthy),
-        freshness: heard.and_then(|peer| peer.presence.freshness),
-        hold_off_left: heard.and_then(|peer| peer.hold_off_left(now)),
-        follows: heard.and_then(|peer| peer.presence.follows.clone()),
-        hears: heard.map_or_else(Vec::new, |peer| peer.presence.hears.to_vec()),
-        is_clock_deviant: known.is_some_and(|peer| peer.is_clock_deviant()),
-        clock: known.and_then(|peer| peer.clock_rate()),
+        is_healthy: reachable.map(|peer| peer.presence.is_healthy),
+        freshness: reachable.and_then(|peer| peer.presence.freshness),
+        hold_off_left: reachable.and_then(|peer| peer.hold_off_left(now)),
+        follows: reachable.and_then(|peer| peer.presence.follows.clone()),
+        hears: reachable.map_or_else(Vec::new, |peer| peer.presence.hears.to_vec()),
+        is_clock_deviant: last_known.is_some_and(|peer| peer.is_clock_deviant()),
+        clock: last_known.and_then(|peer| peer.clock_rate()),
     }
 }
 
-/// A peer has not cleaned up while anything that it ran as master is alive, whatever it reports.
+/// Returns the cleanup state from a peer's last report. If the peer is still stopping the programs
+/// that it ran as master, the cleanup counts as unfinished, even if the peer reports it as done.
 fn last_undo(presence: &PeerState) -> UndoState {
     let reported = presence.undo.unwrap_or_default().state;
     if presence.is_stopping { reported.and(UndoState::Pending(Term::default())) } else { reported }
 }
 
-/// What would prevent the election of another master if the present one were lost now. Also if this
-/// node were lost, which operators ask before they stop it.
+/// Returns the problems that would prevent the election of a new master if the current master
+/// failed now.
+///
+/// The result also includes broken links that would prevent an election if this node failed,
+/// because operators check the status before they stop a node.
 fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
     let voter = &node.voter;
-    let mut found = Vec::new();
+    let mut blockers = Vec::new();
     if voter.withdrawn.is_some() {
-        found.push(FailoverBlocker::Withdrawn);
+        blockers.push(FailoverBlocker::Withdrawn);
     } else if voter.is_storage_failed() {
-        found.push(FailoverBlocker::StorageFailed);
+        blockers.push(FailoverBlocker::StorageFailed);
     }
+
+    // Count the reachable voters that would remain without the master.
     let master = node.cluster_view.master.as_ref().map(|master| &master.id);
-    let heard = |id: &NodeId| voter.peers.heard(id, now, voter.dead_after());
+    let reachable_peer = |id: &NodeId| voter.peers.heard(id, now, voter.dead_after());
     let others: Vec<&Member> = voter
         .other_voters()
-        .filter(|it| Some(&it.id) != master && heard(&it.id).is_some())
+        .filter(|it| Some(&it.id) != master && reachable_peer(&it.id).is_some())
         .collect();
-    let own = if master == Some(&voter.me) { None } else { voter.own_vote() };
-    let remaining = others.len() + usize::from(own.is_some());
+    let own_member = if master == Some(&voter.me) { None } else { voter.own_vote() };
+    let remaining = others.len() + usize::from(own_member.is_some());
     let need = voter.members().majority();
     if remaining < need {
-        found.push(FailoverBlocker::TooFewVoters { remaining, need });
+        blockers.push(FailoverBlocker::TooFewVoters { remaining, need });
     }
+
+    // Report the remaining voters that are unable to vote at present. Skip this node if its disk
+    // has failed, because that was reported above.
     for member in &others {
-        if heard(&member.id).is_some_and(|peer| !peer.presence.is_vote_ready) {
-            found.push(FailoverBlocker::NotVoteReady(member.id.clone()));
+        if reachable_peer(&member.id).is_some_and(|peer| !peer.presence.is_vote_ready) {
+            blockers.push(FailoverBlocker::NotVoteReady(member.id.clone()));
         }
     }
-    if own.is_some() && !voter.is_vote_ready(now) && !voter.is_storage_failed() {
-        found.push(FailoverBlocker::NotVoteReady(voter.me.clone()));
+    if own_member.is_some() && !voter.is_vote_ready(now) && !voter.is_storage_failed() {
+        blockers.push(FailoverBlocker::NotVoteReady(voter.me.clone()));
     }
-    found.extend(succession::blocker(voter, others.iter().copied().chain(own), master, now));
+
+    // Check that some remaining voter could lead, and that enough voters can reach each other.
+    blockers.extend(succession::blocker(
+        voter,
+        others.iter().copied().chain(own_member),
+        master,
+        now,
+    ));
     if let Some(master) = master {
-        found.extend(apart(voter, master, now));
-        if let Some(own) = own {
-            found.extend(apart(voter, &own.id, now));
+        blockers.extend(connectivity_blocker(voter, master, now));
+        if let Some(own_member) = own_member {
+            blockers.extend(connectivity_blocker(voter, &own_member.id, now));
         }
     }
-    found
+
+    blockers
 }
 
-/// Whether enough voters would be left without `lost`, but could not elect a master because too few
-/// of them hear each other.
-fn apart(voter: &NodeState, lost: &NodeId, now: Moment) -> Option<FailoverBlocker> {
-    let mut left = Vec::new();
+/// Checks whether network problems would prevent an election if the node `lost` failed. Returns a
+/// blocker if a majority of the voters would remain, but too few of them can reach each other.
+fn connectivity_blocker(voter: &NodeState, lost: &NodeId, now: Moment) -> Option<FailoverBlocker> {
+    let mut remaining = Vec::new();
     for member in voter.members().voters().filter(|member| member.id != *lost) {
         let is_me = voter.own_vote().is_some_and(|own| own.id == member.id);
         if is_me || voter.heard(member, now).is_some() {
-            left.push(member);
+            remaining.push(member);
         }
     }
+
     let need = voter.members().majority();
-    let reached = |one: &&Member| {
-        left.iter().filter(|other| failing_direction(voter, one, other, now).is_none()).count()
-    };
-    let best = left.iter().copied().filter(|member| member.may_lead()).max_by_key(reached)?;
-    if left.len() < need || reached(&best) >= need {
+    if remaining.len() < need {
         return None;
     }
-    let unheard = left.iter().find_map(|other| failing_direction(voter, best, other, now))?;
+
+    // Find the possible master that has working links to the most remaining voters.
+    let count_links = |candidate: &Member| {
+        remaining
+            .iter()
+            .filter(|other| failing_direction(voter, candidate, other, now).is_none())
+            .count()
+    };
+    let candidates = remaining.iter().copied().filter(|member| member.may_lead());
+    let best = candidates.max_by_key(|candidate| count_links(candidate))?;
+    if count_links(best) >= need {
+        return None;
+    }
+
+    // Report the first broken link between the best-connected candidate and another remaining
+    // voter.
+    let unheard = remaining.iter().find_map(|other| failing_direction(voter, best, other, now))?;
     Some(FailoverBlocker::Apart { without: lost.clone(), unheard })
 }
 
-/// A direction between two voters in which no messages arrive.
+/// Returns a direction in which messages between the two voters do not arrive, or `None` if both
+/// directions work.
 fn failing_direction(
     voter: &NodeState,
     one: &Member,
@@ -243,6 +299,7 @@ fn failing_direction(
     if one.id == other.id {
         return None;
     }
+
     if !hears(voter, one, other, now) {
         return Some(Unheard { speaker: other.id.clone(), listener: one.id.clone() });
     }
@@ -252,7 +309,11 @@ fn failing_direction(
     None
 }
 
-/// Each voter reports the voters that it hears, and whose clocks can be relied on.
+/// Returns whether `listener` receives the messages of `speaker`. Returns false if the clock of
+/// `speaker` is unreliable.
+///
+/// The answer comes from the listener's last report. If there is no report, or if `listener` is
+/// this node, this node's own view of `speaker` is used.
 fn hears(voter: &NodeState, listener: &Member, speaker: &Member, now: Moment) -> bool {
     if listener.id != voter.me
         && let Some(peer) = voter.peers.get(&listener.id)

@@ -1,6 +1,13 @@
-//! The candidate: requests pre-votes, writes its own vote to disk, then requests votes.
+//! The candidate role. A candidate requests pre-votes, writes its own vote to disk, and then
+//! requests votes.
 //!
-//! It becomes master, or returns to being a follower.
+//! A candidate that wins becomes master. Otherwise it becomes a follower again.
+//!
+//! A voter refuses its vote while it is bound by a *promise*: by acknowledging a heartbeat, it has
+//! agreed not to elect another master for a given time.
+//!
+//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
+//! tests. Read it as `true`.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -20,67 +27,97 @@ use crate::roles::transition::{ElectionWin, StandDelay, Transition};
 use crate::state::deadline::NextDeadline;
 use crate::state::node_state::NodeState;
 
-/// The random back-off doubles with each failed attempt, up to this many times (R67).
+/// The maximum number of times that the random backoff doubles after failed elections (R67).
 const BACKOFF_DOUBLINGS_MAX: u32 = 4;
 
 /// The phase of a candidacy.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum CampaignPhase {
-    /// Requesting pre-votes.
+    /// The candidate is requesting pre-votes.
     Asking,
-    /// Writing the term and its own vote to disk. Nothing is sent or counted yet (R2).
+    /// The candidate is writing the new term and its own vote to disk. It sends and counts nothing
+    /// until the write with this sequence number is complete (R2).
     Recording { sequence: u64 },
-    /// Requesting votes.
+    /// The candidate is requesting votes.
     Polling,
 }
 
 /// One attempt to win one term.
+///
+/// `stage` only moves forwards. The function that begins a phase also resets the fields that belong
+/// to it:
+///
+/// | `stage` | begun by | `deadline` is set to | `nonce`, `tally`, `refusals` |
+/// |---|---|---|---|
+/// | `Asking` | `begin` | `round_limit` | new, for the pre-vote |
+/// | `Recording` | `record_own_vote` | `dead_after` | unchanged, and replies are ignored |
+/// | `Polling` | `request_votes` | `vote_limit` plus `vote_delay` | new, for the vote |
+///
+/// `count_reply` adds the peers' replies to `tally`, `refusals` and `rivals`. All other fields are
+/// fixed by `begin`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Candidate {
     stage: CampaignPhase,
+    /// The term that the candidate tries to win.
     term: Term,
+    /// The nonce of the current round of requests, which replies must echo.
     nonce: Nonce,
-    /// The position of the candidate's document.
+    /// The term and version of the candidate's cluster.yaml.
     position: Position,
+    /// The votes or pre-votes of the current round.
     tally: VoteTally,
-    /// The voters of other documents at the same position, by the node that has such a document.
+    /// The peers whose cluster.yaml has the same term and version as the candidate's, but different
+    /// content. The value is the list of voters in that peer's file. Peers are added only in the
+    /// cluster's first election, and those found in the pre-vote are kept for the vote.
     rivals: BTreeMap<NodeId, Arc<[NodeId]>>,
-    /// The nodes that refused, with the reason and the time.
+    /// The voters that have refused in the current round, each with the reason and the time.
     refusals: BTreeMap<NodeId, (VoteRefusal, Moment)>,
+    /// The old master's release of its term, if this node is the successor in a handover.
     release: Option<Released>,
+    /// The number of consecutive failed attempts before this one.
     failed_elections: u32,
     began: Moment,
+    /// The time at which the current phase times out.
     deadline: Moment,
+    /// The time from the old master's last heartbeat to the start of this candidacy.
     detect: Duration,
-    /// Whether it stands only to hold the lease (N9).
+    /// Whether the node runs only to hold the lease for monitoring, and will not act as master
+    /// (N9).
     is_caretaker: bool,
 }
 
 impl Candidate {
-    /// Begins an attempt. After a release it skips the pre-vote (R37). Returns `None` if this node
-    /// may not stand now (R11).
+    /// Begins a candidacy. The successor in a handover passes the old master's `release`, and skips
+    /// the pre-vote (R37). Returns `None` if this node may not run for election now (R11).
     pub(crate) fn begin(
         voter: &mut NodeState,
         release: Option<Released>,
         failed_elections: u32,
         now: Moment,
     ) -> Option<Self> {
+        // The node applies the same checks to itself as to any other candidate. For example, it
+        // must not be bound by a promise, or still be stopping its programs (R11).
         if voter.keeps(Rule::OwnPromiseBinds) {
-            let mut poll = voter.poll(now, None);
-            poll.is_stopping = poll.is_stopping && voter.keeps(Rule::OwnChildrenBind);
-            poll.may_stand(&voter.me).ok()?;
+            let mut vote_context = voter.vote_context(now, None);
+            vote_context.is_stopping =
+                vote_context.is_stopping && voter.keeps(Rule::OwnChildrenBind);
+            vote_context.may_stand(&voter.me).ok()?;
         }
-        let known = if voter.keeps(Rule::TermAboveNamed) {
+
+        let highest_term = if voter.keeps(Rule::TermAboveNamed) {
             voter.durable().highest_term()
         } else {
             voter.term()
         };
-        let term = known.next()?;
-        let lost = voter.promise.as_ref().filter(|promise| promise.holder != voter.me);
-        let detect = lost.map_or(Duration::ZERO, |promise| now.held_since(promise.renewed));
+        let term = highest_term.next()?;
+
+        // Measure how long it took to detect the loss of the master, for the election report.
+        let last_promise = voter.promise.as_ref().filter(|promise| promise.holder != voter.me);
+        let detect = last_promise.map_or(Duration::ZERO, |promise| now.held_since(promise.renewed));
         let nonce = voter.nonce();
         let deadline = now.after(voter.timing().round_limit());
         let is_caretaker = release.is_none() && voter.would_be_caretaker(now);
+
         let mut candidate = Self {
             is_caretaker,
             stage: CampaignPhase::Asking,
@@ -97,14 +134,18 @@ impl Candidate {
             detect,
         };
         voter.event(Event::Standing { term });
-        // Voters of the first release refuse a term far above theirs, even if the document names
-        // it. Then the pre-vote costs a round trip, and skipping it would cost the term.
+
+        // The successor in a handover normally skips the pre-vote. It does not if cluster.yaml
+        // demands a large jump in the term, because voters that run the first version of quorate
+        // refuse such a jump. A pre-vote reveals that refusal before this node has entered the new
+        // term.
         let may_skip_pre_vote = candidate.release.is_some() && !voter.term().is_jump_to(term);
         if may_skip_pre_vote || !voter.keeps(Rule::PreVote) {
-            candidate.record(voter, now);
+            candidate.record_own_vote(voter, now);
         } else {
-            candidate.ask(voter);
+            candidate.request_pre_votes(voter);
         }
+
         Some(candidate)
     }
 
@@ -112,7 +153,7 @@ impl Candidate {
         self.failed_elections
     }
 
-    fn ask(&mut self, voter: &mut NodeState) {
+    fn request_pre_votes(&mut self, voter: &mut NodeState) {
         self.tally.grant(voter.me.clone());
         let vote_request = self.vote_request(voter);
         for to in voter.other_voter_names() {
@@ -130,29 +171,37 @@ impl Candidate {
             nonce: self.nonce,
             release: self.release.clone(),
             freshness: voter.freshness(),
-            // The data of a caretaker does not matter.
+            // `is_forced` tells the voters not to compare the candidate's data with their own. It
+            // is set if an operator has forced the transfer, or if this node runs only as a
+            // caretaker, which starts no services.
             is_forced: self.is_caretaker
                 || (voter.is_forced && voter.is_asked_to_stand(self.began)),
         }
     }
 
-    fn record(&mut self, voter: &mut NodeState, now: Moment) {
+    /// Enters the new term, votes for this node, and begins to write both to disk.
+    fn record_own_vote(&mut self, voter: &mut NodeState, now: Moment) {
         let me = voter.me.clone();
-        // As master this node will request the promise of the accepted document, once that is
-        // committed.
-        let accepted = voter.durable().accepted.config.timing.dead_after();
-        voter.disk_state.note_lease_asked(voter.dead_after().max(accepted));
+        // If this node wins, it will hold leases of up to `dead_after`. Store that length on disk,
+        // so that after a restart the node stays out of elections until its old lease has expired
+        // (R12). An uncommitted cluster.yaml may be committed at any time, so use its `dead_after`
+        // if that is longer.
+        let accepted_dead_after = voter.durable().accepted.config.timing.dead_after();
+        voter.disk_state.note_lease_asked(voter.dead_after().max(accepted_dead_after));
+
         voter.disk_state.enter_term(self.term, Some(&me));
         self.stage = CampaignPhase::Recording { sequence: voter.durable().sequence };
         self.deadline = now.after(voter.timing().dead_after());
     }
 
-    fn poll(&mut self, voter: &mut NodeState, now: Moment) {
+    /// Begins the real vote, with a new nonce and an empty tally.
+    fn request_votes(&mut self, voter: &mut NodeState, now: Moment) {
         self.stage = CampaignPhase::Polling;
         self.nonce = voter.nonce();
         self.tally = VoteTally::default();
         self.refusals.clear();
         self.deadline = now.after(voter.timing().vote_limit()).after(voter.vote_delay());
+
         self.tally.grant(voter.me.clone());
         let vote_request = self.vote_request(voter);
         for to in voter.other_voter_names() {
@@ -160,20 +209,24 @@ impl Candidate {
         }
     }
 
-    /// Continues as far as the disk, the replies and the time allow.
+    /// Advances the candidacy as far as the completed disk writes, the replies and the time allow.
     pub(crate) fn advance(&mut self, voter: &mut NodeState, now: Moment) -> Transition {
-        let is_leaving = voter.is_leaving || voter.is_losing_majority(now);
-        if !voter.is_storage_writable() || is_leaving || !self.may_go_on(voter) {
+        // Give up if this node cannot store its vote, if it is shutting down, if too many other
+        // voters are shutting down, or if its cluster.yaml has changed.
+        let is_shutdown_underway = voter.is_leaving || voter.is_losing_majority(now);
+        if !voter.is_storage_writable() || is_shutdown_underway || !self.is_still_valid(voter) {
             return Transition::Follow(StandDelay::from(now));
         }
+
         if let CampaignPhase::Recording { sequence } = self.stage
             && voter.disk_state.is_recorded(sequence)
         {
-            self.poll(voter, now);
+            self.request_votes(voter, now);
         }
+
         match (self.stage, self.outcome(voter, now)) {
             (CampaignPhase::Asking, VoteResult::Won) => {
-                self.record(voter, now);
+                self.record_own_vote(voter, now);
                 if voter.disk_state.is_recorded(voter.durable().sequence) {
                     return self.advance(voter, now);
                 }
@@ -183,6 +236,7 @@ impl Candidate {
             (CampaignPhase::Asking | CampaignPhase::Polling, VoteResult::Lost) => {
                 self.lost(voter, now)
             }
+            // The round is still open, or this node's own vote is still being written.
             (_, VoteResult::Pending | VoteResult::Lost | VoteResult::Won) => {
                 if now.has_surely_reached(self.deadline) || self.cannot_win(voter, now) {
                     self.lost(voter, now)
@@ -193,19 +247,25 @@ impl Candidate {
         }
     }
 
-    /// Whether the outstanding replies cannot make a majority any more. Voters that are not heard
-    /// do not reply. Waiting for them would take as long as a promise whenever two candidates meet
-    /// and some voters are down. Nor does the master that was lost, which still counts as heard if
-    /// its promise was shorter than `dead_after` (R81).
+    /// Returns whether this candidate would lack a majority even if it got all votes that are still
+    /// expected (R81). No vote is expected from:
+    ///
+    /// - Unreachable voters. Waiting for them would make every split vote last until the election
+    ///   times out.
+    /// - The old master that has gone silent, once any voter has refused. The old master needs its
+    ///   own rule, because it counts as reachable for `dead_after` after its last message, and the
+    ///   election can begin before that.
     fn cannot_win(&self, voter: &NodeState, now: Moment) -> bool {
-        let is_asked = matches!(self.stage, CampaignPhase::Asking | CampaignPhase::Polling);
-        let is_refused = !self.refusals.is_empty() && voter.keeps(Rule::LostElectionEnds);
-        let lost = if is_refused { voter.lost_master(now) } else { None };
-        let may_answer = self.awaited(voter, now).filter(|it| Some(&it.id) != lost).count();
-        is_asked && self.tally.grants() + may_answer < voter.members().majority()
+        let awaits_replies = matches!(self.stage, CampaignPhase::Asking | CampaignPhase::Polling);
+        let has_refusal = !self.refusals.is_empty() && voter.keeps(Rule::LostElectionEnds);
+        let lost_master = if has_refusal { voter.lost_master(now) } else { None };
+
+        let expected_replies =
+            self.awaited(voter, now).filter(|member| Some(&member.id) != lost_master).count();
+        awaits_replies && self.tally.grants() + expected_replies < voter.members().majority()
     }
 
-    /// The voters that are heard and have not replied yet.
+    /// Returns the reachable voters that have not replied yet.
     fn awaited<'a>(
         &'a self,
         voter: &'a NodeState,
@@ -215,54 +275,70 @@ impl Candidate {
         others.filter(|member| !self.tally.has_answer_of(&member.id))
     }
 
-    /// The state of the count. Before there has ever been a master, some voters may have been
-    /// created from another file with other voters, and could elect another master. So every voter
-    /// that is heard replies first, and a majority is enough only if it leaves none for another
-    /// document.
+    /// Returns whether the current round is won, lost or still open.
+    ///
+    /// In the cluster's very first election, a majority is not enough. Some nodes may have been
+    /// initialized from a different cluster.yaml with other voters, and could elect a second
+    /// master. Two extra conditions prevent that:
+    ///
+    /// - The pre-vote waits for a reply from every reachable voter, so that the candidate learns of
+    ///   such files.
+    /// - The candidate needs so many votes from the voters of each such file that the remaining
+    ///   ones cannot form a majority.
     fn outcome(&self, voter: &NodeState, now: Moment) -> VoteResult {
         let outcome = self.tally.outcome(voter.members().voters().count());
-        if outcome != VoteResult::Won || !self.is_first() {
+        if outcome != VoteResult::Won || !self.is_first_election() {
             return outcome;
         }
-        let is_complete =
+
+        let is_round_complete =
             now.has_surely_reached(self.deadline) || self.awaited(voter, now).next().is_none();
         if !self.excludes_rivals() {
-            return if is_complete { VoteResult::Lost } else { VoteResult::Pending };
+            return if is_round_complete { VoteResult::Lost } else { VoteResult::Pending };
         }
-        if self.stage == CampaignPhase::Asking && !is_complete {
+        if self.stage == CampaignPhase::Asking && !is_round_complete {
             return VoteResult::Pending;
         }
         VoteResult::Won
     }
 
-    /// Whether it stands with a founding document, which no master has re-stamped yet.
-    fn is_first(&self) -> bool {
+    /// Returns whether this is the cluster's first election. In that case the candidate still has
+    /// the initial cluster.yaml, whose term is zero.
+    fn is_first_election(&self) -> bool {
         self.position.term == Term::default()
     }
 
-    /// Whether no candidate can win with another document at this position, because enough of that
-    /// document's voters voted for this one. Majorities of the same voters always overlap;
-    /// majorities of different voters may not.
+    /// Returns whether this candidate's votes rule out a second winner.
+    ///
+    /// A rival may have a different cluster.yaml that lists other voters. It could then win too,
+    /// with a majority of those voters. This is ruled out if so many of the rival's voters have
+    /// voted for this candidate that the rest are not a majority.
     fn excludes_rivals(&self) -> bool {
         self.rivals.values().all(|voters| {
-            let free = voters.iter().filter(|id| !self.tally.has_yes_of(id)).count();
-            free < quorum::majority(voters.len())
+            let left_for_rival = voters.iter().filter(|id| !self.tally.has_yes_of(id)).count();
+            left_for_rival < quorum::majority(voters.len())
         })
     }
 
-    /// A candidacy is for one document: its position was sent, and its voters are counted, this
-    /// node among them (R13, R15). With another document it has to begin again.
-    fn may_go_on(&self, voter: &NodeState) -> bool {
+    /// Returns whether the candidacy is still valid. It becomes invalid when this node accepts
+    /// another version of cluster.yaml, or may not be master under the current one.
+    ///
+    /// A candidacy is tied to one version, because its requests name that version, and only that
+    /// version's voters are counted (R13, R15).
+    fn is_still_valid(&self, voter: &NodeState) -> bool {
         let is_same = voter.durable().accepted.position == self.position && voter.may_lead();
         is_same || !voter.keeps(Rule::CandidacyOfOneDocument)
     }
 
     fn won(&self, voter: &mut NodeState, now: Moment) -> Transition {
         let term = self.term;
-        // After a handover the old master has compared the positions, and reported them.
+        // If the election depends on how up to date the nodes' data is, report each node's data
+        // position. Skip this after a handover, because the old master has already compared and
+        // reported the positions.
         if self.release.is_none() && voter.elects_by_data() {
             voter.report_positions(term, now);
         }
+
         voter.event(Event::Won { term });
         let vote = now.held_since(self.began);
         Transition::Lead(ElectionWin {
@@ -274,45 +350,57 @@ impl Candidate {
         })
     }
 
-    /// Ends a failed attempt: waits for a random time, and until enough promises have expired.
+    /// Ends a failed attempt. The node becomes a follower, and tries again after a random backoff
+    /// or when enough promises have expired.
     fn lost(&self, voter: &mut NodeState, now: Moment) -> Transition {
         let refusals =
             self.refusals.iter().map(|(id, (why, _))| (id.clone(), why.clone())).collect();
         let mut silent = voter.other_voter_names();
         silent.retain(|id| !self.refusals.contains_key(id));
         voter.event(Event::ElectionFailed { term: self.term, refusals, silent });
-        // A running promise is not a collision: try again when it ends. Only collisions increase
-        // the back-off. But try again at least once per P, because other voters may have become
-        // free.
-        let latest = now.after(voter.dead_after());
+
+        // Choose the time of the next attempt:
+        // - If voters refused because they had promised to support another node, try again when
+        //   those promises expire. Wait at most `dead_after`, because other voters may be available
+        //   by then.
+        // - Otherwise another candidate has probably split the vote, so increase the backoff.
+        let latest_retry = now.after(voter.dead_after());
         let mut failed_elections = self.failed_elections;
         let floor = match self.promises_end(voter) {
-            Some(free) if latest.has_surely_reached(free) => free.latest(now),
-            Some(_) => latest,
+            Some(end) if latest_retry.has_surely_reached(end) => end.latest(now),
+            Some(_) => latest_retry,
             None => {
                 failed_elections = failed_elections.saturating_add(1);
                 now.after(self.backoff(voter))
             }
         };
+
         Transition::Follow(StandDelay { floor, failed_elections, is_eager: false })
     }
 
+    /// Returns a random delay whose upper limit doubles with each failed election (R67).
     fn backoff(&self, voter: &mut NodeState) -> Duration {
         let doublings = self.failed_elections.min(BACKOFF_DOUBLINGS_MAX);
         let limit = voter.timing().stagger().saturating_mul(1 << doublings);
         voter.rng.span_below(limit)
     }
 
-    /// When enough of the refusing voters' promises will have expired to free a majority, if
-    /// promises are what prevents one.
+    /// Returns the earliest time at which a new attempt could get a majority. Voters refuse their
+    /// vote while they are bound by a promise to another node, so this is when enough of those
+    /// promises have expired. Returns `None` if the election did not fail because of promises.
     fn promises_end(&self, voter: &NodeState) -> Option<Moment> {
-        let bound = self.refusals.values().filter(|(refusal, _)| !is_transient(refusal, voter));
-        let free = self.tally.grants() + self.refusals.len() - bound.clone().count();
-        let missing = voter.members().majority().saturating_sub(free);
+        // Compute how many votes the next attempt would still lack. It can count on the votes that
+        // were granted, and on those whose refusal was only transient.
+        let lasting = self.refusals.values().filter(|(refusal, _)| !is_transient(refusal, voter));
+        let transient = self.refusals.len() - lasting.clone().count();
+        let available = self.tally.grants() + transient;
+        let missing = voter.members().majority().saturating_sub(available);
         if missing == 0 {
             return None;
         }
-        let ends = bound.filter_map(|(refusal, answered)| match refusal {
+
+        // Collect the times at which the refusals expire. Most kinds of refusal have no such time.
+        let ends = lasting.filter_map(|(refusal, answered)| match refusal {
             VoteRefusal::Promised { remaining, .. }
             | VoteRefusal::QuietPeriod { remaining }
             | VoteRefusal::LeaseHolder { remaining } => Some(answered.after(*remaining)),
@@ -329,6 +417,9 @@ impl Candidate {
             | VoteRefusal::SecondMaster { .. }
             | VoteRefusal::Released => None,
         });
+
+        // `ends` holds the times at which the refusing voters become free to vote again. This node
+        // needs `missing` more votes, so return the time at which that many voters are free.
         let mut ends: Vec<Moment> = ends.collect();
         ends.sort_by_key(|end| end.boot_ns);
         ends.get(missing - 1).copied()
@@ -343,13 +434,13 @@ impl Candidate {
         now: Moment,
     ) -> Transition {
         if self.stage == CampaignPhase::Asking {
-            self.count(voter, from, vote_reply, now)
+            self.count_reply(voter, from, vote_reply, now)
         } else {
             Transition::Stay
         }
     }
 
-    /// Handles the reply to a vote.
+    /// Handles the reply to a vote request.
     pub(crate) fn on_vote_reply(
         &mut self,
         voter: &mut NodeState,
@@ -358,14 +449,15 @@ impl Candidate {
         now: Moment,
     ) -> Transition {
         if self.stage == CampaignPhase::Polling {
-            self.count(voter, from, vote_reply, now)
+            self.count_reply(voter, from, vote_reply, now)
         } else {
             Transition::Stay
         }
     }
 
-    /// Counts a reply to exactly this request, from a voter with the listed disk (R15).
-    fn count(
+    /// Counts a reply, provided that it answers the current request and comes from a voter with the
+    /// storage id that cluster.yaml lists (R15).
+    fn count_reply(
         &mut self,
         voter: &mut NodeState,
         from: &NodeId,
@@ -373,16 +465,20 @@ impl Candidate {
         now: Moment,
     ) -> Transition {
         let is_answer = vote_reply.nonce == self.nonce && vote_reply.candidacy == self.term;
-        let is_question_ours = is_answer || !voter.keeps(Rule::AnswerToQuestion);
-        if !is_question_ours || !voter.counts(from, vote_reply.storage) {
+        let is_current = is_answer || !voter.keeps(Rule::AnswerToQuestion);
+        if !is_current || !voter.is_voter_with_disk(from, vote_reply.storage) {
             return Transition::Stay;
         }
+
+        // `rivals` is set if the peer has a different cluster.yaml with the same term and version.
+        // It lists the voters in that file.
         if let Some(rivals) = &vote_reply.rivals {
-            if self.is_first() {
+            if self.is_first_election() {
                 self.rivals.insert(from.clone(), Arc::clone(rivals));
             }
             voter.alarm(Alarm::PositionConflict { peer: from.clone(), at: self.position }, now);
         }
+
         match &vote_reply.verdict {
             HeartbeatReply::Granted => self.tally.grant(from.clone()),
             HeartbeatReply::Refused(refusal) => {
@@ -390,30 +486,37 @@ impl Candidate {
                 self.refusals.insert(from.clone(), (refusal.clone(), now));
                 voter.fetch_if_behind(from, vote_reply.position, now);
                 if vote_reply.term > voter.term() {
-                    return self.outdated(voter, from, vote_reply.term, now);
+                    return self.on_later_term(voter, from, vote_reply.term, now);
                 }
             }
         }
-        if self.is_first() && vote_reply.position > self.position {
-            // There has already been a master, whatever file its node was created from. Its
-            // document comes first.
+
+        if self.is_first_election() && vote_reply.position > self.position {
+            // This candidate believes that it is in the cluster's first election, but the peer has
+            // a newer cluster.yaml. The cluster has thus had a master already, so give up the
+            // candidacy. The peer's file takes precedence, even if this node was initialized from a
+            // different one.
             return self.lost(voter, now);
         }
+
         self.advance(voter, now)
     }
 
-    /// A voter is in a later term. Enters that term, and tries again after the normal delay (R7).
-    fn outdated(
+    /// Handles a refusal from a voter that is in a later term. The node adopts that term, and tries
+    /// again after the normal delay (R7).
+    fn on_later_term(
         &self,
         voter: &mut NodeState,
         from: &NodeId,
         term: Term,
         now: Moment,
     ) -> Transition {
+        // Ignore a term that is implausibly far ahead.
         if voter.durable().highest_term().is_jump_to(term) {
             voter.alarm(Alarm::TermJump { peer: from.clone(), term }, now);
             return Transition::Stay;
         }
+
         voter.disk_state.adopt_term(term);
         let pause = voter.rng.span_below(voter.timing().round_limit());
         let floor = now.after(pause);
@@ -429,13 +532,18 @@ impl Candidate {
     }
 }
 
-/// Whether the next attempt may get this vote at once (R81): it went to another candidate, a
-/// document is being fetched, or the voter had not received the master's release yet.
+/// Returns whether the voter that sent `refusal` may grant its vote in an immediate retry (R81).
+/// That is the case for three refusals:
+///
+/// - `Promised`: the voter is bound to the old master, but that master has already given up its
+///   term. The voter just had not learned of that yet.
+/// - `AlreadyVoted`: the voter has voted for another candidate in this term.
+/// - `PositionBehind`: this node's cluster.yaml is outdated, and a newer one is being fetched.
 fn is_transient(refusal: &VoteRefusal, voter: &NodeState) -> bool {
-    let passes = if let VoteRefusal::Promised { to, .. } = refusal {
+    let is_short_lived = if let VoteRefusal::Promised { to, .. } = refusal {
         voter.has_released(to, voter.term())
     } else {
         matches!(refusal, VoteRefusal::AlreadyVoted { .. } | VoteRefusal::PositionBehind { .. })
     };
-    passes && voter.keeps(Rule::CollisionRetries)
+    is_short_lived && voter.keeps(Rule::CollisionRetries)
 }

@@ -1,4 +1,4 @@
-//! Decides whether the master may accept an edit of the document.
+//! Decides whether the master may accept an edit of cluster.yaml.
 
 use alloc::sync::Arc;
 use core::time::Duration;
@@ -13,24 +13,31 @@ use crate::roles::replication::Replication;
 use crate::state::activity::Activity;
 use crate::state::node_state::NodeState;
 
-/// The state of the master on which the decision depends.
+/// The parts of the master's state that are needed to validate an edit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MasterContext<'a> {
     pub(crate) term: Term,
-    /// Whether a document of this term is committed, and no other edit is pending (R19).
+    /// Whether the master has committed cluster.yaml in this term, and no other edit is pending
+    /// (R19).
     pub(crate) is_settled: bool,
-    /// Whether this mastership is about to end.
+    /// Whether the master is about to give up its term.
     pub(crate) is_ending: bool,
-    /// The round trip within which a majority of the edited document's voters replies, if measured.
+    /// How long it takes until a majority of the voters in the edited cluster.yaml has replied to a
+    /// message. `None` if this has not been measured.
     pub(crate) round_trip: Option<Duration>,
-    /// The end of the lease that the voters of the edited document support now (R25).
+    /// The time at which the master's lease would end if only the voters in the edited cluster.yaml
+    /// were counted (R25).
     pub(crate) lease_end: Option<Moment>,
-    /// The present document, and the nodes that have it.
+    /// The replication state of the current cluster.yaml, which records the nodes that have stored
+    /// it.
     pub(crate) replication: &'a Replication,
 }
 
-/// Checks everything that must hold before the master accepts an edit (R19, R25, R43). Returns the
-/// document to replicate. `editor` is the node at which the edit was requested.
+/// Checks every condition that must hold before the master accepts an edit (R19, R25, R43). Returns
+/// the new cluster.yaml to replicate.
+///
+/// `editor` is the node on which the edit was requested. `revision` is the revision on which the
+/// edit is based.
 pub(crate) fn validate(
     master_context: &MasterContext<'_>,
     voter: &NodeState,
@@ -43,49 +50,67 @@ pub(crate) fn validate(
     if !voter.is_storage_writable() {
         return Err(Rejection::StorageFailed);
     }
-    // While everything is suspended, the master decides without acting (R77).
+
+    // A master accepts edits while it runs the services. It also accepts them while it is idle
+    // because all services are stopped for maintenance (R77).
     let is_in_office =
         voter.activity.is_acting() || (voter.activity == Activity::Idle && voter.is_suspended());
     let is_ready = is_in_office && master_context.is_settled;
-    let is_early = !is_ready && !voter.keeps(Rule::EditAfterOwnCommit);
-    if (!is_in_office && !is_early) || master_context.is_ending {
+    // `skips_checks` is always `false` in production. Only a mutation test disables this rule, to
+    // let a master accept an edit before it is ready.
+    let skips_checks = !is_ready && !voter.keeps(Rule::EditAfterOwnCommit);
+
+    if (!is_in_office && !skips_checks) || master_context.is_ending {
         return Err(Rejection::NotMaster { master: None });
     }
-    if !master_context.is_settled && !is_early {
+    if !master_context.is_settled && !skips_checks {
         return Err(Rejection::EditPending);
     }
+
     if revision != old.revision {
         return Err(Rejection::RevisionMoved { now: old.revision });
     }
-    // The editor's node has added the attachment that it knew. It tries again with the next (R78).
+    // Besides the new text of cluster.yaml, an edit carries a copy of the attachment (the data that
+    // is replicated along with the text). An outdated copy would revert the attachment. Reject the
+    // edit in that case, so that the editing node retries with a current copy (R78).
     if edited.attached() != old.attached() && voter.keeps(Rule::EditKeepsAttachment) {
         return Err(Rejection::EditPending);
     }
+
     let before = &old.config;
     let after = &edited.config;
     before.check_identity(after)?;
-    // The node of an earlier release does not know that this master could send no alerts (R195).
+    // Reject an edit that enables monitoring if it contains keys that this master does not
+    // understand, because the master could then not send alerts. The master checks this itself,
+    // because the editing node may run an older release that does not (R195).
     if after.is_monitoring && !before.is_monitoring && !after.is_understood {
         return Err(Rejection::Members(ChangeRefusal::MasterMustLead));
     }
-    if !is_early {
+    if !skips_checks {
         membership_change::check(voter, master_context.replication, editor, &after.members, now)
             .map_err(Rejection::Members)?;
     }
+
+    // The voters must reply fast enough to renew the lease under the new timing.
     match master_context.round_trip {
         Some(round_trip) if round_trip <= after.timing.slack() => {}
-        // One slow reply is no reason to refuse an edit that changes neither timing nor members.
+        // The round trip is too long, but this edit is not the cause, because it changes neither
+        // the timing nor the members. Accept the edit, since the measurement may come from a single
+        // slow reply.
         Some(_) if after.timing == before.timing && after.members == before.members => {}
         round_trip => return Err(Rejection::TooFarApart { round_trip }),
     }
-    // The new stop time must fit into a lease of the old timing, because it applies from the commit
-    // on to programs that are already running.
+
+    // Reject the edit unless the lease has enough time left to stop the programs. The old timing
+    // applies to them until the edit is committed, and the new timing from then on, so check both.
     let reserve = after.timing.activation_reserve().max(before.timing.activation_reserve());
     let is_short =
         master_context.lease_end.is_none_or(|end| now.may_have_reached(end.before(reserve)));
-    if is_short && !is_early {
+    if is_short && !skips_checks {
         return Err(Rejection::LeaseTooShort);
     }
+
+    // The edit is valid. It gets the next version and revision, in this master's term.
     let term = master_context.term;
     let version = old.position.version.checked_add(1).ok_or(Rejection::EditPending)?;
     let revision = old.revision.checked_add(1).ok_or(Rejection::EditPending)?;
@@ -95,7 +120,8 @@ pub(crate) fn validate(
 }
 
 impl ClusterConfig {
-    /// The part of the decision that depends on nothing but the two texts, so a client can know it.
+    /// Checks that an edit keeps the cluster's name, id and generation, and does not lower `term`.
+    /// The check needs only the two configurations, so a client can run it too.
     pub fn check_identity(&self, edited: &Self) -> Result<(), Rejection> {
         let is_same = self.name == edited.name
             && self.cluster == edited.cluster
@@ -107,8 +133,11 @@ impl ClusterConfig {
     }
 }
 
-/// Checks that `changed` is the present document of a settled master with another attachment (R78).
-/// Returns the document to replicate. Its members and timing are the same, so no lease is affected.
+/// Checks that `changed` differs from the master's current cluster.yaml only in the attachment, the
+/// data that is replicated along with the text (R78). Returns the document to replicate.
+///
+/// The master must have no pending edit. Members and timing do not change, so the lease needs no
+/// check.
 pub(crate) fn validate_attachment(
     voter: &NodeState,
     changed: Document,
@@ -117,9 +146,13 @@ pub(crate) fn validate_attachment(
     if !voter.is_storage_writable() {
         return Err(Rejection::StorageFailed);
     }
+    // `changed` is meant to update only the attached data, but it also carries a copy of the text
+    // of cluster.yaml. If the text has been edited since that copy was made, reject the update,
+    // because it would revert the edit.
     if changed.position != old.position && voter.keeps(Rule::AttachmentKeepsEdit) {
         return Err(Rejection::EditPending);
     }
+
     let version = old.position.version.checked_add(1).ok_or(Rejection::EditPending)?;
     Ok(Document { position: Position { version, ..old.position }, ..changed })
 }

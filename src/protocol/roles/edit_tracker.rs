@@ -1,6 +1,8 @@
-//! The edits requested from a master: the pending one, and the outcome of earlier ones.
+//! Tracks the edits of cluster.yaml that a master has received: the pending edit, and the outcomes
+//! of earlier edits.
 //!
-//! An edit is judged once, even if its message arrives twice (R43).
+//! The stored outcomes ensure that an edit is processed only once, even if its message arrives
+//! twice (R43).
 
 use alloc::collections::VecDeque;
 
@@ -10,27 +12,30 @@ use crate::data::message::Message;
 use crate::data::types::{NodeId, Nonce, RequestId};
 use crate::state::node_state::NodeState;
 
-/// The number of outcomes kept for other nodes. Each node waits for one edit at a time.
+/// The maximum number of stored outcomes of forwarded edits. A small number suffices, because each
+/// node waits for only one edit at a time.
 const DECIDED_MAX: usize = 64;
 
 /// Where an edit was requested.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum EditOrigin {
-    /// By a local client.
+    /// A local client requested the edit.
     Client(RequestId),
-    /// By a client of another node, which forwarded the edit.
+    /// A client of another node requested the edit, and that node forwarded it.
     Peer(NodeId, Nonce),
 }
 
-/// The edits requested from a master in its term.
+/// The edits that a master has received in its term.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct EditTracker {
+    /// The requester of the edit that is being replicated, if there is one.
     pending: Option<EditOrigin>,
+    /// The outcomes of forwarded edits, newest first.
     decided: VecDeque<(EditOrigin, EditOutcome)>,
 }
 
 impl EditTracker {
-    /// The edit of this client or node is pending from now on.
+    /// Marks the edit from `asker` as pending.
     pub(crate) fn open(&mut self, asker: EditOrigin) {
         self.pending = Some(asker);
     }
@@ -39,19 +44,20 @@ impl EditTracker {
         self.pending.as_ref() == Some(asker)
     }
 
-    /// The outcome of an edit that was already decided.
+    /// Returns the outcome of the edit from `asker`, if it has already been decided.
     pub(crate) fn recall(&self, asker: &EditOrigin) -> Option<EditOutcome> {
-        self.decided.iter().find(|(known, _)| known == asker).map(|(_, outcome)| outcome.clone())
+        self.decided.iter().find(|(origin, _)| origin == asker).map(|(_, outcome)| outcome.clone())
     }
 
-    /// Reports the outcome of the pending edit. Returns whether there was one.
+    /// Sends `outcome` to the requester of the pending edit. Returns whether an edit was pending.
     pub(crate) fn close(&mut self, voter: &mut NodeState, outcome: EditOutcome) -> bool {
         let Some(asker) = self.pending.take() else { return false };
         self.decide(voter, asker, outcome);
         true
     }
 
-    /// Reports and remembers the outcome of an edit.
+    /// Sends the outcome of an edit to its requester. Also stores the outcome if a peer forwarded
+    /// the edit, because the peer's message may arrive again.
     pub(crate) fn decide(
         &mut self,
         voter: &mut NodeState,
@@ -59,6 +65,7 @@ impl EditTracker {
         outcome: EditOutcome,
     ) {
         reply(voter, &asker, outcome.clone());
+
         if let EditOrigin::Peer(..) = asker {
             self.decided.truncate(DECIDED_MAX - 1);
             self.decided.push_front((asker, outcome));
@@ -66,7 +73,7 @@ impl EditTracker {
     }
 }
 
-/// Reports the outcome of an edit.
+/// Sends the outcome of an edit to the local client or the peer that requested it.
 pub(crate) fn reply(voter: &mut NodeState, asker: &EditOrigin, outcome: EditOutcome) {
     match asker {
         EditOrigin::Client(request) => {

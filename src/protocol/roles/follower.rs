@@ -1,4 +1,25 @@
-//! The follower: gives promises to a master, or waits for its turn to stand for election.
+//! The follower role. A follower acknowledges the master's heartbeats, or waits for its turn to run
+//! for election.
+//!
+//! Each acknowledgement is a *promise* not to elect another master for the time that the heartbeat
+//! requests. When its promise has expired, the follower waits for a delay that depends on its rank,
+//! so that the preferred node runs for election first.
+//!
+//! A follower passes these waits in order before it runs for election:
+//!
+//! | wait | decided by | state |
+//! |---|---|---|
+//! | until a majority is reachable | `decide_to_stand` | `quorum_since` |
+//! | until its promise, quiet period and backoff have expired | `blocked_until` | `stand_delay` |
+//! | until the data positions are measured again (R96) | `decide_to_stand` | `sample_wait` |
+//! | until it is this node's turn (R67) | `stand_time` | `jitter` |
+//!
+//! `add_deadlines` schedules a wake-up for the end of the current wait, so it must agree with
+//! `decide_to_stand`.
+//!
+//! To *stand* means to run for election. A *caretaker* is an election winner that holds the lease
+//! only for monitoring, while the last master (the *incumbent*) is away. The parameter `voter` is
+//! always this node's own state. `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use core::time::Duration;
 
@@ -16,26 +37,56 @@ use crate::state::register::Relation;
 use crate::state::selection::preference;
 use crate::state::selection::sampling::SAMPLE_WAIT;
 
-/// No valid timing requests a longer promise (R28).
+/// The longest promise that a follower gives. No valid timing configuration requests more (R28).
 const PROMISE_MAX: Duration = Duration::from_secs(300);
 
-/// Waits for heartbeats, or for its turn to stand.
+/// The state of a node that waits for heartbeats, or for its turn to run for election.
+///
+/// The same value is kept when the master changes. After `new`, its fields change as follows:
+///
+/// | field | written by | when | new value |
+/// |---|---|---|---|
+/// | `stand_delay` | `followed` | a heartbeat is accepted | no backoff, not eager |
+/// | `stand_delay` | `yield_until` | another candidate goes first | a later floor, not eager |
+/// | `quorum_since` | `decide_to_stand` | no majority is reachable | `None` |
+/// | `quorum_since` | `decide_to_stand` | a majority becomes reachable | the current time |
+/// | `sample_wait` | `decide_to_stand` | measurements are missing | `Running` |
+/// | `sample_wait` | `decide_to_stand` | they arrive, or time out | `Ended` |
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Follower {
+    /// The earliest time for a candidacy, and how earlier elections affect the next one.
     stand_delay: StandDelay,
+    /// The random part of the delay before this node runs for election. It is drawn once, in `new`.
     jitter: Duration,
-    /// Since when this node has heard a majority without a break.
+    /// The time since which a majority of the voters has been reachable without interruption.
     quorum_since: Option<Moment>,
+    /// This never returns to `None`. An `Ended` from an earlier wait has no effect, because
+    /// `stand_time` uses it only if it is later than `blocked_until`.
     sample_wait: SampleWait,
 }
 
-/// The wait for the data positions on which a candidacy depends (R96).
+/// Whether the follower is waiting for the nodes to measure how up to date their data is. It may
+/// need these measurements before it runs for election (R96).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum SampleWait {
+    /// The follower has not had to wait for the nodes to measure how up to date their data is.
     None,
+    /// The follower is waiting until it, or a rival for the election, has measured how up to date
+    /// its data is.
     Running,
-    /// The delays by rank count from this moment, which is about the same on all nodes.
+    /// The wait for measurements of the nodes' data ended at this time. The node counts its delay
+    /// before running for election from here. The wait ends at about the same time on all nodes, so
+    /// their delays stay comparable.
     Ended(Moment),
+}
+
+/// A node's place in the order in which the nodes run for election.
+struct CandidacyTurn {
+    /// An extra delay for a less suitable node. It lets all rivals without such a delay run for
+    /// election first.
+    penalty: Duration,
+    /// The number of `stagger` intervals that the node waits on top of `penalty`.
+    staggers: u32,
 }
 
 impl Follower {
@@ -49,7 +100,8 @@ impl Follower {
         self.stand_delay.failed_elections
     }
 
-    /// A master was heard. Earlier failed attempts no longer count, and no candidate is waited for.
+    /// Resets the delay before this node runs for election, because a valid heartbeat has arrived.
+    /// The node forgets its failed elections, and stops waiting for another candidate to win.
     pub(crate) fn followed(&mut self, now: Moment) {
         let StandDelay { floor, failed_elections, is_eager } = self.stand_delay;
         if failed_elections > 0 || is_eager || !now.has_surely_reached(floor) {
@@ -57,121 +109,164 @@ impl Follower {
         }
     }
 
-    /// Does not stand before `floor`, because another node has just got this node's vote.
+    /// Keeps this node from running for election before `floor`. This gives another candidate, such
+    /// as one that has just received this node's vote, time to win.
     pub(crate) fn yield_until(&mut self, floor: Moment) {
         self.stand_delay.floor = self.stand_delay.floor.latest(floor);
         self.stand_delay.is_eager = false;
     }
 
-    /// Whether this node has to stand now (R13, R67).
-    pub(crate) fn wants_to_stand(&mut self, voter: &mut NodeState, now: Moment) -> bool {
+    /// Returns whether this node should run for election now (R13, R67). Also starts and ends the
+    /// waits that precede a candidacy, and may request a measurement of how up to date this node's
+    /// data is.
+    pub(crate) fn decide_to_stand(&mut self, voter: &mut NodeState, now: Moment) -> bool {
+        // An election is pointless without a reachable majority. The delays before this node runs
+        // for election start only when a majority is reachable again.
         if !voter.can_rely_on_majority(now) {
             self.quorum_since = None;
             return false;
         }
         self.quorum_since.get_or_insert(now);
-        let bound = self.bound(voter, now);
-        if !self.may_stand(voter, now) || !now.has_surely_reached(bound) {
+
+        let blocked_until = self.blocked_until(voter, now);
+        if !self.may_stand(voter, now) || !now.has_surely_reached(blocked_until) {
             return false;
         }
-        if !voter.has_samples_to_stand(bound, now) {
+
+        // If the election depends on how up to date the nodes' data is, wait until that has been
+        // measured again (R96).
+        if !voter.collect_samples_to_stand(blocked_until, now) {
             self.sample_wait = SampleWait::Running;
             return false;
         }
         if self.sample_wait == SampleWait::Running {
             self.sample_wait = SampleWait::Ended(now);
         }
+
+        // Do not run for election while this node's data is too far behind that of the last master
+        // (`is_barred`, R98).
         !voter.is_barred(now) && now.has_surely_reached(self.stand_time(voter, now))
     }
 
+    /// Returns whether this node meets the conditions for a candidacy, apart from the delays.
     fn may_stand(&self, voter: &NodeState, now: Moment) -> bool {
+        let has_reason_to_stand = voter.may_stand_unasked()
+            || voter.is_asked_to_stand(now)
+            || voter.would_be_caretaker(now);
+        let has_stopped = voter.activity == Activity::Idle || !voter.keeps(Rule::OwnChildrenBind);
+
         voter.may_lead()
-            && (voter.may_stand_unasked()
-                || voter.is_asked_to_stand(now)
-                || voter.would_be_caretaker(now))
-            && (voter.activity == Activity::Idle || !voter.keeps(Rule::OwnChildrenBind))
+            && has_reason_to_stand
+            && has_stopped
             && voter.is_storage_writable()
             && !voter.is_leaving
             && !voter.is_losing_majority(now)
             && !voter.sampler.has_deferred_votes()
     }
 
-    /// When everything that binds this node is over. It does not stand earlier.
-    fn bound(&self, voter: &NodeState, now: Moment) -> Moment {
+    /// Returns the earliest time at which this node may run for election. By then its promise, the
+    /// quiet period after its start, and any backoff have all expired.
+    fn blocked_until(&self, voter: &NodeState, now: Moment) -> Moment {
         let mut base = self.stand_delay.floor.latest(self.quorum_since.unwrap_or(now));
+
         if let Some(promise) = &voter.promise
             && promise.holder != voter.me
             && voter.keeps(Rule::OwnPromiseBinds)
         {
             base = base.latest(promise.until);
         }
+
         if let Some(until) = voter.quiet_until()
             && voter.keeps(Rule::QuietPeriod)
             && voter.keeps(Rule::OwnPromiseBinds)
         {
             base = base.latest(until);
         }
+
         base
     }
 
-    /// When this node stands if nothing changes (R67): when nothing binds it any more, plus one
-    /// stagger for each better rival, plus a random delay.
+    /// Returns the time at which this node will run for election if nothing changes (R67). This is
+    /// `blocked_until`, plus the waits that let more suitable nodes run first, plus a random delay.
     fn stand_time(&self, voter: &NodeState, now: Moment) -> Moment {
-        let timing = voter.timing();
-        let mut base = self.bound(voter, now);
+        let blocked_until = self.blocked_until(voter, now);
+        // Skip the delay for better-ranked nodes if an operator has chosen this node, or if the
+        // node has ended its own term in order to be elected again.
         if self.stand_delay.is_eager || voter.is_asked_to_stand(now) {
-            return base;
+            return blocked_until;
         }
-        if let SampleWait::Ended(at) = self.sample_wait {
-            base = base.latest(at);
-        }
-        if let Some(incumbent) = voter.other_incumbent()
-            && voter.would_be_caretaker(now)
-        {
-            // The incumbent goes first, even as the last resort.
-            let is_heard = voter.peers.heard(incumbent, now, voter.dead_after()).is_some();
-            let periods = if is_heard { 4 } else { 1 };
-            base = base.after(voter.dead_after() * periods);
-        }
-        let mut rank = voter.rank(now);
-        if voter.is_held_back(now) && self.stand_delay.failed_elections == 0 {
-            // The last resort (R69): a node that is held back stands only if no other did, and
-            // several of them stand one after another. After a failed attempt it does not wait for
-            // that again.
-            let voters = voter.members().voters().count();
-            rank = rank.saturating_add(u32::try_from(voters).unwrap_or(u32::MAX));
-            base = base.after(timing.dead_after());
-        } else if rank > 0 && self.stand_delay.failed_elections == 0 && voter.is_behind_a_rival(now)
-        {
-            // After a restart of all nodes, the quiet period of that rival may end later (R230).
-            base = base.after(timing.dead_after());
-        }
+
+        let free_at = match self.sample_wait {
+            SampleWait::Ended(at) => blocked_until.latest(at),
+            SampleWait::None | SampleWait::Running => blocked_until,
+        };
+        let turn = self.turn(voter, now);
+        let mut first_turn = free_at.after(caretaker_delay(voter, now)).after(turn.penalty);
+
+        // At the very first election, give a preferred voter time to start (P8).
         if awaits_better(voter, now) {
-            let settling = self.quorum_since.unwrap_or(now).after(initial_election_delay(voter));
-            base = base.latest(settling);
+            let startup_wait_end =
+                self.quorum_since.unwrap_or(now).after(initial_election_delay(voter));
+            first_turn = first_turn.latest(startup_wait_end);
         }
-        base.after(timing.stagger().saturating_mul(rank)).after(self.jitter)
+
+        let stagger_delay = voter.timing().stagger().saturating_mul(turn.staggers);
+        first_turn.after(stagger_delay).after(self.jitter)
     }
 
+    /// Returns how long this node lets other candidates go first. It waits one `stagger` interval
+    /// for each rival that ranks higher. A poorly suited node, such as an unhealthy one, also waits
+    /// for a `penalty`, but only before its first attempt.
+    fn turn(&self, voter: &NodeState, now: Moment) -> CandidacyTurn {
+        let rivals_ahead = voter.rank(now);
+        let is_first_attempt = self.stand_delay.failed_elections == 0;
+
+        // A node that is unhealthy, on standby, or has recently stepped down is the last resort
+        // (R69). It runs for election only after all other nodes have had their turn, and several
+        // such nodes run in the order of their rank.
+        if is_first_attempt && voter.is_held_back(now) {
+            let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
+            let staggers = rivals_ahead.saturating_add(voters);
+            return CandidacyTurn { penalty: voter.dead_after(), staggers };
+        }
+
+        // If a rival has a newer service definition than this node, wait an extra `dead_after`, so
+        // that the rival wins. The normal delay would be too short after a restart of all nodes.
+        // Each node stays out of elections for a while after it starts, and the rival may have
+        // started later (R230).
+        if is_first_attempt && rivals_ahead > 0 && voter.is_behind_a_rival(now) {
+            return CandidacyTurn { penalty: voter.dead_after(), staggers: rivals_ahead };
+        }
+
+        CandidacyTurn { penalty: Duration::ZERO, staggers: rivals_ahead }
+    }
+
+    /// Adds the next time at which the result of `decide_to_stand` can change without a new input.
     pub(crate) fn add_deadlines(
         &self,
         voter: &NodeState,
         now: Moment,
         next_deadline: &mut NextDeadline,
     ) {
-        // The end of a running promise is already among the deadlines, and this node cannot stand
-        // earlier.
+        // Add no deadline while this node is bound by its promise to a master. It cannot run for
+        // election until the promise expires, and the caller already wakes up at that time.
         let is_bound = voter.running_promise(now).is_some() && voter.keeps(Rule::OwnPromiseBinds);
         if self.quorum_since.is_none() || is_bound || !self.may_stand(voter, now) {
             return;
         }
-        let bound = self.bound(voter, now);
-        let is_running = self.sample_wait == SampleWait::Running;
-        if !now.has_surely_reached(bound) && (voter.sampler.has_command || is_running) {
-            next_deadline.waits_until(bound);
-        } else if is_running {
-            if now.waited_since(bound) < SAMPLE_WAIT {
-                next_deadline.waits_until(bound.after(SAMPLE_WAIT));
+
+        let blocked_until = self.blocked_until(voter, now);
+        let awaits_samples = self.sample_wait == SampleWait::Running;
+        let may_need_samples = voter.sampler.has_command || awaits_samples;
+
+        if !now.has_surely_reached(blocked_until) && may_need_samples {
+            // Wake up as soon as this node is allowed to run for election. At that time it has to
+            // start measuring how up to date its data is.
+            next_deadline.waits_until(blocked_until);
+        } else if awaits_samples {
+            // Wake up when the wait for new measurements of the data positions times out.
+            if now.waited_since(blocked_until) < SAMPLE_WAIT {
+                next_deadline.waits_until(blocked_until.after(SAMPLE_WAIT));
             }
         } else if !voter.is_barred(now) {
             next_deadline.waits_until(self.stand_time(voter, now));
@@ -179,9 +274,28 @@ impl Follower {
     }
 }
 
-/// At the very first election a better voter may still be starting, or may not be heard by all
-/// nodes yet. A short wait lets machines that are powered on together elect the preferred one at
-/// once (P8).
+/// Returns how long this node waits for the last master to run for election first. The wait applies
+/// only if this node would become a mere caretaker, which keeps monitoring alive but runs no
+/// services. Returns zero otherwise.
+fn caretaker_delay(voter: &NodeState, now: Moment) -> Duration {
+    let Some(incumbent) = voter.other_incumbent() else { return Duration::ZERO };
+    if !voter.would_be_caretaker(now) {
+        return Duration::ZERO;
+    }
+
+    // If the last master is reachable, wait four times as long for it. It may be holding back its
+    // own candidacy because it is unhealthy or on standby, but it should still get to run before
+    // this node.
+    let dead_after = voter.dead_after();
+    let is_reachable = voter.peers.heard(incumbent, now, dead_after).is_some();
+    if is_reachable { dead_after * 4 } else { dead_after }
+}
+
+/// Returns whether this node has never known a master, and a more preferred voter exists.
+///
+/// At the very first election, that voter may still be starting, or may not be connected to all
+/// nodes yet. A short wait lets machines that are powered on together elect the preferred node
+/// straight away (P8).
 fn awaits_better(voter: &NodeState, now: Moment) -> bool {
     if voter.has_known_master {
         return false;
@@ -191,53 +305,58 @@ fn awaits_better(voter: &NodeState, now: Moment) -> bool {
         .any(|other| other.may_lead() && preference::is_better(voter, &other.id, &voter.me, now))
 }
 
-/// How long the first election waits for preferred voters.
+/// Returns how long the first election waits for preferred voters.
 fn initial_election_delay(voter: &NodeState) -> Duration {
     let timing = voter.timing();
     (timing.heartbeat() * 2).min(timing.dead_after() / 4)
 }
 
-/// The result of a heartbeat.
+/// The result of handling a heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum HeartbeatOutcome {
-    /// Dropped or refused. Nothing has changed.
+    /// The heartbeat was dropped or refused, and nothing has changed.
     Nothing,
-    /// The sender is now this node's master, in the heartbeat's term.
+    /// This node follows the sender as the master of the heartbeat's term.
     Master,
-    /// The sender leads a later term than the one in which this node acts. This node has to stop
-    /// first.
+    /// The sender is the master of a later term, but this node still runs programs from its own
+    /// term as master. This node must stop them before it follows the sender.
     Superseded,
 }
 
-/// Handles a heartbeat: refuses it, or gives the promise and acknowledges (R10, R24).
+/// Handles a heartbeat. The node either refuses it, or gives the requested promise and sends an
+/// acknowledgement (R10, R24).
 pub(crate) fn on_heartbeat(
     voter: &mut NodeState,
     from: &NodeId,
     beat: &Heartbeat,
     now: Moment,
 ) -> HeartbeatOutcome {
-    if voter.is_storage_failed()
-        || voter.has_released(from, beat.term)
-        || beat.promise > PROMISE_MAX
-        || beat.promise.is_zero()
-    {
+    // Drop the heartbeat without a reply in any of these cases:
+    // - This node's disk has failed (R4).
+    // - The sender has already released the heartbeat's term (R38).
+    // - The requested promise length is one that no valid configuration allows (R28).
+    let is_promise_invalid = beat.promise > PROMISE_MAX || beat.promise.is_zero();
+    if voter.is_storage_failed() || voter.has_released(from, beat.term) || is_promise_invalid {
         return HeartbeatOutcome::Nothing;
     }
+
     if let Err(refusal) = accept_master(voter, from, beat, now) {
         answer(voter, from, beat, HeartbeatReply::Refused(refusal), now);
         return HeartbeatOutcome::Nothing;
     }
     if voter.activity != Activity::Idle {
-        // No reply until everything that ran here is dead, because an acknowledgement would support
-        // the next master's lease (R34).
+        // This node's programs from its own term as master are not all dead yet, so do not reply.
+        // An acknowledgement would help the new master to get its lease, and to start its programs
+        // too early (R34).
         return HeartbeatOutcome::Superseded;
     }
+
     follow(voter, from, beat, now);
     answer(voter, from, beat, HeartbeatReply::Granted, now);
     HeartbeatOutcome::Master
 }
 
-/// Whether this node accepts the sender as master of that term.
+/// Checks whether this node may accept the sender as the master of the heartbeat's term.
 fn accept_master(
     voter: &mut NodeState,
     from: &NodeId,
@@ -252,6 +371,7 @@ fn accept_master(
         voter.alarm(Alarm::TermJump { peer: from.clone(), term: beat.term }, now);
         return Err(VoteRefusal::TermJump { mine });
     }
+
     if !voter.knows_as_electable(from) {
         return Err(VoteRefusal::NotAVoter);
     }
@@ -262,28 +382,38 @@ fn accept_master(
         );
         return Err(VoteRefusal::SecondMaster { first });
     }
+
     match voter.compare(from, beat.position, beat.hash, now) {
         Relation::Conflict => Err(VoteRefusal::PositionConflict { at: beat.position }),
         Relation::Newer | Relation::Same | Relation::Older => Ok(()),
     }
 }
 
+/// Returns the master that this node already knows for `term`, if it is not `from`.
 fn other_master(voter: &NodeState, from: &NodeId, term: Term) -> Option<NodeId> {
-    let (known, first) = voter.master_of.as_ref()?;
-    if *known == term && first != from && voter.keeps(Rule::OneMasterPerTerm) {
+    let (master_term, first) = voter.master_of.as_ref()?;
+    if *master_term == term && first != from && voter.keeps(Rule::OneMasterPerTerm) {
         return Some(first.clone());
     }
     None
 }
 
-/// Applies a valid heartbeat: term, vote, promise and commit.
+/// Applies a valid heartbeat. This node enters the heartbeat's term, and promises to vote for no
+/// other node for a while. If the master has committed the cluster.yaml that this node has
+/// accepted, this node commits it too.
 fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
-    let is_free = beat.term > voter.term() || voter.durable().vote.is_none();
-    if is_free && voter.keeps(Rule::HeartbeatTakesVote) {
+    // If this node has not voted in the heartbeat's term, record a vote for the sender. It then
+    // cannot help to elect a second master in that term (R10).
+    let has_not_voted = beat.term > voter.term() || voter.durable().vote.is_none();
+    if has_not_voted && voter.keeps(Rule::HeartbeatTakesVote) {
         voter.disk_state.enter_term(beat.term, Some(from));
     }
     voter.master_of = Some((beat.term, from.clone()));
     voter.note_incumbent(beat.caretaker_for.as_ref().unwrap_or(from));
+
+    // An operator has chosen this node as master, but the sender still holds the lease. The sender
+    // is only a caretaker, which keeps monitoring alive and runs no services. Ask it to give up its
+    // term (N9).
     if beat.caretaker_for.is_some()
         && voter.is_asked_to_stand(now)
         && voter.durable().accepted.position == beat.position
@@ -292,9 +422,13 @@ fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
         let to = Some(voter.me.clone());
         voter.send(from, Message::Handover(Handover { nonce, to, is_forced: Some(false) }));
     }
+
+    // Give the promise, for the length that the heartbeat requests (R24).
     let length =
         if voter.keeps(Rule::LeaseNamedByHeartbeat) { beat.promise } else { voter.dead_after() };
-    // A promise that has to grow must not wait for the disk (R82).
+    // Before a node gives a promise, it must store the promise's length on disk. With adaptive
+    // timing the length can grow, so store the maximum right away. A longer promise then does not
+    // have to wait for another disk write (R82).
     let may_grow = voter.timing().adapt().is_some() && voter.keeps(Rule::HighWaterOfAdapting);
     let longest = if may_grow { length.max(voter.dead_after()) } else { length };
     voter.disk_state.note_promise_length(longest, now);
@@ -302,12 +436,14 @@ fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     if let Some(promise) = voter.promise.as_mut() {
         promise.is_acting = beat.is_acting;
     }
+
     let accepted = &voter.durable().accepted;
     if accepted.position == beat.committed {
         voter.commit_accepted();
     }
 }
 
+/// Sends the reply to a heartbeat, as soon as this node's term and vote are on disk.
 fn answer(
     voter: &mut NodeState,
     to: &NodeId,
@@ -324,5 +460,6 @@ fn answer(
         verdict,
         presence: voter.presence_for(to, now),
     };
+
     voter.send_after_vote(to, Message::HeartbeatAck(ack));
 }

@@ -1,12 +1,30 @@
-//! Handover (Raft: leadership transfer): whether a node can take over, and which one is best.
+//! Handover (leadership transfer in Raft): decides whether a node can take over from the master,
+//! and which node is the best successor.
 //!
-//! A refusal costs nothing, because nothing has been stopped (R36).
+//! The master runs these checks before it stops anything, so a refusal causes no outage (R36).
 //!
-//! The replies of the last two heartbeats show which nodes could take over, but one may have
-//! stopped since. So a handover is only planned at first, and every peer is asked once more.
-//! Nothing is stopped before the successor, and enough voters to elect it, have replied. A node
-//! that does not reply is excluded two heartbeats after its last reply, so no plan waits longer
-//! than that.
+//! The replies to the last two heartbeats show which nodes could take over, but such a node may
+//! have failed since. The master therefore first only plans the handover, and sends another
+//! heartbeat to every peer. It begins to stop when the successor, and enough voters to elect it,
+//! have replied. A node that does not reply is excluded two heartbeats after its last reply, which
+//! limits how long a plan can wait.
+//!
+//! When a master moves because a workload is failing, the `placement` module selects the possible
+//! successors. These are called the *choices*.
+//!
+//! All checks of a single successor build on `check_within`. That function returns `Standby`,
+//! `Unhealthy` and `HeldOff` only for a node that meets every other precondition, so a caller can
+//! safely waive those three refusals:
+//!
+//! | function | successor | waives | calls `check_fence` |
+//! |---|---|---|---|
+//! | `check` | any node | nothing | yes |
+//! | `check_apart_from_failures` | a choice | refusals due to failing services, hooks or programs | no |
+//! | `check_named` | `Plan::to` | `Unhealthy`, if an operator retries a failed service | unless forced |
+//! | `check_holder` | a former master whose stop failed | all three, unless it is exiting | no |
+//!
+//! The field `voter` is always this node's own state. `keeps(rule)` is a switch for mutation tests.
+//! Read it as `true`.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -24,29 +42,45 @@ use crate::state::selection::eligibility::Resort;
 use crate::state::selection::placement::outages::Workload;
 use crate::state::selection::placement::{self, Choice, Placement};
 
-/// A planned handover, which waits for another reply of its successor. Nothing has been stopped
-/// yet.
+/// A handover that is planned, and waits for a new reply from the successor. The master has not
+/// stopped anything yet.
+///
+/// A plan does not change once it is stored in `Master::plan`. Each origin sets these fields in
+/// addition to `reason` and `since`, and leaves the others at `None` or false:
+///
+/// | origin | fields |
+/// |---|---|
+/// | a requested transfer | `asker`, `is_forced`, and `to` if a successor was named |
+/// | a requested step-down | `asker`, `hold_off`, and `choices` if a hook or program fails |
+/// | a move away from a failing workload | `choices`, `assumes_no_job` |
+/// | a failback, or a return to a former master whose stop failed | `to` |
+/// | a shutdown, a standby, or a disk that rejects writes | none |
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Plan {
-    /// The successor, or `None` for the best node.
+    /// The requested successor, or `None` to choose the best node.
     pub(crate) to: Option<NodeId>,
-    /// The nodes that the placement has chosen, or `None` for any node that is no worse.
+    /// The possible successors that `placement::decide` has selected. `None` allows any node that
+    /// can run the services at least as well as this master.
     pub(crate) choices: Option<Vec<Choice>>,
     pub(crate) reason: StopReason,
     /// Whether an operator wants this successor even if its data is behind.
     pub(crate) is_forced: bool,
-    /// Whether it may be a second try that is due only because no job runs (R200).
+    /// Whether to drop the plan if a job starts. Set if the plan may move a service to a node where
+    /// it has already failed, because such a retry is not worth killing a job for (R200).
     pub(crate) assumes_no_job: bool,
-    /// How long this node does not stand afterwards, unless no other node can lead.
+    /// How long this node holds back from elections after the handover. During that time it is a
+    /// candidate only if no other node can be master.
     pub(crate) hold_off: Option<Duration>,
-    /// Who is told whether it begins, or `None` if the master itself planned it.
+    /// The client or peer to inform when the handover begins or is refused. `None` if the master
+    /// planned the handover itself.
     pub(crate) asker: Option<EditOrigin>,
-    /// Only replies to heartbeats sent at this time or later count.
+    /// The time at which the plan was made. Only replies to heartbeats sent at this time or later
+    /// count.
     pub(crate) since: Moment,
 }
 
 impl Plan {
-    /// A handover that the master itself plans, at the time of a heartbeat.
+    /// Creates a handover that the master plans on its own initiative.
     pub(crate) fn unasked(to: Option<NodeId>, reason: StopReason, now: Moment) -> Self {
         Self {
             to,
@@ -60,7 +94,7 @@ impl Plan {
         }
     }
 
-    /// A handover that `asker` requests.
+    /// Creates a handover that `asker` has requested.
     pub(crate) fn asked(
         asker: EditOrigin,
         to: Option<NodeId>,
@@ -70,90 +104,125 @@ impl Plan {
         Self { asker: Some(asker), ..Self::unasked(to, reason, now) }
     }
 
-    /// Whether nothing is stopped before there are new samples of the data (R97). A master that
-    /// ends in any case compares only afterwards.
+    /// Returns whether the master has to measure how recent each node's data is before it stops
+    /// anything (R97). A master that is shutting down stops in any case, so it measures only after
+    /// the stop.
     pub(crate) fn needs_samples(&self, voter: &NodeState) -> bool {
         !self.is_forced && !voter.is_leaving && lag_limit(voter, &self.reason).is_some()
     }
 
-    /// Whether a job runs that cancels this plan. A failback waits for the end of the job (R180). A
-    /// second try is decided again, now that it would kill the job (R200).
+    /// Returns whether this plan has to be dropped because a job is running. That applies to two
+    /// kinds of plan:
+    ///
+    /// - A failback, which waits until the job has ended (R180).
+    /// - A move to a node where the service has failed before, if the job started after the plan
+    ///   was made. The move would kill the job, so it must be reconsidered (R200).
     pub(crate) fn yields_to_job(&self, voter: &NodeState) -> bool {
         let is_failback =
             self.reason == StopReason::Failback && voter.keeps(Rule::FailbackAwaitsJobs);
         voter.runs_job && (is_failback || self.assumes_no_job)
     }
 
-    /// Whether it was requested so recently that the next replies may remove the obstacle. Scripts
-    /// request a transfer right after the command that makes it possible.
+    /// Returns whether the handover was requested so recently that the master should wait for new
+    /// replies before it refuses. Scripts often request a transfer right after the command that
+    /// makes it possible, and the peers may not have reported the change yet.
     pub(crate) fn is_young(&self, voter: &NodeState, now: Moment) -> bool {
         let until = self.since.after(voter.timing().reply_time() * 2);
         self.asker.is_some() && !now.has_surely_reached(until)
     }
 }
 
-/// What becomes of a planned handover.
+/// The decision on a planned handover.
 pub(crate) enum PlanVerdict {
-    /// Replies or samples are missing, or the next replies may remove an obstacle.
+    /// The master decides later. It still needs heartbeat replies or measurements of the nodes'
+    /// data, or it would have to refuse for a reason that may soon go away.
     Wait,
     /// The handover to this successor begins.
     Begin(NodeId),
+    /// The handover is refused for this reason, and the master keeps running.
     Refuse(HandoverRefusal),
 }
 
-/// The state of a master that looks for a successor.
+/// The result of the search for a plan's successor.
+enum SuccessorSearch {
+    Found(NodeId),
+    /// The handover is not possible at present, for this reason.
+    Refused(HandoverRefusal),
+    /// The plan names no successor, and no node qualifies. `HandoverCheck::obstacle` finds the
+    /// reason.
+    NoNodeQualifies,
+}
+
+/// The parts of a master's state that are needed to choose and check a successor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HandoverCheck<'a> {
     pub(crate) voter: &'a NodeState,
+    /// The master's lease, which holds each voter's latest heartbeat acknowledgement.
     pub(crate) lease: &'a Lease,
+    /// Tracks which nodes have stored the current cluster.yaml.
     pub(crate) replication: &'a Replication,
     pub(crate) now: Moment,
 }
 
 impl HandoverCheck<'_> {
-    /// Checks every precondition of R36 for `target`, by replies younger than two heartbeats.
+    /// Checks that `target` meets every precondition for a handover (R36), based on the replies
+    /// from the last two heartbeat intervals.
     pub(crate) fn check(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
         self.check_within(target, self.voter.lag_limit())?;
         self.check_fence(target)
     }
 
-    /// A node without a `fence` hook would act beside a former master that is not fenced (R95), or
-    /// wait for one that has not cleaned up (R222).
+    /// Refuses `target` if a former master may still hold resources, and `target` has no `fence`
+    /// hook to take them away. As master, `target` would have to either start the services while
+    /// the resources are in use (R95), or wait for the former master to clean up (R222).
     pub(crate) fn check_fence(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
         let voter = self.voter;
-        let is_due = voter.awaits_fence || voter.hears_holder_beside(target, self.now);
-        if is_due && !voter.is_fenced_by(target) && voter.keeps(Rule::SuccessorFences) {
+        let is_cleanup_open = voter.awaits_fence || voter.hears_holder_beside(target, self.now);
+        let has_fence_hook = voter.is_fenced_by(target);
+        if is_cleanup_open && !has_fence_hook && voter.keeps(Rule::SuccessorFences) {
             return Err(HandoverRefusal::NoFence);
         }
         Ok(())
     }
 
-    /// The same as `check` for the successor that `plan` names. Its data has to be as new as this
-    /// node's, up to `max_lag`, unless the operator insists (R72). A transfer tries a failed run
-    /// again (R177).
+    /// Like `check`, for the successor that `plan` names explicitly.
+    ///
+    /// Unless the transfer is forced, the successor's data may be at most `max_lag` behind this
+    /// node's data (R72). An operator may name a node on which a service has failed before, to try
+    /// the service there again (R177).
     fn check_named(&self, target: &NodeId, plan: &Plan) -> Result<(), HandoverRefusal> {
         let max_lag = if plan.is_forced { None } else { lag_limit(self.voter, &plan.reason) };
         if plan.reason == StopReason::HolderLeads {
             return self.check_holder(target, max_lag);
         }
-        // Without a master, no `backup` step runs or fails. So the reply may have a new doubt (R41).
+
+        // A failback needs a target with no known problem (R41), so check the target's latest
+        // report. It may show a problem that was unknown at the last election: the target's
+        // `backup` steps start only once there is a master.
         if plan.reason == StopReason::Failback && !self.voter.suitability(target).is_beyond_doubt()
         {
             return Err(HandoverRefusal::Unhealthy);
         }
+
         let is_retry = plan.reason.moves_by_hand() && self.voter.may_retry_on(target);
         match self.check_within(target, max_lag) {
-            Err(HandoverRefusal::Unhealthy) if is_retry => self.check_fit(target)?,
+            Err(HandoverRefusal::Unhealthy) if is_retry => self.check_willing(target)?,
             verdict => verdict?,
         }
+
+        // A forced transfer proceeds even if a former master has not been fenced (R224).
         if plan.is_forced { Ok(()) } else { self.check_fence(target) }
     }
 
-    /// A holder whose stop has failed leads however unfit it is (R221).
+    /// Checks whether mastership can return to `target`, a former master that has failed to stop
+    /// its services. They may still be running there, so no other node can start them safely.
+    /// `target` is therefore accepted even if it is unhealthy, is on standby, or has just stepped
+    /// down (R221).
     fn check_holder(&self, target: &NodeId, max_lag: Option<u64>) -> Result<(), HandoverRefusal> {
         if self.voter.is_exiting(target) {
             return Err(HandoverRefusal::HeldOff);
         }
+
         match self.check_within(target, max_lag) {
             Err(
                 HandoverRefusal::Standby | HandoverRefusal::Unhealthy | HandoverRefusal::HeldOff,
@@ -162,7 +231,8 @@ impl HandoverCheck<'_> {
         }
     }
 
-    /// Checks the preconditions of R36 apart from the fence, with `max_lag` as the limit for data.
+    /// Checks all preconditions for a handover to `target`, except whether it has a required
+    /// `fence` hook (R36). `max_lag` limits how far the target's data may be behind.
     pub(crate) fn check_within(
         &self,
         target: &NodeId,
@@ -176,13 +246,16 @@ impl HandoverCheck<'_> {
         let Some(member) = members.find(target).filter(|member| member.may_lead()) else {
             return Err(HandoverRefusal::NotElectable);
         };
-        if !self.is_fresh(target) {
+
+        if !self.has_replied_recently(target) {
             return Err(HandoverRefusal::NotFresh);
         }
         let presence = match voter.peers.get(target) {
             Some(peer) => &peer.presence,
             None => return Err(HandoverRefusal::NotFresh),
         };
+
+        // The target needs the current cluster.yaml, or the voters would refuse it.
         let has_document = presence.position == voter.durable().committed.position
             || self.replication.is_held_by(target);
         if !has_document {
@@ -191,113 +264,146 @@ impl HandoverCheck<'_> {
         if !presence.is_vote_ready {
             return Err(HandoverRefusal::NotReady);
         }
-        let reached =
+
+        // The target must reach a majority, and that majority must be able to vote for it.
+        let reachable =
             members.voters().filter(|it| it.id == *target || presence.hears.contains(&it.id));
-        if reached.count() < members.majority() {
+        if reachable.count() < members.majority() {
             return Err(HandoverRefusal::SeesNoMajority);
         }
-        if self.vote_ready(target, |id| self.is_fresh(id)) < members.majority() {
+        if self.count_ready_voters(target, |id| self.has_replied_recently(id)) < members.majority()
+        {
             return Err(HandoverRefusal::TooFewVoters);
         }
+
         voter.check_successor_data(target, max_lag, self.now)?;
-        // This check comes last: a node that fails only here could lead if no other can.
+
+        // The health check must come last. A caller may accept an `Unhealthy` target as a last
+        // resort, and relies on that target having passed all the checks above.
         if voter.loses_nothing_to(presence) {
-            return self.check_fit(target);
+            // Every service that fails on the target also fails on this master, so the target's
+            // health is no reason to refuse it (R176).
+            return self.check_willing(target);
         }
         refusal_of(Resort::of(member, presence.is_healthy, presence.is_electable))
     }
 
-    /// The same as `check_within`, but leaves failing services, hooks and programs to the placement.
+    /// Checks whether `target` can take over, like `check_within`, but ignores failing services,
+    /// hooks and programs on that node. The `placement` module takes those failures into account
+    /// instead.
     pub(crate) fn check_apart_from_failures(
         &self,
         target: &NodeId,
         max_lag: Option<u64>,
     ) -> Result<(), HandoverRefusal> {
         let suitability = self.voter.suitability(target);
-        let mut verdict = self.check_within(target, max_lag);
         if suitability.unfitness.is_some() && !self.voter.keeps(Rule::FewerFailuresLead) {
             return Err(HandoverRefusal::Unhealthy);
         }
-        if verdict == Err(HandoverRefusal::Unhealthy) && suitability.ruled_out().is_some() {
-            verdict = self.check_fit(target);
-        }
+
+        // If the target is `Unhealthy` only because individual services fail there, repeat the
+        // check without regard to health. That does not apply if the whole node is unfit, in which
+        // case `ruled_out` returns `None`.
+        let is_node_fine = suitability.ruled_out().is_some();
+        let verdict = match self.check_within(target, max_lag) {
+            Err(HandoverRefusal::Unhealthy) if is_node_fine => self.check_willing(target),
+            verdict => verdict,
+        };
+
+        // `HeldOff` means that the target has recently stepped down, and is staying out of
+        // elections. This function ignores failing hooks and programs, so accept the target if one
+        // of those caused the step-down.
         if verdict == Err(HandoverRefusal::HeldOff) && suitability.has_given_up() {
             return Ok(());
         }
         verdict
     }
 
-    /// What keeps the unfit `target` from leading, apart from its services.
-    fn check_fit(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
+    /// Refuses `target` if it is on standby, or is pausing its candidacy after a step-down. The
+    /// health of its services is ignored.
+    fn check_willing(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
         let member = self.voter.members().find(target).ok_or(HandoverRefusal::NotElectable)?;
         let outlook = self.voter.peers.get(target).and_then(|it| it.presence.outlook.as_ref());
         let is_electable = outlook.is_none_or(|it| it.hold_off.is_none());
-        refusal_of(Resort::of(member, true, is_electable))
+        let is_healthy = true;
+        refusal_of(Resort::of(member, is_healthy, is_electable))
     }
 
-    /// Decides `plan` by the replies that have arrived since it was made.
+    /// Decides whether the planned handover begins now, keeps waiting or is refused. The decision
+    /// uses the heartbeat replies that have arrived since `plan` was made.
     pub(crate) fn decide(&self, plan: &Plan) -> PlanVerdict {
         let awaits_samples =
             plan.needs_samples(self.voter) && !self.voter.is_surveyed(plan.since, self.now);
-        let why = match self.successor_for(plan) {
-            Ok(id) if awaits_samples || !self.have_answered(&id, plan.since) => {
-                return PlanVerdict::Wait;
+        let is_young = plan.is_young(self.voter, self.now);
+
+        // New information may still change the result. The nodes may be measuring their data again
+        // (`awaits_samples`). If the request is very recent (`is_young`), they may not have replied
+        // to a heartbeat since. In these cases, wait instead of refusing.
+        match self.successor_for(plan) {
+            SuccessorSearch::Found(id) => {
+                if awaits_samples || !self.have_answered(&id, plan.since) {
+                    return PlanVerdict::Wait;
+                }
+                PlanVerdict::Begin(id)
             }
-            Ok(id) => return PlanVerdict::Begin(id),
-            Err(why) => why,
-        };
-        let may_depend_on_data =
-            matches!(why, HandoverRefusal::DataBehind { .. } | HandoverRefusal::TooFewVoters);
-        if may_depend_on_data && awaits_samples {
-            return PlanVerdict::Wait;
+            SuccessorSearch::Refused(why) => {
+                let may_change = (awaits_samples && may_depend_on_data(&why))
+                    || (is_young && may_be_transient(&why));
+                if may_change { PlanVerdict::Wait } else { PlanVerdict::Refuse(why) }
+            }
+            SuccessorSearch::NoNodeQualifies if awaits_samples || is_young => PlanVerdict::Wait,
+            SuccessorSearch::NoNodeQualifies => PlanVerdict::Refuse(self.obstacle()),
         }
-        if may_pass(&why) && plan.is_young(self.voter, self.now) {
-            return PlanVerdict::Wait;
-        }
-        if why == HandoverRefusal::TooFewVoters && plan.to.is_none() {
-            return PlanVerdict::Refuse(self.obstacle());
-        }
-        PlanVerdict::Refuse(why)
     }
 
-    /// The successor for `plan` by the last known state of the peers.
-    fn successor_for(&self, plan: &Plan) -> Result<NodeId, HandoverRefusal> {
+    /// Searches for the successor for `plan`, based on the last known state of the peers.
+    fn successor_for(&self, plan: &Plan) -> SuccessorSearch {
+        // Refuse a transfer that an operator has requested while a former master still has to be
+        // fenced, unless the transfer is forced (R222).
         let is_plain_transfer = plan.reason == StopReason::TransferAsked && !plan.is_forced;
         if is_plain_transfer
             && self.voter.awaits_fence
             && self.voter.keeps(Rule::TransferAwaitsFence)
         {
-            return Err(HandoverRefusal::NoFence);
+            return SuccessorSearch::Refused(HandoverRefusal::NoFence);
         }
+
         if let Some(named) = &plan.to {
-            self.check_named(named, plan)?;
-            return Ok(named.clone());
+            return match self.check_named(named, plan) {
+                Ok(()) => SuccessorSearch::Found(named.clone()),
+                Err(why) => SuccessorSearch::Refused(why),
+            };
         }
         if let Some(best) = self.best_for(plan) {
-            return Ok(best);
+            return SuccessorSearch::Found(best);
         }
+
+        // If some node lacks only a `fence` hook, report that in preference to any other reason.
         if self.first_refused_for(&HandoverRefusal::NoFence).is_some() {
-            return Err(HandoverRefusal::NoFence);
+            return SuccessorSearch::Refused(HandoverRefusal::NoFence);
         }
-        Err(HandoverRefusal::TooFewVoters)
+        SuccessorSearch::NoNodeQualifies
     }
 
-    /// Why no node can take over: the reason of the one that comes closest.
+    /// Returns the reason why no node can take over. This is the refusal for the node that comes
+    /// closest to qualifying.
     fn obstacle(&self) -> HandoverRefusal {
-        let closest = self
-            .last_resort()
-            .or_else(|| self.first(|verdict| *verdict != Err(HandoverRefusal::NotElectable)));
+        // Find the node that comes closest to qualifying: the last-resort successor, or else the
+        // best node that is allowed to be master at all.
+        let closest = self.last_resort().or_else(|| {
+            self.first_candidate_where(|verdict| *verdict != Err(HandoverRefusal::NotElectable))
+        });
         match closest.map(|id| self.check(&id)) {
             Some(Err(why)) => why,
             Some(Ok(())) | None => HandoverRefusal::NotElectable,
         }
     }
 
-    /// Whether `target`, and enough of the nodes that could vote for it, replied to a heartbeat
-    /// sent at `since` or later.
+    /// Returns whether `target`, and enough voters to elect it, have replied to a heartbeat that
+    /// was sent at `since` or later.
     fn have_answered(&self, target: &NodeId, since: Moment) -> bool {
         self.has_answered(target, since)
-            && self.vote_ready(target, |id| self.has_answered(id, since))
+            && self.count_ready_voters(target, |id| self.has_answered(id, since))
                 >= self.voter.members().majority()
     }
 
@@ -305,19 +411,27 @@ impl HandoverCheck<'_> {
         self.lease.of(id).is_some_and(|support| support.sent.has_surely_reached(since))
     }
 
-    /// The best node that could take over now.
+    /// Returns the best node that could take over now.
     pub(crate) fn best(&self) -> Option<NodeId> {
-        self.first(Result::is_ok)
+        self.first_candidate_where(Result::is_ok)
     }
 
-    /// The best node for `plan`. Nothing is stopped for a choice whose probes have become worse,
-    /// nor if all nodes for which the move was due have dropped out.
+    /// Returns the best successor for `plan`.
+    ///
+    /// If `plan.choices` is set, only the nodes in that list are considered. Each of them has an
+    /// earliest time for the move. The result is `None` until one of them has reached its time and
+    /// can still take over.
     fn best_for(&self, plan: &Plan) -> Option<NodeId> {
         let Some(mut choices) = plan.choices.clone() else { return self.best() };
+
+        // Drop each node that has got worse since the plan was made. `ruled_out` lists the services
+        // whose probes fail on a node, and that list must not have grown. `None` means that the
+        // whole node is unfit.
         choices.retain(|choice| {
-            let ruled_out = self.voter.suitability(&choice.id).ruled_out();
-            ruled_out.is_some_and(|it| it.is_subset(&choice.ruled_out))
+            let failing_now = self.voter.suitability(&choice.id).ruled_out();
+            failing_now.is_some_and(|failing| failing.is_subset(&choice.ruled_out))
         });
+
         let successors = self.successors(Some(&choices), self.voter.lag_limit());
         let is_due = choices.iter().any(|it| it.is_due(self.now) && successors.contains(&it.id));
         if !is_due {
@@ -326,8 +440,11 @@ impl HandoverCheck<'_> {
         successors.into_iter().next()
     }
 
-    /// The nodes that could take over, the best first: among `choices`, or else among all that are
-    /// no worse than this one. The order is the same before and after the stop.
+    /// Returns the nodes that could take over, best first. If `choices` is given, only the nodes in
+    /// that list are considered. Otherwise a node must be able to run the services at least as well
+    /// as this master.
+    ///
+    /// The master uses this ranking both before and after it stops its services.
     pub(crate) fn successors(
         &self,
         choices: Option<&[Choice]>,
@@ -337,6 +454,8 @@ impl HandoverCheck<'_> {
             let all = self.candidates().filter(|id| self.check_fence(id).is_ok());
             return all.filter(|id| self.check_within(id, max_lag).is_ok()).cloned().collect();
         };
+
+        // The sort is stable, so nodes with equal prospects stay in the order of `candidates`.
         let mut chosen: Vec<&Choice> = self
             .available_within(max_lag)
             .filter_map(|id| choices.iter().find(|choice| choice.id == *id))
@@ -345,7 +464,8 @@ impl HandoverCheck<'_> {
         chosen.into_iter().map(|choice| choice.id.clone()).collect()
     }
 
-    /// The nodes among which the placement chooses.
+    /// Returns the nodes that could take over if failing services, hooks and programs are ignored.
+    /// `placement::decide` chooses among these nodes.
     pub(crate) fn available(&self) -> Vec<NodeId> {
         self.available_within(self.voter.lag_limit()).cloned().collect()
     }
@@ -356,14 +476,21 @@ impl HandoverCheck<'_> {
             .filter(|id| self.check_fence(id).is_ok())
     }
 
-    /// The choices for a hook or a program that keeps failing. It asks again after each failure.
+    /// Returns the possible successors for a master on which a hook or program keeps failing, or
+    /// the reason why there are none. After a refusal, the master searches again when the hook or
+    /// program next fails.
     pub(crate) fn choose_for_programs(&self) -> Result<Vec<Choice>, HandoverRefusal> {
         let mut candidates = self.available();
         if candidates.is_empty() {
-            // The next replies may make a node available, or else give the reason for the refusal.
+            // According to the last heartbeat replies, no node can take over, but they may be
+            // outdated. So consider every node that is allowed to be master. The next replies will
+            // show whether one of them can take over, and if not, why.
             let others = self.voter.other_voters().filter(|it| it.may_lead());
             candidates = others.map(|it| it.id.clone()).collect();
         }
+
+        // Ask `placement` which nodes could take over the failing hooks and programs. If a handover
+        // was recently cancelled, no move is allowed until its backoff ends at `earliest`.
         let earliest = self.voter.backoff_end().unwrap_or_default();
         let mut facts = self.voter.facts(candidates, earliest, self.now);
         facts.to_repair = [Workload::Programs].into();
@@ -374,8 +501,13 @@ impl HandoverCheck<'_> {
         }
     }
 
-    /// The best node, or else a node that is held back, in the order of [`Resort`]. For a master that
-    /// ends in any case (R69).
+    /// Returns a successor for a master that must stop in any case (R69). The order of preference
+    /// is:
+    ///
+    /// 1. The best node that passes all checks.
+    /// 2. A node that is on standby, unhealthy, or pausing after a step-down, in the order of
+    ///    [`Resort`].
+    /// 3. A node that lacks a required `fence` hook.
     pub(crate) fn last_resort(&self) -> Option<NodeId> {
         let resorts = [
             HandoverRefusal::Standby,
@@ -387,22 +519,28 @@ impl HandoverCheck<'_> {
     }
 
     fn first_refused_for(&self, why: &HandoverRefusal) -> Option<NodeId> {
-        self.first(|verdict| verdict.as_ref() == Err(why))
+        self.first_candidate_where(|verdict| verdict.as_ref() == Err(why))
     }
 
-    fn first(&self, fits: impl Fn(&Result<(), HandoverRefusal>) -> bool) -> Option<NodeId> {
+    /// Returns the best candidate for which the result of `check` satisfies `fits`.
+    fn first_candidate_where(
+        &self,
+        fits: impl Fn(&Result<(), HandoverRefusal>) -> bool,
+    ) -> Option<NodeId> {
         self.candidates().find(|id| fits(&self.check(id))).cloned()
     }
 
-    /// The other voters: the fittest first, and the preferred ones among equals (R175).
+    /// Returns the other voters, starting with the one that is best able to run the services.
+    /// Voters that are equally able are ordered by preference (R175).
     fn candidates(&self) -> impl Iterator<Item = &NodeId> {
         let ordered = self.voter.by_suitability(self.voter.other_voters(), self.now);
         ordered.into_iter().map(|member| &member.id)
     }
 
-    /// The number of voters, among those whose replies count, that could vote for the target and
-    /// hear it. This node is one of them once it has stopped.
-    fn vote_ready(&self, target: &NodeId, counts: impl Fn(&NodeId) -> bool) -> usize {
+    /// Returns the number of voters that can reach `target` and could vote for it. The predicate
+    /// `counts` selects the peers to consider. This master also counts itself if its disk is
+    /// writable, because it can vote once it has stopped its services.
+    fn count_ready_voters(&self, target: &NodeId, counts: impl Fn(&NodeId) -> bool) -> usize {
         let ready = self
             .voter
             .other_voters()
@@ -416,15 +554,17 @@ impl HandoverCheck<'_> {
         peer.presence.is_vote_ready && hears_target
     }
 
-    fn is_fresh(&self, id: &NodeId) -> bool {
+    /// Returns whether the peer has acknowledged a heartbeat within twice the expected reply time.
+    fn has_replied_recently(&self, id: &NodeId) -> bool {
         let limit = self.voter.timing().reply_time() * 2;
         let answered = self.lease.of(id).map(|support| support.answered);
         answered.is_some_and(|at| self.now.held_since(at) < limit)
     }
 }
 
-/// How far the data of a successor may be behind, in a handover for `reason`. A transfer allows no
-/// lag unless the document does (R72).
+/// Returns how far a successor's data may be behind in a handover for `reason`, or `None` if there
+/// is no limit. If cluster.yaml sets no limit, a transfer that an operator has requested allows no
+/// lag at all (R72).
 pub(crate) fn lag_limit(voter: &NodeState, reason: &StopReason) -> Option<u64> {
     match voter.lag_limit() {
         None if *reason == StopReason::TransferAsked => Some(0),
@@ -432,6 +572,7 @@ pub(crate) fn lag_limit(voter: &NodeState, reason: &StopReason) -> Option<u64> {
     }
 }
 
+/// Converts a node's readiness to lead into the result of a handover check.
 fn refusal_of(resort: Resort) -> Result<(), HandoverRefusal> {
     match resort {
         Resort::Ready => Ok(()),
@@ -441,8 +582,14 @@ fn refusal_of(resort: Resort) -> Result<(), HandoverRefusal> {
     }
 }
 
-/// Whether the reason for a refusal may disappear within a heartbeat or two.
-fn may_pass(why: &HandoverRefusal) -> bool {
+/// Returns whether the refusal `why` might disappear once the nodes have measured again how up to
+/// date their data is.
+fn may_depend_on_data(why: &HandoverRefusal) -> bool {
+    matches!(why, HandoverRefusal::DataBehind { .. } | HandoverRefusal::TooFewVoters)
+}
+
+/// Returns whether the reason for a refusal may disappear within a heartbeat or two.
+fn may_be_transient(why: &HandoverRefusal) -> bool {
     match why {
         HandoverRefusal::Behind
         | HandoverRefusal::NotReady

@@ -1,4 +1,11 @@
-//! The master's lease: the heartbeats sent, the promises received, and when they end.
+//! Renews the master's lease: sends heartbeats, collects the voters' promises, and calculates when
+//! the lease ends.
+//!
+//! A voter that acknowledges a heartbeat promises not to elect another master for the time that the
+//! heartbeat requests. The lease lasts as long as a majority is bound by such promises.
+//!
+//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
+//! tests. Read it as `true`.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -13,11 +20,13 @@ use crate::state::deadline::NextDeadline;
 use crate::state::lease::{Lease, Support};
 use crate::state::node_state::NodeState;
 
-/// The number of sent heartbeats that are remembered. It is more than fit into a promise, because
-/// the interval is at least P/200. An older heartbeat supports no lease any more.
+/// The number of sent heartbeats that the master remembers. Replies to older heartbeats are
+/// ignored. That does no harm: a reply supports the lease for at most `dead_after`, which is at
+/// most about 200 heartbeat intervals.
 const SENT_MAX: usize = 512;
 
-/// A heartbeat that was sent: when, and the promise that it requested (R23).
+/// A heartbeat that the master has sent, with its send time and the promise length that it
+/// requested (R23).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 struct Sent {
     sequence: u64,
@@ -25,15 +34,31 @@ struct Sent {
     promise: Duration,
 }
 
-/// Requests promises, and calculates the lease that they support.
+/// Requests promises from the voters, and calculates the resulting lease.
+///
+/// | field | written by | when |
+/// |---|---|---|
+/// | `sequence`, `sent` | `note_sending` | before a heartbeat is sent, to one peer or to all |
+/// | `next_beat` | `send_heartbeats` | a heartbeat is sent to all peers, even an extra one |
+/// | `next_beat` | `skip_heartbeat` | a heartbeat is due, but the master's stop is overdue |
+/// | `lease` | `supported` | a member acknowledges a heartbeat that is still in `sent` |
+/// | `is_releasing` | `Master::finish` | each time that it reaches the wait for the successor |
+///
+/// The end of the lease is not stored. `lease_end` calculates it from `lease` and the current
+/// voters, so an edit of the membership can also shorten it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct LeaseRenewal {
     term: Term,
+    /// The promises that each member has given in this term.
     pub(crate) lease: Lease,
+    /// The most recent heartbeats, oldest first.
     sent: VecDeque<Sent>,
+    /// The sequence number of the last heartbeat. The first heartbeat has the number 1.
     sequence: u64,
+    /// The time at which the next regular heartbeat is due.
     next_beat: Moment,
-    /// Whether everything has stopped, and the release waits for a commit.
+    /// Whether all programs have stopped, and the master only waits for the successor to receive
+    /// the latest replicated data before it releases its term.
     pub(crate) is_releasing: bool,
 }
 
@@ -57,14 +82,15 @@ impl LeaseRenewal {
     pub(crate) fn send_heartbeats(&mut self, voter: &mut NodeState, now: Moment) {
         self.next_beat = now.after(voter.timing().heartbeat());
         let sequence = self.note_sending(voter, now);
+
         let presence = voter.presence(now);
         for to in voter.peer_names() {
-            self.ask(voter, &to, sequence, presence.clone(), now);
+            self.send_heartbeat(voter, &to, sequence, presence.clone(), now);
         }
     }
 
     /// Skips one heartbeat.
-    pub(crate) fn hold_back(&mut self, voter: &NodeState, now: Moment) {
+    pub(crate) fn skip_heartbeat(&mut self, voter: &NodeState, now: Moment) {
         self.next_beat = now.after(voter.timing().heartbeat());
     }
 
@@ -73,26 +99,28 @@ impl LeaseRenewal {
     pub(crate) fn heartbeat_new_peer(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
         let sequence = self.note_sending(voter, now);
         let presence = voter.presence(now);
-        self.ask(voter, to, sequence, presence, now);
+        self.send_heartbeat(voter, to, sequence, presence, now);
     }
 
-    /// Records the time of sending, before anything is sent (R23).
+    /// Records the send time of a new heartbeat, and returns its sequence number. This must happen
+    /// before the heartbeat is sent (R23).
     fn note_sending(&mut self, voter: &NodeState, now: Moment) -> u64 {
         self.sequence += 1;
         if self.sent.len() == SENT_MAX {
             self.sent.pop_front();
         }
+
         let promise = voter.promise_length();
         self.sent.push_back(Sent { sequence: self.sequence, at: now, promise });
         self.sequence
     }
 
-    fn ask(
+    fn send_heartbeat(
         &self,
         voter: &mut NodeState,
         to: &NodeId,
         sequence: u64,
-        about: PeerState,
+        presence: PeerState,
         now: Moment,
     ) {
         let accepted = &voter.durable().accepted;
@@ -103,18 +131,22 @@ impl LeaseRenewal {
             position: accepted.position,
             hash: accepted.hash,
             committed: voter.durable().committed.position,
-            // A master that waits for samples or a commit before its release is not lost.
+            // At the end of a handover, the services have stopped, but the master may still wait
+            // for data measurements (`has_survey`) or for the successor to receive the latest
+            // replicated data (`is_releasing`). Keep reporting `is_acting` during these waits, or
+            // the followers would consider the master lost.
             is_acting: voter.activity != Activity::Idle
                 || voter.sampler.has_survey()
                 || self.is_releasing,
-            presence: PeerState { echo: voter.peers.echo_for(to, now), ..about },
+            presence: PeerState { echo: voter.peers.echo_for(to, now), ..presence },
             caretaker_for: voter.other_incumbent().cloned(),
         };
+
         voter.send(to, Message::Heartbeat(heartbeat));
     }
 
-    /// A voter gave its promise. The lease counts from the sending of the heartbeat that it
-    /// acknowledges (R25).
+    /// Records the promise that a peer has given by acknowledging a heartbeat. The resulting lease
+    /// is measured from the time at which that heartbeat was sent (R25).
     pub(crate) fn supported(
         &mut self,
         voter: &mut NodeState,
@@ -122,14 +154,20 @@ impl LeaseRenewal {
         ack: &HeartbeatAck,
         now: Moment,
     ) {
+        // Ignore the reply to a heartbeat that is too old to be remembered.
         let Some(&sent) = self.sent.iter().rfind(|sent| sent.sequence == ack.sequence) else {
             return;
         };
-        // An observer's promise is as good as a voter's. It counts once a document makes the
-        // observer a voter (R42).
-        if !voter.belongs(from, ack.presence.storage) {
+
+        // Accept the promise of any member, even an observer. An observer's promise counts towards
+        // the lease as soon as an edit makes the observer a voter (R42).
+        if !voter.is_member_with_disk(from, ack.presence.storage) {
             return;
         }
+
+        // The lease is counted from the time when the heartbeat was sent. It is shorter than the
+        // voter's promise, to allow for clock drift (R22). The `else` branches are for mutation
+        // tests only.
         let promise = if voter.keeps(Rule::LeaseNamedByHeartbeat) {
             sent.promise
         } else {
@@ -141,37 +179,46 @@ impl LeaseRenewal {
         } else {
             promise
         };
+
         let until = base.after(length);
         let storage = ack.presence.storage;
-        let worth = Support { storage, until, sent: sent.at, answered: now };
-        self.lease.support(from, worth);
+        let support = Support { storage, until, sent: sent.at, answered: now };
+        self.lease.support(from, support);
     }
 
-    /// The end of the lease (R25). Until an edit is committed, only this node may know of it, and
-    /// forgets it if it crashes before the write. So the voters before the edit and those after it
-    /// must both support the lease.
+    /// Returns the end of the lease (R25).
+    ///
+    /// While a configuration edit is uncommitted, the lease needs a majority of both the old and
+    /// the new voters. The old voters still matter because the edit may yet be lost: this node may
+    /// have the only copy, and may crash before writing it to disk.
     pub(crate) fn lease_end(&self, voter: &NodeState) -> Option<Moment> {
         let accepted = &voter.durable().accepted.config;
         let committed = &voter.durable().committed.config;
-        let end = self.lease_end_under(voter, &accepted.members)?;
-        if Arc::ptr_eq(accepted, committed) || !voter.keeps(Rule::LeaseOfBothDocuments) {
-            return Some(end);
+        let accepted_end = self.lease_end_under(voter, &accepted.members)?;
+
+        let is_committed = Arc::ptr_eq(accepted, committed);
+        if is_committed || !voter.keeps(Rule::LeaseOfBothDocuments) {
+            return Some(accepted_end);
         }
-        Some(end.earliest(self.lease_end_under(voter, &committed.members)?))
+
+        let committed_end = self.lease_end_under(voter, &committed.members)?;
+        Some(accepted_end.earliest(committed_end))
     }
 
-    /// The end of the lease that the voters of `members` support now (R25). For an only voter its
-    /// own latest heartbeat counts as acknowledged.
+    /// Returns the end of the lease that the voters in `members` currently support (R25). If this
+    /// node is the only voter, its latest heartbeat counts as acknowledged.
     fn lease_end_under(&self, voter: &NodeState, members: &Membership) -> Option<Moment> {
-        let needed = members.majority() - 1;
-        if needed == 0 {
+        // This node itself is one member of the majority.
+        let peers_needed = members.majority() - 1;
+        if peers_needed == 0 {
             let newest = self.sent.back()?;
             return Some(newest.at.after(voter.timing().lease_length(newest.promise)));
         }
-        self.lease.end(Self::sound(voter, members), needed)
+        self.lease.end(Self::reliable_voters(voter, members), peers_needed)
     }
 
-    /// The end of the lease that this master would have once `members` are its voters.
+    /// Returns the end of the lease that this master would have if an edit changed the membership
+    /// to `members`.
     pub(crate) fn lease_end_after(
         &self,
         voter: &NodeState,
@@ -184,12 +231,14 @@ impl LeaseRenewal {
         }
     }
 
+    /// Returns the current voters, other than this node, whose promises count towards the lease.
     fn supporters(voter: &NodeState) -> impl Iterator<Item = &Member> {
-        Self::sound(voter, voter.members())
+        Self::reliable_voters(voter, voter.members())
     }
 
-    /// The other voters of `members` whose clocks can be relied on for a lease (R27).
-    fn sound<'a>(
+    /// Returns the other voters in `members` whose clocks are reliable enough to support a lease
+    /// (R27).
+    fn reliable_voters<'a>(
         voter: &'a NodeState,
         members: &'a Membership,
     ) -> impl Iterator<Item = &'a Member> {
@@ -197,43 +246,49 @@ impl LeaseRenewal {
         others.filter(|member| !voter.is_clock_deviant(&member.id))
     }
 
-    /// The remaining time of the lease, by the clock that advanced more (R21), or `None` if it has
-    /// ended.
+    /// Returns the remaining time of the lease, or `None` if it has expired. Of the node's two
+    /// clocks, the one that leaves less time counts (R21).
     pub(crate) fn lease_left(&self, voter: &NodeState, now: Moment) -> Option<Duration> {
         let end = self.lease_end(voter)?;
         if is_over(voter, end, now) {
             return None;
         }
+
         let boot = end.boot_ns.saturating_sub(now.boot_ns);
         let raw = end.raw_ns.saturating_sub(now.raw_ns);
         Some(Duration::from_nanos(boot.min(raw)))
     }
 
-    /// Until when this master may act: the end of the lease less the stop budget (R31).
+    /// Returns the time until which this master may act: the end of the lease minus the time that
+    /// stopping may take (R31).
     pub(crate) fn acting_until(&self, voter: &NodeState) -> Option<Moment> {
+        // Only a mutation test takes this branch. It lets the master act for an hour, regardless of
+        // its lease.
         if !voter.keeps(Rule::StopBeforeExpiry) {
             return self.sent.back().map(|sent| sent.at.after(Duration::from_secs(3600)));
         }
+
         let end = self.lease_end(voter)?;
         let budget = voter.timing().stop_budget();
         Some(if voter.keeps(Rule::StopBudget) { end.before(budget) } else { end })
     }
 
-    /// When the newest heartbeat that a majority acknowledged was sent.
+    /// Returns the send time of the newest heartbeat that a majority has acknowledged.
     pub(crate) fn newest_answered(&self, voter: &NodeState) -> Option<Moment> {
-        let needed = voter.members().majority() - 1;
-        if needed == 0 {
+        let peers_needed = voter.members().majority() - 1;
+        if peers_needed == 0 {
             return self.sent.back().map(|sent| sent.at);
         }
-        self.lease.newest_sent(Self::supporters(voter), needed)
+        self.lease.newest_sent(Self::supporters(voter), peers_needed)
     }
 
-    /// When to kill what is told to stop now: after its stop time, but within the lease.
+    /// Returns the kill deadline for programs that are ordered to stop now. They get the configured
+    /// stop time, unless the lease ends too soon for that.
     pub(crate) fn stop_limit(&self, voter: &NodeState, now: Moment) -> Moment {
         now.after(voter.timing().stop()).earliest(self.last_kill(voter, now))
     }
 
-    /// The latest time at which killing may begin under the present lease (R31).
+    /// Returns the latest time at which killing may begin under the current lease (R31).
     pub(crate) fn last_kill(&self, voter: &NodeState, now: Moment) -> Moment {
         let timing = voter.timing();
         self.lease_end(voter).map_or(now, |end| end.before(timing.kill() + timing.margin()))
@@ -249,7 +304,8 @@ impl LeaseRenewal {
     }
 }
 
-/// Whether a lease that lasts until `end` is over at `now`: when either clock says so (R21).
+/// Returns whether a lease that lasts until `end` has expired at `now`. The lease expires as soon
+/// as either of the node's two clocks reaches `end` (R21).
 pub(crate) fn is_over(voter: &NodeState, end: Moment, now: Moment) -> bool {
     if voter.keeps(Rule::LeaseByFasterClock) {
         now.may_have_reached(end)

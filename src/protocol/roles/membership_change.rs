@@ -1,8 +1,9 @@
-//! Membership changes, as in Raft: one voter at a time, and always with a majority (R45, R46).
+//! The checks for membership changes. As in Raft, only one voter changes at a time, and a majority
+//! must be available afterwards (R45, R46).
 //!
-//! The majorities of two memberships that differ by one voter share a voter. So a master elected
-//! under one of them learns of every commit under the other. If two voters changed at once, this
-//! would not be certain.
+//! If two memberships differ by one voter, their majorities always overlap. A master elected under
+//! one membership therefore learns of every commit made under the other. This would not be
+//! guaranteed if two voters changed at once.
 
 use core::time::Duration;
 
@@ -13,10 +14,12 @@ use crate::mutant::Rule;
 use crate::roles::replication::Replication;
 use crate::state::node_state::NodeState;
 
-/// How long a new voter has been connected at least, unless twice `dead_after` is shorter (R46).
+/// How long a node must have been connected before it can become a voter (R46). The actual wait is
+/// the shorter of this and `2 * dead_after`.
 const CONNECTED_FOR: Duration = Duration::from_secs(1);
 
-/// Whether the members of the document may become `after` (R45, R46), by a request at `editor`.
+/// Checks whether the membership may be changed to `after` (R45, R46). `editor` is the node on
+/// which the edit was requested.
 pub(crate) fn check(
     voter: &NodeState,
     replication: &Replication,
@@ -31,19 +34,26 @@ pub(crate) fn check(
     if changes > 1 && voter.keeps(Rule::OneVoterAtATime) {
         return Err(ChangeRefusal::TwoAtOnce);
     }
+
+    // This master must remain a voter that may lead.
     let me = after.voter(&voter.me, voter.durable().identity.storage);
     if !me.is_some_and(Member::may_lead) {
         return Err(ChangeRefusal::MasterMustLead);
     }
+
     for member in after.voters() {
         check_key(voter, replication, editor, member)?;
     }
+
+    // The remaining checks apply only if the set of voters changes.
     if changes == 0 {
         return Ok(());
     }
     for new in voters_only_in(after, before) {
-        check_new(voter, replication, new, now)?;
+        check_new_voter(voter, replication, new, now)?;
     }
+
+    // A majority of the new set of voters has to be available.
     let ready =
         after.voters().filter(|member| member.id == voter.me || is_ready(voter, member, now));
     let have = ready.count();
@@ -51,7 +61,8 @@ pub(crate) fn check(
     if have < need { Err(ChangeRefusal::NoMajority { have, need }) } else { Ok(()) }
 }
 
-/// The voters of `one` that do not vote in `other`. With another disk, a node is another voter.
+/// Returns the voters of `one` that are not voters in `other`. A node whose disk has changed counts
+/// as a different voter.
 fn voters_only_in<'a>(
     one: &'a Membership,
     other: &'a Membership,
@@ -59,9 +70,12 @@ fn voters_only_in<'a>(
     one.voters().filter(|member| other.voter(&member.id, member.storage).is_none())
 }
 
-/// A voter's key may change only to its listed next key, and only once every voter has the document
-/// that lists it. A voter without that document would reject the key (R74). Only the node itself
-/// may withdraw its next key, because only it knows whether that key is already in use.
+/// Checks a change to the key of a voter. A member's `pin` identifies its current key, and its
+/// `next_pin` the key that it will switch to.
+///
+/// `pin` may only be changed to the value of `next_pin`. All voters must already have the
+/// cluster.yaml that lists this `next_pin`, or they would reject the new key (R74). Only the node
+/// itself may remove its `next_pin`, because no other node knows whether it already uses that key.
 fn check_key(
     voter: &NodeState,
     replication: &Replication,
@@ -69,26 +83,39 @@ fn check_key(
     new: &Member,
 ) -> Result<(), ChangeRefusal> {
     let Some(old) = voter.members().find(&new.id).filter(|old| old.votes()) else { return Ok(()) };
-    let keeps_next = old.next_pin.is_none() || old.next_pin == new.next_pin;
-    if old.pin == new.pin && (keeps_next || new.id == *editor) {
-        return Ok(());
+
+    if old.pin == new.pin {
+        // The current key (`pin`) is unchanged, so only the announced next key (`next_pin`) can
+        // differ. Any node may add a next key. Only the key's owner may remove or replace it.
+        let keeps_next_key = old.next_pin.is_none() || old.next_pin == new.next_pin;
+        let is_edited_by_owner = new.id == *editor;
+        if keeps_next_key || is_edited_by_owner {
+            return Ok(());
+        }
+    } else if old.next_pin == Some(new.pin) {
+        // A key rotation: the key that was announced in `next_pin` becomes the current one. Allow
+        // this only if every voter already has the configuration that announces it.
+        return check_all_voters_have_document(voter, replication);
     }
-    if old.pin != new.pin && old.next_pin == Some(new.pin) {
-        return check_all_have_it(voter, replication);
-    }
+
     Err(ChangeRefusal::OtherKey { node: new.id.clone() })
 }
 
-fn check_all_have_it(voter: &NodeState, replication: &Replication) -> Result<(), ChangeRefusal> {
+/// Checks that the current configuration is committed, and that every voter has acknowledged it.
+fn check_all_voters_have_document(
+    voter: &NodeState,
+    replication: &Replication,
+) -> Result<(), ChangeRefusal> {
     match voter.members().voters().find(|member| !replication.is_held_by(&member.id)) {
         Some(member) => Err(ChangeRefusal::DocumentMissing { at: member.id.clone() }),
         None => Ok(()),
     }
 }
 
-/// A new voter is an observer first: known to every voter, connected for a while and in both
-/// directions, and up to date (R46).
-fn check_new(
+/// Checks that `new` may become a voter (R46). It must already be an observer that every voter
+/// knows. It must also be up to date, have been connected for a while, and have a working link in
+/// both directions to each voter.
+fn check_new_voter(
     voter: &NodeState,
     replication: &Replication,
     new: &Member,
@@ -102,15 +129,18 @@ fn check_new(
     if !is_observer {
         return Err(ChangeRefusal::NotAnObserver { node });
     }
-    let peer = voter.heard(new, now).filter(|peer| {
-        peer.presence.position == voter.durable().accepted.position
-            && now.waited_since(peer.streak_start) >= CONNECTED_FOR.min(voter.dead_after() * 2)
+
+    let min_connected = CONNECTED_FOR.min(voter.dead_after() * 2);
+    let caught_up_peer = voter.heard(new, now).filter(|peer| {
+        let has_document = peer.presence.position == voter.durable().accepted.position;
+        has_document && now.waited_since(peer.streak_start) >= min_connected
     });
-    let Some(peer) = peer else {
+    let Some(peer) = caught_up_peer else {
         return Err(ChangeRefusal::NotCaughtUp { node, unheard: None });
     };
-    check_all_have_it(voter, replication)?;
-    match unheard(voter, new, &peer.presence) {
+
+    check_all_voters_have_document(voter, replication)?;
+    match find_broken_link(voter, new, &peer.presence) {
         Some(unheard) if voter.keeps(Rule::VotersReachEachOther) => {
             Err(ChangeRefusal::NotCaughtUp { node, unheard: Some(unheard) })
         }
@@ -118,17 +148,20 @@ fn check_new(
     }
 }
 
-/// A direction between the new voter and another one in which no messages arrive, by the new
-/// voter's report. Its vote would be needed, but could not be delivered: a cluster that tolerated
-/// the loss of one node would then tolerate none (R46).
+/// Looks for a broken link between the new voter and an existing voter, and returns the direction
+/// in which messages are lost. `presence` is the new voter's state report.
 ///
-/// Voters whose clocks deviate are ignored here. They are missing from all reports, but not because
-/// of the network.
-fn unheard(voter: &NodeState, new: &Member, presence: &PeerState) -> Option<Unheard> {
+/// Such a link could block a vote that is needed for a majority. The cluster might then not survive
+/// the loss of a single node (R46).
+///
+/// Voters whose clocks run too fast are skipped. No node lists them as reachable, so their links
+/// would always look broken.
+fn find_broken_link(voter: &NodeState, new: &Member, presence: &PeerState) -> Option<Unheard> {
     for old in voter.members().voters() {
         if old.id == new.id || voter.is_clock_deviant(&old.id) {
             continue;
         }
+
         if !presence.hears.contains(&old.id) {
             return Some(Unheard { speaker: old.id.clone(), listener: new.id.clone() });
         }
@@ -141,7 +174,9 @@ fn unheard(voter: &NodeState, new: &Member, presence: &PeerState) -> Option<Unhe
     None
 }
 
-/// An observer never reports that it can vote. For a new voter it is enough to be heard.
+/// Whether `member` can contribute to a majority after the change. An existing voter must be
+/// reachable and report that it can vote. A new voter only has to be reachable, because until the
+/// change it is an observer, and observers never report that they can vote.
 fn is_ready(voter: &NodeState, member: &Member, now: Moment) -> bool {
     let is_new = voter.members().voter(&member.id, member.storage).is_none();
     voter.can_rely_on(member, now)

@@ -1,6 +1,7 @@
-//! The follower, the candidate and the master, followed by the duties of a master.
+//! The three roles of a node (follower, candidate and master), and the helpers of the master role.
 //!
-//! No role uses another. A role returns a [`transition::Transition`], which the node performs.
+//! No role uses another role. To change roles, a role returns a [`transition::Transition`], which
+//! the node then performs.
 
 pub(crate) mod transition;
 pub(crate) mod follower;

@@ -1,6 +1,11 @@
-//! Replication of the master's document: re-stamp it, send it, count its copies, commit it.
+//! The master's replication of the cluster configuration (the *document*). The master gives the
+//! document a position in its own term, sends it to the peers, counts their acknowledgements, and
+//! commits it.
 //!
-//! `edit_check` decides whether an edit is allowed.
+//! Whether an edit is allowed is decided in `edit_check`.
+//!
+//! A *position* is the term and version of a document. The parameter `voter` is always this node's
+//! own state. `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 use alloc::collections::BTreeMap;
 
@@ -13,29 +18,33 @@ use crate::roles::edit_tracker::{EditOrigin, EditTracker};
 use crate::state::node_state::NodeState;
 use crate::state::register::CommitAcks;
 
-/// One document, and the nodes that have it.
+/// The replication state of the master's current configuration document.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Replication {
     term: Term,
-    /// The sequence number of the record that contains the document.
+    /// The sequence number of the local disk write that contains the document.
     recorded_by: u64,
+    /// The voters that have stored the document.
     copies: CommitAcks,
-    /// Whether the document in `copies` is committed.
+    /// Whether the current document is committed.
     is_committed: bool,
-    /// Whether any document of this term is committed (R19).
+    /// Whether any document has been committed in this term (R19).
     is_established: bool,
+    /// When the document was last sent to each peer.
     pushed: BTreeMap<NodeId, Moment>,
     pub(crate) edit_tracker: EditTracker,
 }
 
 impl Replication {
-    /// Re-stamps the document in the term just won: same bytes, same voters (R18).
+    /// Begins replication in a newly won term. The document gets a position in that term, while its
+    /// content and its voters stay the same (R18).
     pub(crate) fn begin(voter: &mut NodeState, term: Term) -> Self {
         let mine = voter.durable().accepted.clone();
         if voter.keeps(Rule::Restamp) {
             let version = mine.position.version.saturating_add(1);
             voter.disk_state.accept(mine.restamped(Position { term, version }));
         }
+
         Self {
             term,
             recorded_by: voter.durable().sequence,
@@ -47,31 +56,32 @@ impl Replication {
         }
     }
 
-    /// Whether a document of this term is committed (R19).
+    /// Whether any document has been committed in this term (R19).
     pub(crate) fn is_established(&self) -> bool {
         self.is_established
     }
 
-    /// Whether a document of this term is committed, and no other is pending (R19).
+    /// Whether a document has been committed in this term, and no edit is pending (R19).
     pub(crate) fn is_settled(&self) -> bool {
         self.is_established && self.is_committed
     }
 
+    /// Sends the current document to the peer `to`.
     fn push(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
         self.pushed.insert(to.clone(), now);
         let document = voter.durable().accepted.clone();
         voter.send(to, Message::Append(Append { term: self.term, document }));
     }
 
-    /// Sends the document to every peer that may lack it.
+    /// Sends the current document to every peer.
     pub(crate) fn push_to_all(&mut self, voter: &mut NodeState, now: Moment) {
         for to in voter.peer_names() {
             self.push(voter, &to, now);
         }
     }
 
-    /// Sends the document to a peer whose reply shows that it lacks it, or to a voter whose
-    /// acknowledgement was lost, at most once per heartbeat.
+    /// Resends the document if the peer's heartbeat reply shows that the peer lacks it, or that a
+    /// voter's acknowledgement was lost. Each peer gets it at most once per heartbeat.
     pub(crate) fn push_if_missing(
         &mut self,
         voter: &mut NodeState,
@@ -80,21 +90,25 @@ impl Replication {
         now: Moment,
     ) {
         let mine = &voter.durable().accepted;
-        let is_counted = self.copies.has(to) || !voter.counts(to, ack.presence.storage);
-        let has_it = (ack.position, ack.hash) == (mine.position, mine.hash) && is_counted;
+        let has_document = ack.position == mine.position && ack.hash == mine.hash;
+        let is_ack_missing =
+            voter.is_voter_with_disk(to, ack.presence.storage) && !self.copies.has(to);
+        let has_newer_document = ack.position > mine.position;
+
         let pause = voter.timing().reply_time();
-        let is_time = self.pushed.get(to).is_none_or(|last| now.held_since(*last) >= pause);
-        if !has_it && ack.position <= mine.position && is_time {
+        let may_resend = self.pushed.get(to).is_none_or(|last| now.held_since(*last) >= pause);
+        if (!has_document || is_ack_missing) && !has_newer_document && may_resend {
             self.push(voter, to, now);
         }
     }
 
-    /// A voter reports a document on its disk. Only the present document, in this term, counts
-    /// (R18).
+    /// Counts a voter's acknowledgement that it has stored a document. The acknowledgement only
+    /// counts if it is for the current document and the current term (R18).
     pub(crate) fn count(&mut self, voter: &NodeState, from: &NodeId, ack: &AppendAck) {
-        if !voter.counts(from, ack.storage) {
+        if !voter.is_voter_with_disk(from, ack.storage) {
             return;
         }
+
         if voter.keeps(Rule::ExactCopy) {
             self.copies.count(from, ack.term, ack.position, ack.hash);
         } else {
@@ -103,27 +117,36 @@ impl Replication {
         }
     }
 
-    /// Whether the present document is committed, and `id` has acknowledged it.
+    /// Whether the current document is committed, and `id` has acknowledged it.
     pub(crate) fn is_held_by(&self, id: &NodeId) -> bool {
         self.is_committed && self.copies.has(id)
     }
 
-    /// Continues with an edited document, which `voter` has already accepted.
+    /// Starts replicating an edited document, which this node (`voter`) has already accepted.
     pub(crate) fn replace(&mut self, voter: &mut NodeState, asker: EditOrigin) {
+        // If the edit raises `dead_after`, this master will request longer promises from the
+        // voters. Store the new length on disk first. If the daemon restarts, it then knows how
+        // long to wait for those promises to expire (R12).
         let promise = voter.durable().accepted.config.timing.dead_after();
         voter.disk_state.note_lease_asked(promise);
+
         self.copies = CommitAcks::of(self.term, &voter.durable().accepted);
         self.recorded_by = voter.durable().sequence;
         self.is_committed = false;
         self.edit_tracker.open(asker);
     }
 
-    /// Commits the document once it is on this disk and acknowledged by a majority (R2, R18).
-    /// Returns whether an edit was just committed, which all peers should learn at once.
+    /// Commits the document once a majority of the voters has stored it (R2, R18). This node counts
+    /// only after its own write has finished.
+    ///
+    /// Returns whether an edit was just committed, in which case all peers should be notified at
+    /// once.
     pub(crate) fn count_commit(&mut self, voter: &mut NodeState) -> bool {
         if voter.is_storage_failed() {
             return false;
         }
+
+        // Count this node's own copy once it is on disk.
         let me = voter.me.clone();
         let is_on_disk =
             voter.disk_state.is_recorded(self.recorded_by) || !voter.keeps(Rule::DurableCommit);
@@ -131,18 +154,30 @@ impl Replication {
             let mine = voter.durable().accepted.clone();
             self.copies.count(&me, self.term, mine.position, mine.hash);
         }
+
         if self.is_committed {
             return false;
         }
-        // From the commit on the master requests a longer promise, so M has to cover it before
-        // (R12).
-        let is_longer = voter.durable().accepted.config.timing.dead_after() > voter.dead_after();
-        if !self.copies.are_committed(voter.members()) || (is_longer && !is_on_disk) {
+
+        if !self.copies.are_committed(voter.members()) {
             return false;
         }
+
+        // Once an edit that raises `dead_after` is committed, this master requests longer promises
+        // from the voters. The new promise length must be on its own disk before then, so delay the
+        // commit until that write has finished (R12).
+        let raises_dead_after =
+            voter.durable().accepted.config.timing.dead_after() > voter.dead_after();
+        if raises_dead_after && !is_on_disk {
+            return false;
+        }
+
         self.is_committed = true;
         self.is_established = true;
         voter.commit_accepted();
+
+        // Report the commit to whoever requested the edit. There is no requester if the new master
+        // has only stamped the document with its term.
         let Document { position, revision, .. } = voter.durable().accepted;
         self.edit_tracker.close(voter, EditOutcome::Committed { position, revision })
     }

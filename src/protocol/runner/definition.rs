@@ -1,4 +1,4 @@
-//! A service and its steps, as far as decisions depend on them.
+//! The definition of a service and its steps, reduced to what the runner's state machine needs.
 
 use core::fmt;
 use core::time::Duration;
@@ -10,26 +10,32 @@ use crate::data::text::program_name;
 /// How long the start of a step may take, unless it has a `timeout`.
 pub const START_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The valid content of a service file.
+/// The content of a valid service file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Definition {
-    /// Changes with every key, also with those that only probes and addresses read.
+    /// A digest of the whole definition. It also covers the settings for probes and addresses that
+    /// are not part of this struct.
     pub digest: String,
     pub addresses: Vec<String>,
-    /// Whether an address or a route stays if every process of quorate is killed.
+    /// Whether the service has an IP address or route that would stay configured even if all
+    /// quorate processes were killed.
     pub is_permanent: bool,
+    /// The steps that run on the master.
     pub run: Vec<Step>,
+    /// The steps that run on the nodes that follow a master.
     pub backup: Vec<Step>,
-    /// How long a check may fail after a start.
+    /// How long checks may fail after a start before the service counts as failed.
     pub grace: Duration,
     /// How long a planned stop of all steps may take.
     pub stop: Duration,
-    /// Whether repeated failures make the node ineligible.
+    /// Whether repeated failures make the node ineligible, so that mastership moves to another
+    /// node.
     pub moves_on_failure: bool,
+    /// Whether the service has a `position` command, which reports how recent its data is.
     pub has_position: bool,
 }
 
-/// The role of a node, which selects a list of steps.
+/// The role of a node. It determines which list of steps the node runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -37,15 +43,20 @@ pub enum Role {
     Backup,
 }
 
-/// The runner's record stores steps, so later releases have to read this form.
+/// One step of a service. Steps are stored in the runner's record on disk, so later versions must
+/// be able to read this format.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
+    /// Separate commands that start, stop and check something.
     Script(ScriptStep),
+    /// A systemd unit.
     Unit { name: String, timeout: Duration },
+    /// A program that keeps running under a supervisor.
     Command { command: Vec<String>, user: Option<String> },
 }
 
+/// A step that consists of separate commands for starting, stopping and checking.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ScriptStep {
     pub start: Option<Vec<String>>,
@@ -63,14 +74,15 @@ impl Definition {
         }
     }
 
-    /// Whether a master sets up something that the end of its lease does not remove.
+    /// Whether the service sets up something on the master that remains after the lease has ended.
     pub fn needs_cleanup(&self) -> bool {
         self.is_permanent || self.run.iter().any(Step::has_stop)
     }
 }
 
 impl Step {
-    /// Whether killing its processes does not undo it.
+    /// Whether the step needs an explicit `stop`, because killing its processes would not clean it
+    /// up.
     pub fn has_stop(&self) -> bool {
         match self {
             Self::Script(script) => script.stop.is_some(),
@@ -79,34 +91,40 @@ impl Step {
         }
     }
 
-    /// The name of its unit, without the suffix that systemd takes for granted.
+    /// Returns the unit name of a unit step, without the optional `.service` suffix.
     pub fn unit(&self) -> Option<&str> {
         let Self::Unit { name, .. } = self else { return None };
         Some(name.strip_suffix(".service").unwrap_or(name))
     }
 
-    /// Whether `other` sets up or removes the same thing, although the two differ in some key.
+    /// Whether `other` manages the same resource as this step, even if the two differ in some keys.
+    /// That is assumed if they have the same unit, the same `start` or the same `stop`.
     pub(super) fn has_same_resource(&self, other: &Self) -> bool {
         let (Self::Script(one), Self::Script(another)) = (self, other) else {
             return self.unit().is_some() && self.unit() == other.unit();
         };
+
         let has_same_start = one.start.is_some() && one.start == another.start;
         has_same_start || one.stop == another.stop
     }
 
-    /// The length of its programs and their arguments, each with quotes and a comma.
+    /// Returns the approximate serialized size of the step's commands or unit name. Each argument
+    /// takes three extra bytes, for two quotes and a comma.
     pub fn text_bytes(&self) -> usize {
-        let bytes = |command: &Vec<String>| command.iter().map(|word| word.len() + 3).sum();
+        let size_of_command =
+            |command: &Vec<String>| command.iter().map(|word| word.len() + 3).sum();
         match self {
-            Self::Script(it) => {
-                [&it.start, &it.stop, &it.check].into_iter().flatten().map(bytes).sum()
-            }
+            Self::Script(script) => [&script.start, &script.stop, &script.check]
+                .into_iter()
+                .flatten()
+                .map(size_of_command)
+                .sum(),
             Self::Unit { name, .. } => name.len(),
-            Self::Command { command, .. } => bytes(command),
+            Self::Command { command, .. } => size_of_command(command),
         }
     }
 
-    /// How long its start may take.
+    /// Returns how long the start of this step may take.
     pub fn timeout(&self) -> Duration {
         match self {
             Self::Script(ScriptStep { timeout, .. }) | Self::Unit { timeout, .. } => *timeout,
@@ -115,7 +133,7 @@ impl Step {
     }
 }
 
-/// Without arguments, which may be secret.
+/// Shows the name of the unit or program. Arguments are left out, because they may contain secrets.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let command = match self {

@@ -1,4 +1,4 @@
-//! What goes into the runner's state machine, and what comes out of it.
+//! The inputs and outputs of the service runner's state machine.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -9,58 +9,55 @@ use crate::runner::lease::Limits;
 use crate::runner::messages::{RunnerReport, Situation};
 use crate::runner::record::{AppliedStep, StepRecord};
 
-/// Something that has happened.
+/// An event that the state machine has to handle.
 #[derive(Clone, Debug)]
 pub enum Input {
+    /// The daemon has sent the current role of the node and related state.
     Situation(Box<Situation>),
-    Granted {
-        term: u64,
-        limits: Limits,
-    },
-    Extended {
-        term: u64,
-        limits: Limits,
-    },
-    /// The mastership ends. A later `Extended` postpones `kill`.
-    Stop {
-        term: u64,
-        kill: Moment,
-    },
-    /// Both connections to the daemon are closed.
+    /// The daemon has granted the runner the master's lease for `term`.
+    Granted { term: u64, limits: Limits },
+    /// The daemon has renewed the lease.
+    Extended { term: u64, limits: Limits },
+    /// The mastership is ending, and remaining steps are killed at `kill`. A later `Extended`
+    /// postpones that deadline.
+    Stop { term: u64, kill: Moment },
+    /// The runner's two connections to the daemon have both been closed.
     Disconnected,
-    /// An operator restarts this service.
+    /// An operator has requested a restart of the named service.
     Restart(String),
-    /// A trial has started, checked and stopped this definition of a service (R177).
-    Proven {
-        name: String,
-        digest: String,
-    },
-    /// A trial could not stop the steps of this service (R253).
+    /// A trial run has successfully started, checked and stopped the service `name`. `digest`
+    /// identifies the definition that was tested (R177).
+    Proven { name: String, digest: String },
+    /// A trial run of the named service could not stop its steps, so the runner must stop them
+    /// (R253).
     StopSteps(String),
-    /// SIGHUP.
+    /// The runner has received SIGHUP, and should read the service files again.
     Reload,
-    /// SIGTERM, or another reason to exit.
+    /// The runner has received SIGTERM, or has to exit for another reason.
     Exit,
-    /// The result of [`FileOrder::Load`], or why the directory cannot be read.
+    /// The result of [`FileOrder::Load`]. An error means that the directory could not be read.
     Loaded(Result<ServiceFiles, String>),
     /// The result of [`FileOrder::Store`].
     Stored(Result<(), String>),
 }
 
-/// Each service by name, or what is wrong with its file.
+/// The definition of each service by name, or the error message if its file is invalid.
 pub type ServiceFiles = BTreeMap<String, Result<Definition, String>>;
 
-/// The present state of all that the runner has started or watches.
+/// The current state of everything that the runner has started or is watching.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Observations {
-    /// A run may be left out once it has been observed as ended.
+    /// The progress of each run of a step. A run may be omitted once it has been reported as ended.
     pub steps: BTreeMap<RunId, StepProgress>,
     pub services: BTreeMap<String, ServiceObservation>,
     /// Whether any address of a service is on this machine.
     pub has_addresses: bool,
-    /// Whether one of them stays if every process of quorate is killed.
+    /// Whether this machine has an IP address of a service that would stay configured even if all
+    /// quorate processes were killed.
     pub has_permanent_addresses: bool,
-    /// Whether the record on disk lists other addresses than it should, or has too little room.
+    /// Whether the runner's state file must be rewritten even if the steps in it are unchanged.
+    /// That is the case if the service addresses in it are outdated, or if too little disk space is
+    /// reserved for it.
     pub is_record_outdated: bool,
 }
 
@@ -68,131 +65,181 @@ pub struct Observations {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct RunId(pub u64);
 
+/// The observed state of one run of a step.
+///
+/// A run of a step that has a `stop` sets the flags as follows:
+///
+/// | phase | `has_begun` | `is_started` | `needs_stop` | `has_run_stop` |
+/// |---|---|---|---|---|
+/// | the supervisor is being prepared | no | no | no | no |
+/// | `start` is running | yes | no | yes | no |
+/// | the step is up | yes | yes | yes | no |
+/// | `stop` is running | yes | no | yes | no |
+/// | `stop` has succeeded | yes | no | no | yes |
+/// | `stop` has failed | yes | no | yes | yes |
+///
+/// `has_ended` is set last, and clears `is_started`. It can follow any row, because a supervisor
+/// can be killed at any time. If `needs_stop` is still set then, another run has to clean up. A run
+/// that only cleans up has `needs_stop` set from the beginning. A step without a `stop` never sets
+/// that flag.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StepProgress {
-    /// Whether its `start` was ever attempted.
+    /// Whether the step's `start` was ever attempted.
     pub has_begun: bool,
-    /// Whether its `start` is over, and no stop has begun.
+    /// Whether the step's `start` has finished, and stopping has not begun.
     pub is_started: bool,
-    /// Whether none of its processes is left.
+    /// Whether all processes of the step have exited.
     pub has_ended: bool,
-    /// Whether its `stop` has yet to succeed.
+    /// Whether the step's `stop` still has to succeed.
     pub needs_stop: bool,
+    /// Whether the step's `stop` has been run, successfully or not.
     pub has_run_stop: bool,
-    /// Why it does not run, or why it is not stopped.
+    /// Why the step has failed to run or to stop.
     pub failure: Option<StepFailure>,
 }
 
+/// The reason why a step has failed to run or to stop.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StepFailure {
     pub cause: FailureCause,
     pub message: String,
 }
 
+/// The kind of a step's failure. Only kinds that the runner treats differently are distinguished.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FailureCause {
-    /// It was started, and then its check failed or its command exited. An operator may have
-    /// stopped it.
+    /// The step had started, and then its check failed or its command exited. An operator may have
+    /// stopped it on purpose.
     WentDown,
     /// The program cannot be executed.
     NoProgram,
+    /// Any other failure.
     Other,
 }
 
+/// The observed state of the addresses, probes and units of one service.
+///
+/// The state machine never writes these fields. The caller changes some of them when it executes a
+/// [`ServiceOrder`], or when the service file changes:
+///
+/// | field | set by | cleared by |
+/// |---|---|---|
+/// | `has_new_addresses` | any change of the service | `ConfigureAddresses` |
+/// | `holds_addresses` | `HoldAddresses` | `ReleaseAddresses` |
+/// | `checks` | `StartChecks` | `StopChecks`, or a change of the checks |
+/// | `running_units` | `WatchUnits` | `StopWatchingUnits`, or any change of the service |
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ServiceObservation {
-    /// Whether its file lists other addresses than those in force.
+    /// Whether the addresses in the service file may differ from the ones that are currently
+    /// configured.
     pub has_new_addresses: bool,
-    /// Whether its addresses were ordered to be on this machine.
+    /// Whether the state machine has ordered the service's addresses to be added to this machine.
     pub holds_addresses: bool,
-    /// Whether each of them is there, or cannot be.
+    /// Whether every address has either been added or has failed to be added.
     pub are_addresses_settled: bool,
-    /// Why its addresses or interfaces are of no use on this machine.
+    /// Why the service's addresses or interfaces are unusable on this machine.
     pub network_fault: Option<String>,
+    /// The result of the `health` probes, which test whether this node could run the service.
     pub health: ProbeState,
-    /// None unless its checks are running.
+    /// The result of the checks on the running service, or `None` if the checks are not running.
     pub checks: Option<ProbeState>,
-    /// The failure of a check with `on_fail: down`, which is only reported.
+    /// The error message of a failing check with `on_fail: down`. Such a failure is only reported,
+    /// and causes no restart.
     pub refusal: Option<String>,
-    /// Whether such a check has no verdict yet.
+    /// Whether a check with `on_fail: down` has no result yet.
     pub is_unconfirmed: bool,
-    /// The watched units that are not known to be stopped. None unless they are being watched.
+    /// The watched units that may be running, or `None` if no units are being watched.
     pub running_units: Option<Vec<String>>,
 }
 
+/// The combined result of a set of probes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum ProbeState {
+    /// The probes have no result yet.
     #[default]
     Unknown,
     Passes,
-    /// The target answers, but a limit of quorate prevents a verdict. Neither a restart nor another
-    /// node would change that, so it is reported and otherwise counts as passed. So does the
-    /// failure of a probe with `on_fail: alert`.
+    /// The probe reports a problem, but is treated as passing. There are two cases:
+    ///
+    /// - The service responds, but the probe cannot tell whether it is healthy, because of a
+    ///   limitation of quorate. Neither a restart nor a move to another node would help.
+    /// - A probe with `on_fail: alert` is failing.
     Inconclusive(String),
+    /// A probe fails, with this error message.
     Fails(String),
 }
 
-/// What has to be done, in the order of the fields.
+/// The actions that the caller has to perform, in the order of the fields.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[must_use]
 pub struct Effects {
     pub steps: Vec<(RunId, StepOrder)>,
-    /// Each with the name of its service.
+    /// Orders for addresses, probes and units, each with the name of its service.
     pub services: Vec<(String, ServiceOrder)>,
-    /// The next order for a file comes only after the result of this one.
+    /// A file operation. The state machine waits for its result before it orders the next one.
     pub file: Option<FileOrder>,
     pub daemon: Vec<DaemonOrder>,
     pub warnings: Vec<String>,
-    /// Errors that may recur.
+    /// Error messages to log. The same message may be repeated in later rounds.
     pub errors: Vec<String>,
 }
 
+/// An order for one run of a step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum StepOrder {
-    /// Its supervisor stops it at these limits, and also if the runner dies.
+    /// Start the step under a supervisor process. The supervisor stops the step at the deadlines in
+    /// `Limits`, or if the runner dies.
     Start(AppliedStep, Limits),
+    /// Replace the deadlines of a running step.
     SetLimits(Limits),
     /// Begin a planned stop.
     Stop,
-    /// Run `stop` of a step that has no supervisor any more.
+    /// Run the `stop` of a step whose supervisor is gone.
     CleanUp(AppliedStep),
-    /// Kill such a run.
+    /// Kill a run that was started with `CleanUp`.
     Abandon,
 }
 
+/// An order for the addresses, probes or units of one service.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ServiceOrder {
-    /// Put the addresses of its present file into force.
+    /// Replace the configured addresses with those in the current service file.
     ConfigureAddresses,
+    /// Add the configured addresses to this machine, and keep them there.
     HoldAddresses,
+    /// Remove the addresses from this machine.
     ReleaseAddresses,
-    /// Failures count once a check has passed, or after `grace`.
+    /// Start the checks. Failures are ignored until a check has passed or `grace` has elapsed.
     StartChecks {
         grace: Duration,
     },
     StopChecks,
-    /// Forget the verdict of its `health` probes, and run them at once.
+    /// Discard the result of the `health` probes, and run them again immediately.
     RestartHealth,
+    /// Report which of these systemd units are running.
     WatchUnits(Vec<String>),
     StopWatchingUnits,
 }
 
+/// An operation on the service files or on the runner's record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FileOrder {
     /// Read the service files.
     Load,
+    /// Write the record of started steps to disk.
     Store(StepRecord),
 }
 
+/// A message for the daemon.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DaemonOrder {
     /// Confirm that no process of this term is left.
     EndLease {
         term: u64,
     },
-    /// Ask for the lease from now on.
+    /// Report that the runner is ready to receive the lease.
     Hold,
-    /// How long a planned stop may take; none if no service has steps.
+    /// Announce how long a planned stop may take. The value is `None` if no service has steps.
     AnnounceGrace(Option<Duration>),
     Report(RunnerReport),
 }

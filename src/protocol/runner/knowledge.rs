@@ -1,5 +1,7 @@
-//! What a daemon knows about the services of its node. It sees nothing of them itself, so whatever
-//! no runner has reported to this daemon is unknown (R134).
+//! The daemon's view of the services on its node, derived from the service runner's reports.
+//!
+//! The daemon cannot observe the services itself. Anything that no runner has reported to this
+//! daemon process counts as unknown (R134).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +11,9 @@ use crate::data::undo::UndoState;
 use crate::runner::messages::{LocalService, RunnerPhase, RunnerReport, RunnerUndo, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
 
-/// The cleanup state of a node that has had services, until its runner has reported.
+/// Returns the cleanup state that the daemon assumes until the service runner first reports. It
+/// applies to a node that has had services, which may have left something behind. The cleanup
+/// therefore counts as pending, with zero for the unknown term.
 pub fn before_first_report() -> UndoState {
     if keeps(RunnerRule::UnknownUntilReported) {
         UndoState::Pending(Term(0))
@@ -18,19 +22,23 @@ pub fn before_first_report() -> UndoState {
     }
 }
 
-/// What the state of the runner means for a node that has services (R175). `before` is the last
-/// result.
+/// Returns why the runner's state prevents this node from being master, or `None` if it does not
+/// (R175). Applies to nodes that have services. `runner` is `None` if no runner is connected.
+/// `previous` is the last result of this function.
 pub fn runner_unfitness(
     runner: Option<&RunnerReport>,
-    before: Option<Unfitness>,
+    previous: Option<Unfitness>,
 ) -> Option<Unfitness> {
     let Some(runner) = runner else {
-        // A runner that has exited as it was told to has not failed (R178).
-        if before == Some(Unfitness::Leaving) {
-            return before;
+        // A runner that was told to exit and has done so does not count as broken (R178).
+        if previous == Some(Unfitness::Leaving) {
+            return previous;
         }
         return Some(Unfitness::Broken);
     };
+
+    // The runner's phase says in which way the node is unfit to be master. If the runner reports no
+    // obstacle, however, the node is fit in any phase.
     let unfitness = match runner.phase {
         RunnerPhase::Leaving => Unfitness::Leaving,
         RunnerPhase::Starting => Unfitness::Starting,
@@ -39,19 +47,20 @@ pub fn runner_unfitness(
     if runner.obstacle.is_some() { Some(unfitness) } else { None }
 }
 
-/// The services that would not work on this node, if there are any.
+/// Returns the services that would not work on this node, or `None` if there are none.
 pub fn failing_services(runner: &RunnerReport) -> Option<Unfitness> {
     let failing = runner.services.iter().filter(|(_, service)| service.obstacle.is_some());
     let services: BTreeSet<_> = failing.map(|(name, _)| name.as_str().into()).collect();
     (!services.is_empty()).then_some(Unfitness::Failing { services })
 }
 
-/// The fitness of a service that has a file, but that no runner reports.
+/// Returns the fitness of a service that has a service file, but is not reported by any runner.
 pub fn without_runner() -> ServiceFitness {
     ServiceFitness { is_down: true, ..ServiceFitness::default() }
 }
 
-/// The services that this node would run as master.
+/// Returns the health summary (`ServiceFitness`) of each service that this node would run as
+/// master.
 pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness> {
     let counted = runner.services.iter().filter(|(_, service)| service.counts());
     counted
@@ -59,12 +68,16 @@ pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness>
         .collect()
 }
 
+/// Converts the runner's report on the service `name` into the health summary (`ServiceFitness`)
+/// that is used to choose a master.
 fn fitness_of(name: &str, service: &LocalService, runner: &RunnerReport) -> ServiceFitness {
     let answers = &runner.examination.answers;
     ServiceFitness {
         digest: service.digest.as_deref().map(Label::from),
         is_down: match service.state {
             ServiceState::Failed => true,
+            // A service that stops because the runner is exiting is down, although it has not
+            // failed.
             ServiceState::Stopping | ServiceState::Idle => runner.phase == RunnerPhase::Leaving,
             ServiceState::Starting
             | ServiceState::Running
@@ -82,7 +95,10 @@ fn fitness_of(name: &str, service: &LocalService, runner: &RunnerReport) -> Serv
         is_stopped_after_failure: service.last_failure.is_some()
             && !service.is_failure_shared
             && service.state == ServiceState::Stopped,
+        // The runner cannot tell whether its service definition is outdated. That is determined
+        // later, by comparing it with the definitions on the other nodes.
         is_outdated: false,
+        // For at least one of the service's IP addresses, no machine on the network has answered.
         is_unanswered: answers.iter().any(|it| it.service == name && it.count == 0),
     }
 }

@@ -1,11 +1,13 @@
-//! What the daemon and the service runner tell each other, apart from the lease. Releases differ
-//! during an upgrade, so every field has a default.
+//! The messages between the daemon and the service runner, except those about the lease.
+//!
+//! The two processes run different versions during an upgrade, so every field has a default.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-/// What the runner has to know, apart from the lease.
+/// The node's role and the cluster state that the daemon sends to the runner. The lease is sent
+/// separately.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Situation {
@@ -16,210 +18,253 @@ pub struct Situation {
     pub members: BTreeMap<String, String>,
     /// The term and the name of the master that this node follows.
     pub follows: Option<(u64, String)>,
-    /// The services that cluster.yaml lists as stopped, and those that were removed.
+    /// The services that cluster.yaml lists as stopped, and the services that were removed.
     pub stopped: BTreeSet<String>,
-    /// How long a lease lasts beyond its kill deadline; none if leases are too short for the
-    /// lifetime of an address.
+    /// How long the lease lasts beyond its kill deadline. The runner is told only the kill
+    /// deadline, and adds this value to get the time at which the service's IP addresses must
+    /// expire. `None` if leases are too short to serve as address lifetimes.
     pub lease_tail_ms: Option<u64>,
-    /// Counts the requests to read the files.
+    /// A counter that the daemon increments to make the runner read the service files again.
     pub reloads: u64,
-    /// Counts the requests for a sign of life, which the runner repeats in its report.
+    /// A counter that the daemon increments to check that the runner responds. The runner echoes it
+    /// in its report.
     pub ping: u64,
-    /// What the election knows of the runner's last report.
+    /// The cleanup state that the runner has reported, echoed back once the daemon's election code
+    /// has received it. The echo acknowledges the runner's report.
     pub undo: RunnerUndo,
-    /// The term for which the cluster's record names this node as a holder, or zero. A daemon of
-    /// 0.9 sends none.
+    /// The term for which the cluster's replicated state records that this node may have something
+    /// to clean up. Zero if there is no such entry. Daemons of version 0.9 do not send this field.
     pub recorded_term: Option<u64>,
-    /// The number of the last `quorate fence-confirm` for this node.
+    /// The sequence number of the last `quorate fence-confirm` for this node. With that command, an
+    /// operator confirms that nothing is left to clean up.
     pub confirmation: u64,
-    /// Whether a runner has had steps with a `stop` on this node, so that it has left a record.
+    /// Whether the runner should find its record of started steps on disk. It should if this node
+    /// has had steps with a `stop`, because those are recorded before they start.
     pub expects_record: bool,
-    /// How long a planned end waits for the jobs that run on this node.
+    /// How long a planned stop waits for the jobs that are running on this node, or `None` if no
+    /// job is running.
     pub job_wait_ms: Option<u64>,
     pub maintenance: Option<MaintenanceKind>,
-    /// The services whose last failure on this node had a cause that all nodes shared (R177).
+    /// The services whose last failure on this node had a cause that affected all nodes. Such a
+    /// failure does not count against this node (R177).
     pub shared_failures: BTreeSet<String>,
 }
 
-/// What `quorate maintenance on` has asked for.
+/// The kind of maintenance that was requested with `quorate maintenance on`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MaintenanceKind {
-    /// Services go on running.
+    /// The services keep running, but are not restarted if they go down.
     Paused,
-    /// With `--stop`: no master acts.
+    /// The services are stopped on all nodes (`--stop`).
     Stopped,
 }
 
-/// What services may still hold of a mastership (R84).
+/// Whether the services have been cleaned up after a mastership (R84).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunnerUndo {
     #[default]
     Done,
+    /// The services may still hold resources of the given term, which is zero if unknown.
     Pending(u64),
+    /// A `stop` has failed for a step of the given term, which is zero if unknown.
     Failed(u64),
 }
 
-/// Where the runner is in its life.
+/// The lifecycle phase of the service runner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunnerPhase {
-    /// It has not asked for the lease yet.
+    /// The runner has not asked for the lease yet.
     Starting,
-    /// Also the phase of a runner of 0.9, which reports none.
+    /// The runner can receive the lease. This is also assumed for runners of version 0.9, which
+    /// report no phase.
     #[default]
     Ready,
-    /// It was told to exit.
+    /// The runner was ordered to exit.
     Leaving,
 }
 
+/// The state that the service runner reports to the daemon.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunnerReport {
     pub phase: RunnerPhase,
     pub services: BTreeMap<String, LocalService>,
-    /// Why the runner cannot take over, apart from the obstacles of its services.
+    /// Why the state of the runner itself prevents this node from becoming master. Problems of
+    /// individual services are reported in `services`.
     pub obstacle: Option<String>,
+    /// Whether the services have been cleaned up after this node's last term as master.
     pub undo: RunnerUndo,
-    /// Whether this node, as master, sets up something that the end of its lease does not remove.
+    /// Whether this node, as master, sets up something that remains after its lease has ended.
     pub needs_cleanup: bool,
-    /// The service that has a `position`.
+    /// The name of the service that has a `position` command, which reports how recent its data is.
     pub position: Option<String>,
-    /// The last request to read the files that has had its effect.
+    /// The daemon's reload counter (`Situation::reloads`) at the last read of the service files.
     pub reloads: Option<u64>,
-    /// The last [`Situation::ping`]. A runner of 0.9 repeats none.
+    /// The echo of the last [`Situation::ping`]. Runners of version 0.9 do not send it.
     pub ping: Option<u64>,
-    /// Filled in when the report is sent. A runner of 0.10 sends none.
+    /// What would have to be stopped if the runner died. It is filled in when the report is sent.
+    /// Runners of version 0.10 do not send it.
     pub holdings: Option<Holdings>,
-    /// The state machine leaves it empty, and so does a runner of 0.10.
+    /// The results of the runner's periodic inspection of the services. They are added outside the
+    /// state machine. Runners of version 0.10 do not send them.
     pub examination: Box<RunnerExamination>,
 }
 
-/// What has to be stopped if the runner dies (R250).
+/// The resources that would have to be stopped if the runner died (R250).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Holdings {
-    /// The runs of steps whose supervisors would run their `stop`.
+    /// The ids of the started steps that have not been stopped yet. If the runner died, the process
+    /// that supervises each of these steps would have to execute its `stop`.
     pub runs: BTreeSet<u64>,
-    /// Whether there may be more, which only a runner can remove.
+    /// Whether something may be set up that only a runner can clean up. If the runner died, the
+    /// steps' supervisor processes would leave it behind.
     pub needs_runner: bool,
 }
 
-/// What the runner's last two examinations of the services have both found (R265, R266).
+/// The results of the runner's periodic inspection of the services. Only findings that two
+/// consecutive inspections agree on are included (R265, R266).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunnerExamination {
-    /// By service, why this machine could not start it.
+    /// The services that this machine would be unable to start, each with the reason.
     pub defects: BTreeMap<String, String>,
-    /// The services whose file is not what is in force, each with its mistake if it has one.
+    /// The services whose file has changed since it was loaded. The value is the error message if
+    /// the changed file is invalid.
     pub unloaded: BTreeMap<String, Option<String>>,
-    /// Of the addresses of a service with the same answers, only the first is listed.
+    /// Which machines answer on the local network for the services' IP addresses. If several
+    /// addresses of one service get the same answers, only the first is listed.
     pub answers: Vec<AddressAnswers>,
-    /// Why the network could not be asked.
+    /// The error message if the network could not be queried for the addresses.
     pub network_error: Option<String>,
-    /// Whether the present examination hangs.
+    /// Whether the runner's current periodic inspection of the services has exceeded its time
+    /// limit.
     pub is_overdue: bool,
 }
 
-/// The machines that answer a follower for an address of a service.
+/// The replies that a follower got when it asked the local network which machine has a service's IP
+/// address.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AddressAnswers {
-    /// The term of the master that should have it.
+    /// The term of the master that should have had `address` when the network was queried.
     pub term: u64,
     pub service: String,
     pub address: String,
     pub interface: String,
-    /// How many Ethernet addresses have answered.
+    /// The number of different MAC addresses that have answered.
     pub count: usize,
-    /// Those of them that do not answer for the master's own address.
+    /// The MAC addresses that may belong to a machine other than the master. They have answered a
+    /// query for the service's IP address, but not a query for the master's own IP address.
     pub others: BTreeSet<String>,
 }
 
 impl AddressAnswers {
-    /// Whether they look wrong even without knowing the interfaces of the master.
+    /// Whether the answers indicate a problem with the IP address. There are two such cases:
+    ///
+    /// - No machine has answered.
+    /// - Several MAC addresses have answered, and at least one may belong to a machine other than
+    ///   the master (`others`).
+    ///
+    /// This works without knowing the master's network interfaces.
     pub fn is_suspect(&self) -> bool {
         self.count == 0 || (self.count > 1 && !self.others.is_empty())
     }
 }
 
-/// One service on one node.
+/// The state of one service on one node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LocalService {
-    /// Identifies the definition in force; none if there is no valid one.
+    /// The digest of the loaded definition, or `None` if there is no valid definition.
     pub digest: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<String>,
     pub state: ServiceState,
-    /// Since when it has that state, in milliseconds since 1970.
+    /// When the service entered `state`, in milliseconds since the Unix epoch.
     pub since_ms: u64,
-    /// Why it does not work in its present role, or why its last `stop` has failed.
+    /// Why the service does not work in the node's current role, or why its last `stop` failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
-    /// Why it makes the node unfit to be master.
+    /// Why this service makes the node unfit to be master.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
-    /// What is wrong with its file.
+    /// The error message if the service file is invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mistake: Option<String>,
-    /// The limit of quorate that keeps one of its probes from a verdict, or the failure of a probe
-    /// that only alerts.
+    /// A message about a probe problem that does not count as a failure of the service. There are
+    /// two such problems:
+    ///
+    /// - The probe cannot tell whether the service is healthy, because of a limitation of quorate.
+    /// - A probe with `on_fail: alert` is failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe_limit: Option<String>,
-    /// Why the running service does not serve its clients, by a check with `on_fail: down`.
+    /// The error message of a failing check with `on_fail: down`. It means that the service is
+    /// running but does not serve its clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
-    /// Whether such a check has no verdict yet.
+    /// Whether a check with `on_fail: down` has no result yet.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_unconfirmed: bool,
-    /// Why it failed when this node last ran it, unless it has worked here since (R177).
+    /// Why the service failed when this node last ran it. Cleared once it has worked here again
+    /// (R177).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<String>,
-    /// The step of that failure; none if a check failed. A runner of 0.11 sends none.
+    /// The step that caused `last_failure`, or `None` if a check failed. Runners of version 0.11 do
+    /// not send it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_step: Option<String>,
-    /// Whether that failure had a cause that all nodes shared, so that it is no obstacle.
+    /// Whether the cause of `last_failure` affected all nodes. Such a failure does not count
+    /// against this node when a master is chosen.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_failure_shared: bool,
-    /// How long it has to work to outlive that failure; none if it never worked before it (R252).
+    /// How long the service has to run without failing before `last_failure` is cleared (R252).
+    /// `None` if the failure occurred before the service had worked at all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trial_ms: Option<u64>,
-    /// Whether this master is starting or restarting it, and no time limit has passed.
+    /// Whether this master is starting or restarting the service, and the start has not timed out.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_starting: bool,
-    /// Whether the obstacle is that it was started here and did not work (R177).
+    /// Whether `obstacle` reports a failed run: the service was started on this node, and then
+    /// failed (R177).
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_run: bool,
-    /// Whether the obstacle is a `stop` that has failed.
+    /// Whether `obstacle` is set because a `stop` has failed.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_stop: bool,
-    /// Whether the `stop` of a step of `run` has failed, or has not finished in time.
+    /// Whether the `stop` of one of the master's steps (`run`) has failed, or has not finished in
+    /// time.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_stop: bool,
-    /// Whether it was started again after its `stop` had failed.
+    /// Whether the service was started again after its `stop` had failed.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub runs_after_failed_stop: bool,
-    /// Whether it has `backup` steps that should run, and are not all started.
+    /// Whether the service's `backup` steps should be running on this node, but have not all
+    /// started, or are being run again after `health` has failed.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_backup: bool,
-    /// Whether it has a step that only its own `stop` can undo.
+    /// Whether the service has a script step with a `stop` command. What such a step has set up can
+    /// only be removed by running that command.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_stop_step: bool,
-    /// Whether it has addresses or routes without a lifetime.
+    /// Whether the service has addresses or routes that do not expire by themselves.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_permanent: bool,
 }
 
 impl LocalService {
-    /// False for a file that was added with a mistake: the node runs as it did without that.
+    /// Whether this service affects the decision on whether the node can be master. Every service
+    /// does, except a newly added one whose file is invalid. Only that one has neither a `digest`
+    /// nor an `obstacle`.
     pub fn counts(&self) -> bool {
         self.digest.is_some() || self.obstacle.is_some()
     }
 }
 
-/// Why a node without a valid definition cannot run the service.
+/// The message that explains why a node cannot be master if one of its service files is invalid.
 pub const HAS_MISTAKE: &str = "its file has a mistake";
 
 /// The state of a service.
@@ -227,25 +272,26 @@ pub const HAS_MISTAKE: &str = "its file has a mistake";
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ServiceState {
-    /// Its steps are being started, or its checks have not passed yet.
+    /// The service's steps are being started, or its checks have not passed yet.
     Starting,
-    /// It has its addresses, its steps are started, and its checks pass.
+    /// The service has its addresses, its steps are started, and its checks pass.
     Running,
-    /// It does not work on the master.
+    /// This node is master, and the service does not work on it.
     Failed,
-    /// Its steps are being stopped.
+    /// The service's steps are being stopped.
     Stopping,
-    /// `quorate service stop` has stopped it.
+    /// An operator has stopped the service with `quorate service stop`.
     Stopped,
-    /// Its `backup` steps run on this node.
+    /// The service's `backup` steps run on this node.
     Backup,
-    /// Nothing of it runs.
+    /// No part of the service is running.
     #[default]
     #[serde(other)]
     Idle,
 }
 
 impl ServiceState {
+    /// Returns the name of the state, as shown to users.
     pub fn word(self) -> &'static str {
         match self {
             Self::Starting => "starting",

@@ -1,25 +1,25 @@
-//! The decisions of the service runner: which steps start and stop, what is recorded first, and
-//! what the daemon is told. It uses no clock, disk, socket, thread or process.
+//! The decision logic of the service runner: which steps start and stop, what is written to disk
+//! first, and what is reported to the daemon. It uses no clock, disk, socket, thread or process.
 //!
 //! ```text
 //!  daemon, signals, files ── Input ──►┌─────────┐── Effects ──► steps, addresses, probes,
 //!  steps, addresses, probes ─────────►│ Machine │               the record, the daemon
 //!                     Observations    └─────────┘
-//!                           machine ── service ──┬── sequence   the steps of the present role
+//!                           machine ── service ──┬── sequence   the steps of the current role
 //!                                                └── cleanup    steps whose `stop` is still due
 //! ```
 //!
-//! The process `quorate service-runner` executes the effects, and so does the simulator in
-//! `../tests/sim/services`. Begin reading at [`machine::Machine`]. `contrib/doc/internals/rules.md`
-//! explains the rules that comments cite.
+//! The effects are executed by the process `quorate service-runner`, and in tests by the simulator
+//! in `../tests/sim/services`. Start reading at [`machine::Machine`]. The rule numbers in comments
+//! are explained in `contrib/doc/internals/rules.md`.
 
-// data
+// Data types
 pub mod definition;
 pub mod record;
 pub mod messages;
 pub mod effects;
 pub mod mutant;
-// decisions
+// Decision logic
 pub mod machine;
 pub mod lease;
 mod round;
@@ -28,5 +28,5 @@ mod sequence;
 mod rerun;
 mod cleanup;
 mod leftovers;
-// in the daemon
+// Used by the daemon
 pub mod knowledge;

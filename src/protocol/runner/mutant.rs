@@ -1,53 +1,61 @@
-//! Switches that disable one rule of the service runner, so that tests can show that they notice
-//! its absence. Only the simulator is built with them.
+//! Switches for mutation testing. Each one disables one rule of the service runner, to show that
+//! some test fails without that rule. The switches only exist in test builds.
 
 /// A rule that a test can disable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RunnerRule {
-    /// R132: a step is in the runner's record before it starts.
+    /// R132: a step is written to the runner's record on disk before it starts.
     RecordBeforeStart,
-    /// R133: the cluster's record names this node before such a step starts.
+    /// R133: a step with a `stop` starts only after the replicated record names this node as one
+    /// that may have to clean up.
     HolderBeforeStart,
-    /// R134: a new daemon does not count its services as cleaned up.
+    /// R134: a newly started daemon assumes that the services may still need cleanup, until a
+    /// runner reports that they are cleaned up.
     UnknownUntilReported,
-    /// R135: a runner that has lost its record stops every step.
+    /// R135: a runner that has lost its record of started steps stops every step, because any of
+    /// them may be running.
     LostRecordStopsAll,
-    /// R136: a `stop` that has failed is repeated.
+    /// R136: a failed `stop` is retried.
     StopRepeats,
-    /// R137: a corrected `stop` replaces one that fails.
+    /// R137: a corrected `stop` in the service file replaces a failing one.
     CorrectedStop,
-    /// R138: an operator's confirmation ends the attempts.
+    /// R138: an operator's confirmation ends the retries of a failing `stop`.
     Confirmation,
-    /// R138: a confirmation counts once.
+    /// R138: each confirmation by an operator (`quorate fence-confirm`) is applied only once.
     ConfirmationOnce,
     /// R139: the lease is held until the steps have stopped.
     LeaseUntilStopped,
-    /// R140: a runner that is told to exit keeps its services while a job runs.
+    /// R140: a runner that is ordered to exit keeps its services running while a job runs.
     ExitAwaitsJobs,
-    /// R141: a node that cannot write its record is ineligible until a write succeeds.
+    /// R141: a node that cannot write its record of started steps is ineligible as master until a
+    /// write succeeds.
     UnwritableRecord,
     /// R142: a unit that runs on a node without the lease is stopped.
     StrayUnit,
-    /// R177: a failed run makes a node ineligible until the service has worked there.
+    /// R177: a node on which a service has failed is ineligible as master until the service has
+    /// worked there again.
     FailedRunLasts,
-    /// R177: a failed run outlasts the runner.
+    /// R177: a service's failure is stored on disk, so that it survives a restart of the runner.
     FailedRunIsStored,
-    /// R177: a failure whose cause was shared leaves the node eligible.
+    /// R177: a node stays eligible as master if the cause of its service's failure affected all
+    /// nodes.
     SharedFailureEnds,
-    /// R176: the services that have failed during a slow start get a new start after it.
+    /// R176: services that failed while another service was starting slowly are retried afterwards.
     RetryAfterSlowStart,
-    /// R41: a master reports that its last `stop` has failed.
+    /// R41: a master that restarts a service after a failed `stop` keeps reporting that failure.
     FailedStopLasts,
-    /// R144: maintenance leaves a service alone that has gone down.
+    /// R144: a service that goes down during maintenance is not restarted.
     MaintenanceLeavesDown,
-    /// R225: a service waits for what another service of this node has yet to stop.
+    /// R225: a service waits until other services on this node have stopped the steps and released
+    /// the addresses that it needs.
     LeftoverFirst,
 }
 
 #[cfg(test)]
 #[allow(dead_code, reason = "only tests/protocol uses it")]
 impl RunnerRule {
-    /// Those that the random seeds have to notice. The others have a scene.
+    /// The rules whose absence the randomized simulation must detect. The remaining rules are
+    /// covered by scripted tests.
     pub(crate) const ALL: &[Self] = &[
         Self::RecordBeforeStart,
         Self::HolderBeforeStart,

@@ -1,5 +1,5 @@
-//! The steps in the runner's record: all that is needed to stop them without their service file.
-//! Later releases have to read this form.
+//! The runner's record on disk. It lists the started steps, with everything needed to stop them
+//! even if their service file is gone. Later versions must be able to read this format.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -9,39 +9,41 @@ use serde::{Deserialize, Serialize};
 
 use crate::runner::definition::{Role, Step};
 
-/// The variables of a program, with their values.
+/// The environment variables of a program, as pairs of name and value.
 pub type Environment = Vec<(String, String)>;
 
+/// The state that the service runner keeps on disk across restarts.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StepRecord {
-    /// The steps that may have set something up. Each is written before it starts (R132).
+    /// The steps that may have set something up. Each is recorded before it starts (R132).
     pub steps: Vec<AppliedStep>,
-    /// The last confirmation of an operator that has had its effect (R138).
+    /// The number of the last `quorate fence-confirm` that the runner has applied (R138).
     pub confirmation: u64,
-    /// By service: what failed when this node last ran it (R177).
+    /// The services that failed when this node last ran them (R177).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_runs: BTreeMap<String, FailedRun>,
 }
 
-/// The evidence that a service does not work on this node. Only a master can gather it.
+/// A failure of a service while this node was master.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FailedRun {
-    /// The definition that failed.
+    /// The digest of the definition that failed.
     pub digest: String,
     pub reason: String,
-    /// The step that failed; none if a check did.
+    /// The step that failed, or `None` if a check failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
     /// How long the service had worked before it failed.
     #[serde(default)]
     pub worked_ms: u64,
-    /// Whether the cause was shared by all nodes and is over, so that this node is eligible.
+    /// Whether the failure had a temporary cause that affected all nodes. If so, this node stays
+    /// eligible to be master.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_shared: bool,
 }
 
-/// What a runner finds at its start.
+/// The state in which a starting runner finds its record on disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FoundRecord {
     Intact(StepRecord),
@@ -49,25 +51,28 @@ pub enum FoundRecord {
     Damaged,
 }
 
+/// A step, together with the context that is needed to start or stop it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AppliedStep {
     pub context: Arc<StepContext>,
-    /// Its place in the list.
+    /// The position of the step in its list (`run` or `backup`).
     pub index: usize,
     pub step: Step,
 }
 
-/// What the steps of one list share.
+/// The context that all steps of one list (`run` or `backup`) have in common.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StepContext {
     pub service: String,
     pub role: Role,
-    /// Zero if it is not known in which term the step was started, or whether it was.
+    /// The term in which the steps were started. Zero if that term is unknown, or if it is
+    /// uncertain whether they were started at all.
     pub term: u64,
     pub environment: Environment,
-    /// `stop` of the service.
+    /// How long a planned stop may take (`stop` in the service file).
     pub stop_ms: u64,
-    /// The length of the list. The records of 0.9 have none.
+    /// The number of `run` or `backup` steps that the service had for this role. `None` in records
+    /// written by version 0.9.
     #[serde(default)]
     pub length: Option<usize>,
 }
@@ -77,7 +82,7 @@ impl StepContext {
         Duration::from_millis(self.stop_ms)
     }
 
-    /// The list `steps` in this context.
+    /// Combines each of `steps` with this context and its position in the list.
     pub fn apply(self: &Arc<Self>, steps: &[Step]) -> Vec<AppliedStep> {
         steps
             .iter()

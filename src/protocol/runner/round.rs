@@ -1,4 +1,5 @@
-//! What one round of the state machine gives to each service, and where its orders are collected.
+//! The context for one round of the state machine. It gives each service its inputs, and collects
+//! the service's orders.
 
 use alloc::sync::Arc;
 
@@ -10,31 +11,35 @@ use crate::runner::machine::{EnvironmentOf, RoleContext};
 use crate::runner::messages::Situation;
 use crate::runner::record::{AppliedStep, StepContext};
 
+/// The inputs that all services share in one round, and the place where their orders are collected.
 pub(super) struct Round<'a> {
     pub(super) now: Moment,
-    /// The role whose steps should run now, if any.
+    /// The role whose steps should currently run, if any.
     pub(super) duty: Option<RoleContext<'a>>,
-    /// The limits of the lease, also while mastership ends.
+    /// The deadlines of the lease. They remain set while the mastership is ending.
     pub(super) lease: Option<Limits>,
     pub(super) situation: &'a Situation,
     pub(super) observed: &'a Observations,
-    /// The steps that are surely in the record on disk.
+    /// The steps that are certain to be in the runner's record on disk.
     pub(super) recorded: &'a [AppliedStep],
-    /// Whether this master may set up what the end of its lease does not remove (R133).
+    /// Whether the cluster's replicated state records that this master may have resources to clean
+    /// up. The master may set up resources that outlast its lease only if this is true (R133).
     pub(super) is_known_holder: bool,
     pub(super) environment_of: &'a EnvironmentOf,
+    /// The id of the most recent run of a step, from which the next id is derived.
     pub(super) last_run: &'a mut RunId,
     pub(super) effects: &'a mut Effects,
 }
 
 impl Round<'_> {
-    /// Gives the order with which a new run begins.
+    /// Allocates the id for a new run of a step, and queues the `order` that begins the run.
     pub(super) fn begin_run(&mut self, order: StepOrder) -> RunId {
         self.last_run.0 += 1;
         self.effects.steps.push((*self.last_run, order));
         *self.last_run
     }
 
+    /// Builds the context for running the steps of `service` in the role `duty`.
     pub(super) fn context(
         &self,
         service: &str,
@@ -51,7 +56,9 @@ impl Round<'_> {
         })
     }
 
-    /// The steps of `role`, for cleaning up although this runner has not started them.
+    /// Returns the service's steps for `role` as if they had been started in `term`. This allows
+    /// cleaning up steps that this runner has not started. The name of that term's master is
+    /// unknown, and is left empty.
     pub(super) fn foreign_steps(
         &self,
         service: &str,

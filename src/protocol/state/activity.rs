@@ -1,20 +1,22 @@
-//! What runs under this node's own mastership, and the orders that it gets.
+//! Tracks the processes that run because this node is master (services, programs and hooks), and
+//! issues the orders to start and stop them. A master that runs them is said to *act*.
 //!
-//! The master decides whether it may run.
+//! The master role decides whether they may run.
 
 use crate::data::effects::{ActivityOrder, Alarm, Event, StopReason};
 use crate::data::types::{Moment, Term};
 use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
 
-/// The state of everything that runs under this node's own mastership.
+/// The state of the processes that run because this node is master.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Activity {
-    /// Nothing is running, and this is certain.
+    /// No process is running, and this has been confirmed.
     Idle,
-    /// It runs until either clock reaches `until`.
+    /// The processes may run until either of the node's two clocks reaches `until`.
     Acting { term: Term, until: Moment },
-    /// It was told to stop, and is not confirmed dead.
+    /// The processes were ordered to stop, but are not confirmed dead yet. They are killed at
+    /// `kill`.
     Stopping { term: Term, kill: Moment, is_overdue: bool },
 }
 
@@ -23,7 +25,7 @@ impl Activity {
         matches!(self, Self::Acting { .. })
     }
 
-    /// Whether it should be dead by now, but is not confirmed so.
+    /// Whether the processes should be dead by now, but this has not been confirmed.
     pub(crate) fn is_overdue(&self) -> bool {
         matches!(self, Self::Stopping { is_overdue: true, .. })
     }
@@ -40,11 +42,13 @@ impl NodeState {
         self.effects.orders.push(ActivityOrder::Start { term, until, kill });
     }
 
-    /// When to kill what should have stopped by `until` (R31).
+    /// Returns the kill deadline for processes that begin to stop at `until` (R31).
     fn kill_after(&self, until: Moment) -> Moment {
         until.after(self.timing().stop())
     }
 
+    /// Sets the time until which the processes may run. This is normally later than before, but it
+    /// can be earlier if the set of voters has changed.
     pub(crate) fn extend_acting(&mut self, until: Moment) {
         if let Activity::Acting { term, until: old } = self.activity
             && old != until
@@ -56,8 +60,8 @@ impl NodeState {
         }
     }
 
-    /// Orders everything that acts to stop, and to be killed at `kill` (R31, R32). If `kill` is in
-    /// the past, this means at once.
+    /// Orders the master's processes to stop, and to be killed at `kill` (R31, R32). If `kill` is
+    /// in the past, they are killed at once.
     pub(crate) fn stop_acting(&mut self, reason: StopReason, kill: Moment, now: Moment) {
         let kill = kill.latest(now);
         if let Activity::Acting { term, .. } = self.activity {
@@ -67,8 +71,9 @@ impl NodeState {
         }
     }
 
-    /// The same for a planned end in which programs and hooks get their own time (R83). The master
-    /// gives the orders, since they depend on its lease.
+    /// Begins a planned stop in which programs and hooks get their full stop time (R83). Unlike
+    /// `stop_acting`, this sends no stop order. The caller (`Master`) sends it, because the
+    /// deadlines depend on the lease.
     pub(crate) fn begin_to_drain(&mut self, reason: StopReason, now: Moment) {
         if let Activity::Acting { term, .. } = self.activity {
             self.activity = Activity::Stopping { term, kill: now, is_overdue: false };
@@ -76,23 +81,26 @@ impl NodeState {
         }
     }
 
-    /// Everything that acted in `term` is dead. If it had not been told to stop, mastership ends
-    /// too.
+    /// Handles the confirmation that all processes of `term` are dead. If they were not ordered to
+    /// stop, this also ends the mastership.
     pub(crate) fn stopped(&mut self, term: Term) {
         if matches!(self.activity, Activity::Acting { term: acting, .. } if acting == term) {
             self.activity = Activity::Idle;
             self.event(Event::Demoted { term, reason: StopReason::ActivityEnded });
         }
+
         if matches!(self.activity, Activity::Stopping { term: stopping, .. } if stopping == term) {
             self.activity = Activity::Idle;
             self.event(Event::StopConfirmed { term });
+            // If this node learned of a later term while its processes were still alive, it could
+            // not adopt that term. Adopt it now (R17).
             if let Some(term) = self.pending_term.take() {
                 self.disk_state.adopt_term(term);
             }
         }
     }
 
-    /// Raises an alarm, once, if something is not confirmed dead in time (R31).
+    /// Raises an alarm, once, if the processes are not confirmed dead in time (R31).
     pub(crate) fn watch_stop(&mut self, now: Moment) {
         if let Activity::Stopping { term, kill, is_overdue: false } = self.activity
             && now.may_have_reached(self.stop_overdue_at(kill))
@@ -102,7 +110,7 @@ impl NodeState {
         }
     }
 
-    /// When something that is killed at `kill` counts as not dead in time.
+    /// Returns the time by which processes that are killed at `kill` must be confirmed dead.
     pub(crate) fn stop_overdue_at(&self, kill: Moment) -> Moment {
         kill.after(self.timing().kill()).after(self.timing().margin())
     }

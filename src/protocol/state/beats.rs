@@ -1,7 +1,9 @@
-//! When a node that is not master reports its state to its peers.
+//! The schedule on which a node that is not master reports its state to its peers (`Beat`
+//! messages).
 //!
-//! It does so once per heartbeat. While it follows a master and has no news it does so less often,
-//! and in steps that a heartbeat causes anyway.
+//! By default the node reports once per heartbeat interval. While it follows a master and its state
+//! is unchanged, it reports less often. Such a report is sent when the master's heartbeat wakes the
+//! node up anyway, which saves a wake-up.
 
 use core::time::Duration;
 
@@ -9,18 +11,20 @@ use crate::data::message::{Message, PeerState};
 use crate::data::types::Moment;
 use crate::state::node_state::NodeState;
 
-/// The schedule of the reports.
+/// Decides when this node sends its next state report.
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct Beats {
     last: Option<SentBeat>,
 }
 
+/// The last report that this node has sent.
 #[derive(Clone, Debug, Hash)]
 struct SentBeat {
     at: Moment,
-    /// The reported state, without anything that changes with time alone.
+    /// The reported state, without the fields that change merely because time passes.
     content: PeerState,
-    /// Whether the report asked a node to end its hold-off.
+    /// Whether the report asked a peer to end its hold-off. A hold-off is the pause after a
+    /// step-down, during which a node does not run for election.
     has_request: bool,
 }
 
@@ -31,12 +35,14 @@ impl SentBeat {
 }
 
 impl Beats {
-    /// Sends the node's state if that is due, to all but the master, which gets acknowledgements.
+    /// Sends this node's state to its peers if a report is due. The master is skipped, because it
+    /// gets the state with each heartbeat acknowledgement.
     pub(crate) fn send_if_due(&mut self, voter: &mut NodeState, now: Moment) {
         let heartbeat = voter.timing().heartbeat();
         if self.last.as_ref().is_some_and(|last| last.is_younger_than(heartbeat, now)) {
             return;
         }
+
         let presence = voter.presence(now);
         let content = PeerState {
             age: Duration::ZERO,
@@ -45,7 +51,11 @@ impl Beats {
             ..presence.clone()
         };
         let has_request = voter.wanted_online.is_some();
-        if let Some(interval) = relaxed(voter, now)
+
+        // If the state is unchanged, skip the report until the longer `interval` has passed. The
+        // report may go out up to half a heartbeat early. That lets this node send it when the
+        // master's heartbeat arrives, and saves a separate wake-up.
+        if let Some(interval) = relaxed_interval(voter, now)
             && let Some(last) = &self.last
             && last.content == content
             && last.has_request == has_request
@@ -53,6 +63,7 @@ impl Beats {
         {
             return;
         }
+
         self.last = Some(SentBeat { at: now, content, has_request });
         let master = voter.running_promise(now).map(|promise| promise.holder.clone());
         for to in voter.peer_names().iter().filter(|to| Some(*to) != master.as_ref()) {
@@ -61,16 +72,21 @@ impl Beats {
         }
     }
 
-    /// The latest time for the next report.
+    /// Returns the latest time at which the next report has to be sent.
     pub(crate) fn deadline(&self, voter: &NodeState, now: Moment) -> Moment {
         let heartbeat = voter.timing().heartbeat();
-        let interval = relaxed(voter, now).map_or(heartbeat, |interval| interval + heartbeat / 2);
+        // Compute when the next report is due. While a follower's state is unchanged, it reports at
+        // the longer `relaxed_interval`. To save a wake-up, it sends such a report when a heartbeat
+        // from the master arrives. The timer is only a fallback, so set it half a heartbeat later.
+        let interval =
+            relaxed_interval(voter, now).map_or(heartbeat, |interval| interval + heartbeat / 2);
         self.last.as_ref().map_or(now, |last| last.at.after(interval))
     }
 }
 
-/// The interval between reports without news, if it is longer than a heartbeat now.
-fn relaxed(voter: &NodeState, now: Moment) -> Option<Duration> {
+/// Returns the longer interval that applies to unchanged reports while this node follows a master.
+/// Returns `None` if the normal heartbeat interval applies.
+fn relaxed_interval(voter: &NodeState, now: Moment) -> Option<Duration> {
     let timing = voter.timing();
     let interval = timing.beat_interval();
     let is_following = voter.running_promise(now).is_some();

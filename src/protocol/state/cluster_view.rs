@@ -1,6 +1,10 @@
-//! The master and the peers as this node sees them, and the events when that changes.
+//! This node's view of the master and the peers. After each step the view is compared with the
+//! node's state, and the differences are emitted as events.
 //!
-//! For people, hooks and events. Elections do not depend on it.
+//! The view serves status output, hooks and events. The safety of elections does not depend on it.
+//!
+//! A node can know of a master in three ways, in descending order of reliability: it is the master
+//! itself, it receives the master's heartbeats, or a peer reports that it follows that master.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -14,9 +18,10 @@ use crate::data::status::{MasterSource, Predecessor, TermEnd};
 use crate::data::types::{Moment, NodeId, Term};
 use crate::state::activity::Activity;
 use crate::state::lease::Promise;
+use crate::state::liveness::Peer;
 use crate::state::node_state::NodeState;
 
-/// The master as far as this node knows.
+/// The current master, as far as this node knows.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct ObservedMaster {
     pub(crate) id: NodeId,
@@ -24,48 +29,68 @@ pub(crate) struct ObservedMaster {
     pub(crate) master_source: MasterSource,
 }
 
-/// A peer that is heard but does not hear this node: since when, and whether that was reported.
+/// A link on which this node receives a peer's messages, but the peer does not receive this node's.
 #[derive(Clone, Debug)]
 struct OneWayLink {
     since: Moment,
+    /// Whether an event has been emitted for this link.
     is_reported: bool,
 }
 
-/// The last master whose mastership ended.
+/// The most recent mastership that has ended.
 #[derive(Clone, Debug)]
-struct Ended {
+struct EndedMastership {
     id: NodeId,
     term: Term,
+    /// Why the mastership has ended.
     why: ChangeReason,
-    /// The node to which it was about to hand over automatically.
+    /// The preferred node to which the master was about to fail back, if any.
     failback_to: Option<NodeId>,
-    /// Whether the master's daemon had restarted when it reported the end.
+    /// Whether the master's daemon had already restarted when this node saw the mastership end. If
+    /// so, the old daemon had crashed, and any release of its term was sent by the new daemon.
     has_restarted: bool,
 }
 
-/// The present view, and its history.
+/// This node's current view of the cluster, and what it remembers of the last change of master.
+///
+/// `observe_master` compares `master` with the best evidence in every step, and writes these
+/// fields:
+///
+/// | the evidence shows | fields written |
+/// |---|---|
+/// | the same master, term and source | `last_seen` |
+/// | the same master, but another source or reported term | also `master`, `reason`, and `was_direct` if the old source was direct |
+/// | another master, no master, or a new term at first hand | all from `master` to `changes`; `was_direct` is cleared, and `ended` is kept if there was no master |
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterView {
     pub(crate) master: Option<ObservedMaster>,
-    /// The term of the last change. That of `master` may be the term of a peer that reports it.
+    /// The term in which the master last changed. `master.term` cannot serve this purpose: if this
+    /// node knows of the master only through a peer, that field holds the peer's current term.
     pub(crate) changed_in: Term,
+    /// When the master last changed.
     pub(crate) since: Moment,
+    /// Why the last master was lost or, if there is a master, how this node knows of it.
     pub(crate) reason: Option<ChangeReason>,
-    /// Whether this node heard the present master itself before it was only told of it.
+    /// Whether this node received the current master's heartbeats at some point, even if it
+    /// currently knows of that master only through a peer.
     was_direct: bool,
-    /// The latest time at which the present master is known to have acted.
+    /// The latest time at which the current master is known to have been active.
     last_seen: Moment,
-    ended: Option<Ended>,
+    ended: Option<EndedMastership>,
+    /// The number of changes of master that this process has seen.
     pub(crate) changes: u64,
+    /// Whether a majority of the voters is reachable.
     pub(crate) has_quorum: bool,
-    /// The peers that are heard, ordered by name.
+    /// The reachable peers, ordered by name.
     heard: Vec<NodeId>,
-    /// The peers that are heard, but do not hear this node.
+    /// The peers whose messages arrive here, but that do not receive this node's messages.
     one_way_links: BTreeMap<NodeId, OneWayLink>,
-    stopped: Option<StopReason>,
+    /// Why this node last stopped being master.
+    own_stop_reason: Option<StopReason>,
 }
 
-/// Reasons and counts are for people. They never influence what a node does next.
+/// The hash leaves out reasons and counters. They are informational, and never affect the node's
+/// behaviour.
 impl Hash for ClusterView {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.master, self.was_direct, self.since, self.has_quorum, &self.heard).hash(state);
@@ -86,163 +111,213 @@ impl ClusterView {
             has_quorum: false,
             heard: Vec::new(),
             one_way_links: BTreeMap::new(),
-            stopped: None,
+            own_stop_reason: None,
         }
     }
 
-    /// Compares the present state with the last one, and reports the differences as events.
+    /// Updates the view from the node's current state, and emits an event for each difference.
     pub(crate) fn observe(&mut self, voter: &mut NodeState, now: Moment) {
         for event in &voter.effects.events {
             if let Event::Demoted { reason, .. } = event {
-                self.stopped = Some(reason.clone());
+                self.own_stop_reason = Some(reason.clone());
             }
         }
+
         self.observe_links(voter, now);
         self.observe_quorum(voter, now);
         self.observe_master(voter, now);
     }
 
-    /// Checks first whether anything has changed, which is rare, and only then what.
+    /// Emits events for changes in the links to the peers. Changes are rare, so this first checks
+    /// cheaply whether there can be any.
     fn observe_links(&mut self, voter: &mut NodeState, now: Moment) {
-        let mut before = self.heard.iter();
+        // Both lists are ordered by name, so they can be compared in a single pass.
+        let mut previous = self.heard.iter();
         let mut are_same = true;
         let mut all_hear_us = true;
         for (id, peer) in voter.peers.all_heard(now, voter.dead_after()) {
-            are_same &= before.next() == Some(id);
+            are_same &= previous.next() == Some(id);
             all_hear_us &= peer.hears_us;
         }
-        if !are_same || before.next().is_some() {
+        let has_lost_peer = previous.next().is_some();
+
+        if !are_same || has_lost_peer {
             self.observe_peers(voter, now);
         }
         if !all_hear_us || !self.one_way_links.is_empty() {
-            self.observe_hearing(voter, now);
+            self.observe_one_way_links(voter, now);
         }
     }
 
+    /// Emits an event for each peer that has become reachable or unreachable.
     fn observe_peers(&mut self, voter: &mut NodeState, now: Moment) {
         let dead_after = voter.dead_after();
         let mut heard: BTreeSet<NodeId> = BTreeSet::new();
         heard.extend(voter.peers.all_heard(now, dead_after).map(|(id, _)| id.clone()));
-        let mut before = BTreeSet::new();
-        before.extend(mem::take(&mut self.heard));
-        for peer in heard.symmetric_difference(&before).cloned() {
+        let mut previous = BTreeSet::new();
+        previous.extend(mem::take(&mut self.heard));
+
+        for peer in heard.symmetric_difference(&previous).cloned() {
             let is_heard = heard.contains(&peer);
             voter.event(Event::PeerChanged { peer, is_heard });
         }
         self.heard = heard.into_iter().collect();
     }
 
-    /// Reports connections that work in one direction only. Each one does so for a moment when it
-    /// is opened, so it is reported after `dead_after`, like silence.
+    /// Emits events for links that work in only one direction, and for their recovery. Every link
+    /// is briefly one-way while it is being opened, so the event is delayed by `dead_after`.
     ///
-    /// Peers report only which voters they hear, so nothing can be concluded for other nodes.
-    fn observe_hearing(&mut self, voter: &mut NodeState, now: Moment) {
-        if !voter.counts(&voter.me, voter.durable().identity.storage) {
+    /// Does nothing unless this node is a voter. A peer reports only the *voters* from which it
+    /// receives messages, so any other node cannot tell whether its own messages arrive.
+    fn observe_one_way_links(&mut self, voter: &mut NodeState, now: Moment) {
+        if !voter.is_voter_with_disk(&voter.me, voter.durable().identity.storage) {
             return self.one_way_links.clear();
         }
+
         let dead_after = voter.dead_after();
-        let mut changed: Vec<(NodeId, bool)> = Vec::new();
+        let mut events = Vec::new();
         for (id, peer) in voter.peers.all_heard(now, dead_after) {
             if peer.hears_us {
                 let repaired = self.one_way_links.remove(id);
                 if repaired.is_some_and(|link| link.is_reported) {
-                    changed.push((id.clone(), true));
+                    events.push(Event::HearingChanged { peer: id.clone(), hears_us: true });
                 }
                 continue;
             }
+
             let one_way_link = self
                 .one_way_links
                 .entry(id.clone())
                 .or_insert(OneWayLink { since: now, is_reported: false });
             if !one_way_link.is_reported && now.waited_since(one_way_link.since) >= dead_after {
                 one_way_link.is_reported = true;
-                changed.push((id.clone(), false));
+                events.push(Event::HearingChanged { peer: id.clone(), hears_us: false });
             }
         }
-        // A peer that fell silent is reported as silent instead.
+
+        // Forget the one-way links to peers that have become unreachable. No event is needed here,
+        // because `observe_peers` reports those peers as unreachable.
         self.one_way_links.retain(|id, _| self.heard.contains(id));
-        for (peer, hears_us) in changed {
-            voter.event(Event::HearingChanged { peer, hears_us });
+
+        for event in events {
+            voter.event(event);
         }
     }
 
+    /// Emits an event if this node has gained or lost its connection to a majority of the voters.
     fn observe_quorum(&mut self, voter: &mut NodeState, now: Moment) {
-        let has_quorum = voter.hears_majority(now);
+        let has_quorum = voter.is_majority_reachable(now);
         if has_quorum != self.has_quorum {
             self.has_quorum = has_quorum;
-            let have = voter.voters_heard(now);
+            let have = voter.reachable_voter_count(now);
             let need = voter.members().majority();
             voter.event(Event::QuorumChanged { has_quorum, have, need });
         }
     }
 
+    /// Updates the known master, and emits `MasterChanged` if the master or its term is new.
     fn observe_master(&mut self, voter: &mut NodeState, now: Moment) {
-        let evidence = current(voter, now);
+        let evidence = best_evidence(voter, now);
         if let Some(evidence) = evidence
             && let Some(master) = &self.master
             && master.id == *evidence.id
         {
             self.last_seen = self.last_seen.latest(evidence.seen);
         }
-        let is_known = match (&evidence, &self.master) {
+
+        let is_unchanged = match (&evidence, &self.master) {
             (Some(evidence), Some(master)) => evidence.is_for(master),
             (None, None) => true,
             (Some(_), None) | (None, Some(_)) => false,
         };
-        if is_known {
+        if is_unchanged {
             voter.has_known_master |= self.master.is_some();
             return;
         }
-        // A peer that still follows the old term can hide the gap between two terms of one master.
+
+        // A new term counts as a change of master, even if the same node wins it. Usually this node
+        // notices that by the time without a master in between. If a peer keeps reporting the old
+        // master during that time, only the term number shows the change.
         let is_new_term =
-            evidence.is_some_and(|it| it.is_first_hand() && it.term > self.changed_in);
+            evidence.is_some_and(|found| found.is_first_hand() && found.term > self.changed_in);
         let current = evidence.map(|evidence| evidence.observed_master());
-        let old = self.master.as_ref().map(|master| master.id.clone());
-        let new = current.as_ref().map(|master| master.id.clone());
-        if old == new && !is_new_term {
-            // The same master, known from another source.
+        let old_id = self.master.as_ref().map(|master| &master.id);
+        let new_id = current.as_ref().map(|master| &master.id);
+
+        if old_id == new_id && !is_new_term {
+            // The master is the same. Only the source of the information has changed.
             let source = self.master.as_ref().map(|master| &master.master_source);
             self.was_direct |= source == Some(&MasterSource::Direct);
             self.reason = Some(self.reason_for(current.as_ref(), voter));
         } else {
-            self.note_ended(voter, now);
-            let reason = self.reason_for(current.as_ref(), voter);
-            self.note_end_of(voter, new.as_ref(), &reason, now);
-            self.changes = self.changes.saturating_add(1);
-            let silent_for = self.silence(voter, now);
-            self.since = now;
-            self.last_seen = now;
-            self.was_direct = false;
-            self.reason = Some(reason.clone());
-            let term = current.as_ref().map_or(voter.term(), |master| master.term);
-            self.changed_in = term;
-            voter.event(Event::MasterChanged { from: old, to: new, term, reason, silent_for });
+            self.note_change_of_master(voter, current.as_ref(), now);
         }
+
         voter.has_known_master |= current.is_some();
         self.master = current;
     }
 
+    /// Records that the master changes to `current`, and emits `MasterChanged`. The caller updates
+    /// `self.master` afterwards, so it is still the old master here.
+    fn note_change_of_master(
+        &mut self,
+        voter: &mut NodeState,
+        current: Option<&ObservedMaster>,
+        now: Moment,
+    ) {
+        let old = self.master.as_ref().map(|master| master.id.clone());
+        let new = current.map(|master| master.id.clone());
+
+        // Record how the old mastership ended before `self.since` and `self.last_seen` are
+        // overwritten below.
+        self.note_ended(voter, now);
+        let reason = self.reason_for(current, voter);
+        self.update_failback_delay(voter, new.as_ref(), &reason, now);
+        let silent_for = self.silence(voter, now);
+
+        let term = current.map_or(voter.term(), |master| master.term);
+        self.changes = self.changes.saturating_add(1);
+        self.since = now;
+        self.last_seen = now;
+        self.was_direct = false;
+        self.reason = Some(reason.clone());
+        self.changed_in = term;
+
+        voter.event(Event::MasterChanged { from: old, to: new, term, reason, silent_for });
+    }
+
+    /// Records how the mastership of the currently known master has ended.
     fn note_ended(&mut self, voter: &NodeState, now: Moment) {
         let Some(master) = &self.master else { return };
-        // A master that is still heard has not fallen silent. Its release went to voters only, or
-        // is late.
-        let is_there = voter.peers.heard(&master.id, now, voter.dead_after()).is_some()
+
+        // If the former master is still reachable, assume that it has released its term instead of
+        // failing, even if no release message has arrived. That message may be late, or may have
+        // been sent to the voters only.
+        let is_reachable = voter.peers.heard(&master.id, now, voter.dead_after()).is_some()
             && !has_lapsed(voter, &master.id, now);
         let mut why = self.reason_for(None, voter);
-        if is_there && matches!(why, ChangeReason::PromiseExpired | ChangeReason::NoLongerTold) {
+        if is_reachable && matches!(why, ChangeReason::PromiseExpired | ChangeReason::NoLongerTold)
+        {
             why = ChangeReason::Released;
         }
-        let next = voter.failback_by(&master.id, now);
-        let due = next.filter(|next| next.left <= voter.timing().heartbeat());
-        let failback_to = due.map(|next| next.to);
+
+        // If the master was about to hand back to a preferred node (within one heartbeat), that may
+        // be why it stepped down. Remember that node.
+        let pending_failback = voter.failback_by(&master.id, now);
+        let due_failback =
+            pending_failback.filter(|failback| failback.left <= voter.timing().heartbeat());
+        let failback_to = due_failback.map(|failback| failback.to);
+
         let has_restarted = voter.has_restarted_since(&master.id, self.since);
         let id = master.id.clone();
         let term = master.term;
-        self.ended = Some(Ended { id, term, why, failback_to, has_restarted });
+        self.ended = Some(EndedMastership { id, term, why, failback_to, has_restarted });
     }
 
-    /// For how long the master that has just ended was not seen, unless it announced its end. A
-    /// promise, and the news of a crash, outlast the mastership itself.
+    /// If the outgoing master crashed or went silent, returns how long ago it was last seen. Its
+    /// failure can have gone unnoticed for at most that long.
+    ///
+    /// Returns `None` if the master stepped down in an orderly way, or if there was no master.
     fn silence(&self, voter: &NodeState, now: Moment) -> Option<Duration> {
         self.master.as_ref()?;
         let is_unannounced =
@@ -250,12 +325,13 @@ impl ClusterView {
         is_unannounced.then(|| now.held_since(self.last_seen))
     }
 
-    /// The master before the present one, or before there was none.
+    /// Returns the previous master, and how its mastership ended.
     pub(crate) fn predecessor(&self, voter: &NodeState) -> Option<Predecessor> {
-        let Ended { id, term, why, failback_to, has_restarted } = self.ended.as_ref()?;
+        let EndedMastership { id, term, why, failback_to, has_restarted } = self.ended.as_ref()?;
         let master = self.master.as_ref().map(|master| &master.id);
         let end = match why {
             ChangeReason::Stopped(reason) => TermEnd::Stopped(reason.clone()),
+            // A release from a restarted daemon means that the old daemon had crashed (R79).
             ChangeReason::Released if *has_restarted => TermEnd::Crashed,
             ChangeReason::Released if voter.was_moved_from(*term) => TermEnd::ByHand,
             ChangeReason::Released if master.is_some() && failback_to.as_ref() == master => {
@@ -271,8 +347,9 @@ impl ClusterView {
         Some(Predecessor { id: id.clone(), end })
     }
 
-    /// Updates the failback delay: a preferred node waits longer after short terms (R41).
-    fn note_end_of(
+    /// Updates the failback delays after a change of master. A preferred node has to wait longer
+    /// for mastership if it failed after a short term, or failed to take over (R41).
+    fn update_failback_delay(
         &self,
         voter: &mut NodeState,
         new: Option<&NodeId>,
@@ -282,12 +359,18 @@ impl ClusterView {
         if let Some(ended) = &self.master {
             let peer = voter.peers.get(&ended.id);
             let unfitness = peer.and_then(|peer| peer.presence.unfitness());
-            // A probe that fails under traffic passes again while the services stop.
-            let is_sick = unfitness.is_some_and(|it| *it != Unfitness::Leaving)
+            // The old master counts as unhealthy if its last report says so, or if it was seen
+            // failing during its term. The second test is needed because a probe that failed under
+            // load may pass again while the services stop, so that the last report looks healthy.
+            let was_unhealthy = unfitness.is_some_and(|it| *it != Unfitness::Leaving)
                 || voter.placement.failing_master.as_ref() == Some(&ended.id);
             let has_crashed = voter.has_restarted_since(&ended.id, self.since);
+
+            // The old master has failed if it vanished, or if it released its term because of a
+            // fault.
             let has_failed = *reason == ChangeReason::PromiseExpired
-                || (*reason == ChangeReason::Released && (is_sick || has_crashed));
+                || (*reason == ChangeReason::Released && (was_unhealthy || has_crashed));
+
             if has_failed {
                 voter.peers.restart_eligibility(&ended.id, now);
             }
@@ -297,6 +380,10 @@ impl ClusterView {
                 voter.note_short_term(&ended.id);
             }
         }
+
+        // `failback_to` is set if mastership was about to move back to a preferred node. If a
+        // different node has become master, assume that the preferred node failed to take over, and
+        // delay the next failback to it.
         if new.is_some()
             && let Some(expected) = voter.failback_to.take()
             && new != Some(&expected)
@@ -306,6 +393,7 @@ impl ClusterView {
         }
     }
 
+    /// Returns why the known master changes to `current`, or why it is lost if `current` is `None`.
     fn reason_for(&self, current: Option<&ObservedMaster>, voter: &NodeState) -> ChangeReason {
         match current.map(|master| &master.master_source) {
             Some(MasterSource::Own) => return ChangeReason::ElectedHere,
@@ -313,13 +401,17 @@ impl ClusterView {
             Some(MasterSource::ToldBy(peer)) => return ChangeReason::ToldBy(peer.clone()),
             None => {}
         }
+
+        // No master is known any more. The reason depends on how this node knew of the old one.
         let Some(old) = &self.master else { return ChangeReason::NoLongerTold };
         match &old.master_source {
             MasterSource::Own => {
-                let reason = self.stopped.clone().unwrap_or(StopReason::LeaseRanOut);
+                let reason = self.own_stop_reason.clone().unwrap_or(StopReason::LeaseRanOut);
                 ChangeReason::Stopped(reason)
             }
-            // A master that stops for maintenance has not fallen silent (R77).
+            // Report a release if the old master has released its term. Also report one during a
+            // maintenance that stops all services: the master has then stopped on purpose, and must
+            // not count as lost (R77).
             MasterSource::Direct | MasterSource::ToldBy(_)
                 if voter.has_released(&old.id, old.term) || voter.is_suspended() =>
             {
@@ -327,22 +419,24 @@ impl ClusterView {
             }
             MasterSource::Direct => ChangeReason::PromiseExpired,
             MasterSource::ToldBy(_) => {
-                // A vote for the successor may have replaced the promise already.
-                let was_ours =
+                // Check whether this node had promised to support the old master. It had if it ever
+                // received that master's heartbeats (`was_direct`). `voter.promise` alone would not
+                // show this reliably, because a vote for the successor overwrites it.
+                let had_promised =
                     self.was_direct || voter.promise.as_ref().is_some_and(|p| p.holder == old.id);
-                if was_ours { ChangeReason::PromiseExpired } else { ChangeReason::NoLongerTold }
+                if had_promised { ChangeReason::PromiseExpired } else { ChangeReason::NoLongerTold }
             }
         }
     }
 }
 
-/// Evidence of a master: its name, its term, and how this node knows.
+/// Evidence that a node is master: its name, its term, and the source of that information.
 #[derive(Clone, Copy, Debug)]
 struct Evidence<'a> {
     id: &'a NodeId,
     term: Term,
     source: Source<'a>,
-    /// A time at which it acted.
+    /// A time at which the master `id` is known to have been active.
     seen: Moment,
 }
 
@@ -355,7 +449,8 @@ enum Source<'a> {
 }
 
 impl Evidence<'_> {
-    /// Whether it comes from the master itself, so that the term is the master's own.
+    /// Whether the evidence comes from the master itself. If it comes from another peer, `term` is
+    /// that peer's term, which may differ from the master's.
     fn is_first_hand(&self) -> bool {
         match self.source {
             Source::Own | Source::Direct => true,
@@ -363,14 +458,14 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether this master is already known from this source.
+    /// Whether `observed_master` already has the same master, term and source as this evidence.
     fn is_for(&self, observed_master: &ObservedMaster) -> bool {
-        let is_known = match (self.source, &observed_master.master_source) {
+        let is_same_source = match (self.source, &observed_master.master_source) {
             (Source::Own, MasterSource::Own) | (Source::Direct, MasterSource::Direct) => true,
             (Source::ToldBy(peer), MasterSource::ToldBy(before)) => peer == before,
             (Source::Own | Source::Direct | Source::ToldBy(_), _) => false,
         };
-        is_known && *self.id == observed_master.id && self.term == observed_master.term
+        is_same_source && *self.id == observed_master.id && self.term == observed_master.term
     }
 
     fn observed_master(&self) -> ObservedMaster {
@@ -383,38 +478,64 @@ impl Evidence<'_> {
     }
 }
 
-/// The master, by the best evidence available.
-fn current(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
+/// Returns the best available evidence of the current master: this node's own mastership, the
+/// master's heartbeats, or the report of a peer.
+fn best_evidence(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
     if let Activity::Acting { term, until } = voter.activity
         && !now.may_have_reached(until)
     {
         return Some(Evidence { id: &voter.me, term, source: Source::Own, seen: now });
     }
+
     if let Some(promise) = voter.running_promise(now).filter(|promise| promise.is_acting) {
         let Promise { holder: id, term, renewed, .. } = promise;
         return Some(Evidence { id, term: *term, source: Source::Direct, seen: *renewed });
     }
-    told(voter, now)
+
+    reported_by_peers(voter, now)
 }
 
-/// The master that a heard peer follows. Of several, the one in the latest term.
-fn told(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
-    let reports = voter.peers.all_heard(now, voter.dead_after()).filter_map(|(peer, seen)| {
-        let id = seen.presence.follows.as_ref()?;
-        let term = seen.presence.term;
-        let is_credible = *id != voter.me && !voter.has_released(id, term);
-        // A master that is lost or replaced says nothing about itself any more.
-        let is_gone = id == peer && (term < voter.term() || has_lapsed(voter, id, now));
-        (is_credible && !is_gone).then_some((id, term, peer, seen.last_heard))
-    });
-    let (id, term, peer, heard) = reports.max_by_key(|(_, term, ..)| *term)?;
-    // A peer names its master for as long as its promise runs.
-    let seen = if id == peer { heard } else { heard.before(voter.dead_after()) };
-    Some(Evidence { id, term, source: Source::ToldBy(peer), seen })
+/// Returns the master that a reachable peer reports following. If the peers report different
+/// masters, the report with the latest term wins.
+fn reported_by_peers(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
+    let reachable = voter.peers.all_heard(now, voter.dead_after());
+    let reports = reachable.filter_map(|(reporter, peer)| reported_by(voter, reporter, peer, now));
+    reports.max_by_key(|evidence| evidence.term)
 }
 
-/// Whether the promise to `id` has expired without another word from it. It still counts as heard
-/// then, if the promise was shorter than `dead_after`.
+/// Returns the master that the node `reporter` follows according to its last report, unless that
+/// report is known to be outdated.
+fn reported_by<'a>(
+    voter: &NodeState,
+    reporter: &'a NodeId,
+    peer: &'a Peer,
+    now: Moment,
+) -> Option<Evidence<'a>> {
+    let master = peer.presence.follows.as_ref()?;
+    let term = peer.presence.term;
+    if *master == voter.me || voter.has_released(master, term) {
+        return None;
+    }
+
+    // If the reporter names itself as master, the report may be stale. Ignore it if a later term
+    // has begun, or if the reporter's heartbeats have stopped.
+    let is_about_itself = master == reporter;
+    if is_about_itself && (term < voter.term() || has_lapsed(voter, master, now)) {
+        return None;
+    }
+
+    // Compute when the master was last known to be alive. The master's own report shows that it was
+    // alive when the report arrived. A follower, however, keeps naming a lost master for up to
+    // `dead_after`, so subtract that time from a follower's report.
+    let seen =
+        if is_about_itself { peer.last_heard } else { peer.last_heard.before(voter.dead_after()) };
+    Some(Evidence { id: master, term, source: Source::ToldBy(reporter), seen })
+}
+
+/// Whether this node's promise to the master `id` has expired because its heartbeats have stopped.
+///
+/// This can be true while `id` still counts as reachable. A peer counts as reachable for
+/// `dead_after` after its last message, and a promise may be shorter than that.
 fn has_lapsed(voter: &NodeState, id: &NodeId, now: Moment) -> bool {
     voter.running_promise(now).is_none() && voter.lost_master(now) == Some(id)
 }

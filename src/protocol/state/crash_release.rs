@@ -1,8 +1,12 @@
-//! Releases the term of a master whose process crashed, so that nobody waits for its lease (R79).
+//! Releases the term of a master whose daemon has crashed, so that the other nodes need not wait
+//! for its lease to expire (R79). The restarted daemon on the same node sends the release.
 //!
-//! The daemon establishes that nothing of the term is alive (R80). Nothing has to be written: term
-//! and vote were on disk before the election, and no node stands twice in one term. The quiet
-//! period goes on, because a disk that was rolled back may have forgotten a later promise.
+//! That daemon first verifies that no process of the term is alive (R80). The release needs no disk
+//! write, because the node can never be master in that term again: its term and its own vote are
+//! already on disk, and no node runs for election twice in one term.
+//!
+//! The node still does not vote during the usual quiet period after its start. Its disk may have
+//! been rolled back, in which case it may have forgotten a promise that is still running.
 
 use crate::data::effects::Event;
 use crate::data::message::{Message, Release};
@@ -11,27 +15,42 @@ use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
 
 impl NodeState {
-    /// An earlier process of this node acted in `term`, and nothing that it ran is alive.
+    /// Releases `term`, in which a crashed daemon on this node was master. The caller has verified
+    /// that none of that daemon's processes is alive.
     pub(crate) fn release_crashed(&mut self, term: Term, now: Moment) {
-        let is_last = term == self.term() || !self.keeps(Rule::CrashReleaseOfLastTerm);
-        let is_own = self.durable().vote.as_ref() == Some(&self.me);
-        // After the quiet period no promise is left, and this process may have stood itself.
-        if !is_last || !is_own || self.quiet_left(now).is_none() || self.crashed_in.is_some() {
+        // Only the current term can be released, and only if this node ran for election in it.
+        let is_current_term = term == self.term() || !self.keeps(Rule::CrashReleaseOfLastTerm);
+        let has_voted_for_itself = self.durable().vote.as_ref() == Some(&self.me);
+        if !is_current_term || !has_voted_for_itself {
             return;
         }
+
+        // Release the crashed daemon's term only once, and only during the quiet period after
+        // startup, in which this node takes no part in elections. A later release would be useless,
+        // because all promises to the crashed daemon have expired by then. It would also be risky:
+        // this daemon may have run for election itself, and could release its own term by mistake.
+        let is_already_released = self.crashed_in.is_some();
+        if self.quiet_left(now).is_none() || is_already_released {
+            return;
+        }
+
         let term = self.term();
         self.crashed_in = Some(term);
         self.event(Event::StopConfirmed { term });
         for to in self.peer_names() {
-            self.introduce(&to, now);
+            self.send_state_to(&to, now);
         }
     }
 
-    /// Sends this node's state, and then the release if there is one: the receiver thus knows that
-    /// it need not let this node go first.
-    pub(crate) fn introduce(&mut self, to: &NodeId, now: Moment) {
+    /// Sends this node's state to `to`. If this daemon has released the term of an earlier daemon
+    /// that crashed, it then sends that release too.
+    ///
+    /// The order matters. The release starts an election, in which `to` might wait for this node to
+    /// run first. The state tells `to` in advance that this node cannot run yet.
+    pub(crate) fn send_state_to(&mut self, to: &NodeId, now: Moment) {
         let presence = self.presence_for(to, now);
         self.send(to, Message::Beat(presence));
+
         if let Some(term) = self.crashed_in
             && term == self.term()
         {
@@ -41,8 +60,9 @@ impl NodeState {
         }
     }
 
-    /// Whether the process of `id` that is heard now was started after `time`.
+    /// Whether the daemon on the peer `id` was started after `time`, according to its last report.
     pub(crate) fn has_restarted_since(&self, id: &NodeId, time: Moment) -> bool {
+        // `age` is how long the peer's daemon had been running when it sent the report.
         self.peers.get(id).is_some_and(|peer| peer.presence.age < peer.reported.waited_since(time))
     }
 }

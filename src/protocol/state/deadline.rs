@@ -1,6 +1,9 @@
-//! The next wake-up of a node: the earliest of all its deadlines.
+//! Computes a node's next wake-up, which is the earliest of all its deadlines.
 //!
-//! Every step checks all of them, so it does not matter which one caused the wake-up.
+//! The node checks all deadlines whenever it wakes up, so it need not know which one was due.
+//!
+//! A `Moment` holds the readings of two clocks, `boot_ns` and `raw_ns`, which may advance
+//! differently.
 
 use core::time::Duration;
 
@@ -10,7 +13,7 @@ use crate::data::types::Moment;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NextDeadline {
     now: Moment,
-    /// In nanoseconds from now.
+    /// The time from `now` to the earliest deadline, in nanoseconds.
     soonest: Option<u64>,
 }
 
@@ -19,22 +22,22 @@ impl NextDeadline {
         Self { now, soonest: None }
     }
 
-    /// Adds something that ends when *either* clock reaches `end`, such as a lease.
+    /// Adds a deadline that is due when *either* clock reaches `end`, such as the end of a lease.
     pub(crate) fn ends_at(&mut self, end: Moment) {
         let boot = end.boot_ns.saturating_sub(self.now.boot_ns);
         let raw = end.raw_ns.saturating_sub(self.now.raw_ns);
         self.add(boot.min(raw));
     }
 
-    /// Adds something that is over when *both* clocks have reached `end`, such as a promise or a
-    /// wait.
+    /// Adds a deadline that is due when *both* clocks have reached `end`, such as the end of a
+    /// promise or a timeout.
     pub(crate) fn waits_until(&mut self, end: Moment) {
         let boot = end.boot_ns.saturating_sub(self.now.boot_ns);
         let raw = end.raw_ns.saturating_sub(self.now.raw_ns);
         self.add(boot.max(raw));
     }
 
-    /// The wake-up time, if there is any deadline.
+    /// Returns the wake-up time, or `None` if no deadline was added.
     pub(crate) fn wake(&self) -> Option<Moment> {
         self.soonest.map(|left| self.now.after(Duration::from_nanos(left)))
     }

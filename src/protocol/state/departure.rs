@@ -1,14 +1,19 @@
-//! The orderly end of a majority (R168, R169).
+//! Orderly shutdown when so many voters exit that no majority remains (R168, R169).
 //!
-//! A master that has something to clean up needs a majority twice when it stops: for the lease
-//! under which a slow stop gets its time, and to commit that the stop succeeded. Otherwise the next
-//! winner fences it, or warns of it. A voter therefore announces its exit to such a master, and
-//! stays if the master answers that no majority would be left.
+//! A master that has resources to clean up needs a majority for two things while it stops. It has
+//! to renew its lease during a slow stop, and it has to commit that the stop succeeded. Without
+//! that commit, the next master would fence it or raise an alarm.
+//!
+//! A voter therefore announces its exit to such a master. If the master replies that no majority
+//! would be left, the voter stays until the master has released its term.
 //!
 //! ```text
-//! voter:   leaving ──►            ◄── Announce: exits
-//!                                 ◄── Wait: acknowledges heartbeats ─────────────► exits
-//! master:              counts the voters that stay; stops, commits the record, releases
+//! voter                             master
+//!   │── announces its exit ──────────►│ counts the voters that stay
+//!   │◄─ ExitRule::Announce ───────────│ a majority stays: the voter exits
+//!   │◄─ ExitRule::Wait ───────────────│ no majority stays: the master begins to stop
+//!   │── acknowledges heartbeats ─────►│
+//!   │◄─ release ──────────────────────│ the stop is committed: the voter exits
 //! ```
 
 use crate::data::fitness::Unfitness;
@@ -19,64 +24,83 @@ use crate::state::activity::Activity;
 use crate::state::liveness::Peer;
 use crate::state::node_state::NodeState;
 
-/// What a node keeps for the orderly end of a majority.
+/// The state for an orderly shutdown when so many voters exit that no majority remains.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Departure {
-    /// Whether the record of holders names this node, or will when it is master.
+    /// Whether this node, as master, would set up resources that need an explicit cleanup
+    /// afterwards. Such a node is called a *holder*. This is a property of the node, and is true
+    /// even before it first becomes master and is listed in the cluster's replicated state.
     pub(crate) is_holder: bool,
-    /// When this node announced its exit. It does not announce a restart.
+    /// When this node told the master that it is about to exit. This stays `None` if the daemon
+    /// only restarts.
     pub(crate) announced: Option<Moment>,
-    /// The last term whose end the daemon has dealt with in the record of holders.
+    /// The last term whose end the daemon has recorded in the cluster's replicated state. It does
+    /// so once this master has stopped, by updating the list of nodes that may have to clean up.
     pub(crate) recorded_end: Option<Term>,
 }
 
 impl NodeState {
-    /// Whether this node is a holder, and the voters that stay are no majority.
+    /// Whether so many voters have announced their exit that no majority would remain.
+    ///
+    /// Always false if this node has no resources to clean up. Only a master with such resources
+    /// needs a majority while it stops.
     pub(crate) fn is_losing_majority(&self, now: Moment) -> bool {
         if !self.departure.is_holder || !self.keeps(Rule::LastVoterWaits) {
             return false;
         }
+
         let heard = self.other_voters().filter_map(|voter| self.heard(voter, now));
         let leaving = heard.filter(|peer| has_announced_exit(peer)).count();
-        leaving > 0 && self.voters_heard(now) - leaving < self.members().majority()
+        leaving > 0 && self.reachable_voter_count(now) - leaving < self.members().majority()
     }
 
-    /// What this node asks of voters that exit. A master that is not meant to act asks nothing.
+    /// Returns what this master requires of a voter that wants to exit. Returns `None` if it has
+    /// nothing to clean up, or only holds the lease without running services.
     pub(crate) fn exit_rule(&self, now: Moment) -> Option<ExitRule> {
         let is_passive = self.activity == Activity::Idle
             && (self.is_suspended() || self.other_incumbent().is_some());
         if !self.departure.is_holder || is_passive {
             return None;
         }
+
         if self.is_losing_majority(now) { Some(ExitRule::Wait) } else { Some(ExitRule::Announce) }
     }
 
-    /// The master for whose answer or release this node delays its exit.
+    /// Returns the master that this node has to wait for before it exits. The wait ends with the
+    /// master's reply to the exit announcement, or with the release of its term.
     pub(crate) fn awaited_master(&self, now: Moment) -> Option<&NodeId> {
         let announced = self.departure.announced?;
         let is_voter = self.own_vote().is_some();
         if !is_voter {
             return None;
         }
+
         let master = &self.running_promise(now)?.holder;
-        let state = &self.peers.get(master)?.presence;
-        let has_answered = state.echo.is_some_and(|it| it.reading.has_surely_reached(announced));
-        let must_wait = match state.outlook.as_ref()?.exit_rule? {
+        let master_state = &self.peers.get(master)?.presence;
+
+        // The master's reports echo the last clock reading that it received from this node. If that
+        // reading was taken after this node announced its exit, the master has received the
+        // announcement.
+        let has_answered =
+            master_state.echo.is_some_and(|echo| echo.reading.has_surely_reached(announced));
+        let must_wait = match master_state.outlook.as_ref()?.exit_rule? {
             ExitRule::Announce => !has_answered,
             ExitRule::Wait => true,
         };
         must_wait.then_some(master)
     }
 
-    /// Whether the last report of `id` announces its exit.
+    /// Whether the peer `id` announced its exit in its last report.
     pub(crate) fn is_exiting(&self, id: &NodeId) -> bool {
         self.peers.get(id).is_some_and(has_announced_exit)
     }
 
-    /// Whether the end of `term` has to be committed before the release, because there may be no
-    /// successor that could do it.
+    /// Whether this master has to record the end of `term` in the cluster's replicated state before
+    /// it releases the term. Normally the next master can record that the services were stopped.
+    /// During a shutdown, there may be no next master.
     pub(crate) fn must_record_end(&self, term: Term, now: Moment) -> bool {
-        // An init that stops the service runner first stops the daemon right afterwards.
+        // An exiting service runner counts as a shutdown too: the init system stops the runner
+        // first, and the daemon right afterwards.
         let is_shutting_down =
             self.is_leaving || self.fitness.unfitness == Some(Unfitness::Leaving);
         self.departure.is_holder

@@ -1,9 +1,11 @@
-//! The voter's promise, and the master's lease, which rests on the promises of a majority.
+//! A voter's promise, and the master's lease, which is based on the promises of a majority.
 //!
-//! A voter that acknowledges a heartbeat promises its sender to vote for no other node for P, on
-//! the voter's slower clock. The sender counts a lease of Lm(P) on its faster clock, starting
-//! *before the heartbeat was sent*. If the clocks are within the drift bound, the lease ends before
-//! the promise (R22). So only one node at a time can hold a lease.
+//! A voter that acknowledges a heartbeat promises not to vote for any other node for a certain
+//! time. It measures that time on the slower of its two clocks. The master measures a slightly
+//! shorter lease on the faster of its clocks, starting *before it sent the heartbeat*.
+//!
+//! As long as the clocks stay within the drift bound, the lease ends before the promise does (R22).
+//! Therefore at most one node holds a lease at any time.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -12,69 +14,80 @@ use crate::data::membership::{Member, VOTERS_MAX};
 use crate::data::quorum;
 use crate::data::types::{Moment, NodeId, StorageId, Term};
 
-/// A voter's promise to vote for no other node until both of its clocks reach `until`.
+/// A voter's promise to vote for no node other than `holder`. It lasts until both of the voter's
+/// two clocks have reached `until`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Promise {
-    /// The node to which it was given. It survives that node's step-downs and later terms (R26).
+    /// The master to which the promise was given. The promise stays valid even if that node steps
+    /// down or enters a later term (R26).
     pub holder: NodeId,
-    /// The holder's term when it last renewed the promise.
+    /// The term that the master (`holder`) was in when it last renewed the promise.
     pub term: Term,
-    /// When it ends.
+    /// When the promise expires.
     pub until: Moment,
-    /// When it was last renewed.
+    /// When the promise was last renewed.
     pub renewed: Moment,
-    /// Whether the holder reported that it acts as master.
+    /// Whether the master that holds this promise has reported that it is running the services.
     pub is_acting: bool,
 }
 
 impl Promise {
-    /// The time left at `now`, by the clock that advanced less (R21), or `None` if it has ended.
+    /// Returns how long the promise still lasts at `now`, or `None` if it has expired. Of the
+    /// node's two clocks, the one that leaves more time counts (R21).
     pub(crate) fn remaining(&self, now: Moment) -> Option<Duration> {
         if now.has_surely_reached(self.until) {
             return None;
         }
+
         let boot = self.until.boot_ns.saturating_sub(now.boot_ns);
         let raw = self.until.raw_ns.saturating_sub(now.raw_ns);
         Some(Duration::from_nanos(boot.max(raw)))
     }
 }
 
-/// What the acknowledgements of one voter contribute to the lease.
+/// One voter's contribution to the master's lease, derived from its heartbeat acknowledgements.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Support {
-    /// The voter's disk.
+    /// The id of the voter's disk at the time of its promises. If the disk is replaced, the voter
+    /// has forgotten them.
     pub(crate) storage: StorageId,
-    /// The end of the lease that its promises support (R25). It never moves back.
+    /// The time until which this voter's promises support the lease (R25). It never moves
+    /// backwards.
     pub(crate) until: Moment,
-    /// When the newest heartbeat that it acknowledged was sent.
+    /// When the master sent the newest heartbeat that this voter has acknowledged.
     pub(crate) sent: Moment,
-    /// When its newest acknowledgement arrived.
+    /// When this voter's newest acknowledgement arrived.
     pub(crate) answered: Moment,
 }
 
-/// The acknowledgements on which a master's lease rests, by voter.
+/// A master's lease, represented by the support of each voter.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Lease(BTreeMap<NodeId, Support>);
 
 impl Lease {
-    /// Counts an acknowledgement. A promise is never shortened.
-    pub(crate) fn support(&mut self, voter: &NodeId, worth: Support) {
-        let support = self.0.entry(voter.clone()).or_insert(worth);
-        if support.storage != worth.storage {
-            *support = worth;
+    /// Records a heartbeat acknowledgement from `voter`. An acknowledgement that arrives out of
+    /// order never shortens the time for which this voter supports the lease.
+    pub(crate) fn support(&mut self, voter: &NodeId, new: Support) {
+        let support = self.0.entry(voter.clone()).or_insert(new);
+        // If the voter has a new disk, its earlier promises are void (R52).
+        if support.storage != new.storage {
+            *support = new;
         }
-        support.until = support.until.latest(worth.until);
-        support.sent = support.sent.latest(worth.sent);
-        support.answered = worth.answered;
+
+        support.until = support.until.latest(new.until);
+        support.sent = support.sent.latest(new.sent);
+        support.answered = new.answered;
     }
 
     pub(crate) fn of(&self, voter: &NodeId) -> Option<&Support> {
         self.0.get(voter)
     }
 
-    /// The end of the lease that the promises of `others` support (R25). They are voters of one
-    /// document, and `needed` of them are required besides the master. Each clock is evaluated
-    /// separately: the lease ends when the first of them says so.
+    /// Returns the end of the lease, based on the promises of the voters in `others` (R25).
+    ///
+    /// `others` does not include the master. `needed` is how many of them it takes to form a
+    /// majority with the master. The end is computed separately for each of the master's two
+    /// clocks, and the lease ends as soon as either clock reaches it.
     pub(crate) fn end<'a>(
         &self,
         others: impl Iterator<Item = &'a Member>,
@@ -83,7 +96,7 @@ impl Lease {
         self.quorum_of(others, needed, |support| support.until)
     }
 
-    /// The sending time of the newest heartbeat that a majority acknowledged.
+    /// Returns when the master sent the newest heartbeat that a majority has acknowledged.
     pub(crate) fn newest_sent<'a>(
         &self,
         others: impl Iterator<Item = &'a Member>,
@@ -92,26 +105,33 @@ impl Lease {
         self.quorum_of(others, needed, |support| support.sent)
     }
 
+    /// Takes one time from each voter, as selected by `time_of`, and returns the `needed`-th
+    /// largest. For example, if the times are 3, 5 and 8 and `needed` is 2, the result is 5. The
+    /// two clocks of a `Moment` are handled separately.
     fn quorum_of<'a>(
         &self,
         others: impl Iterator<Item = &'a Member>,
         needed: usize,
-        what: impl Fn(&Support) -> Moment,
+        time_of: impl Fn(&Support) -> Moment,
     ) -> Option<Moment> {
+        // Collect the times in a fixed array, to avoid an allocation.
         let supports = others.filter_map(|member| self.valid_support(member));
         let mut values = [Moment::default(); VOTERS_MAX];
         let mut count = 0;
         for (value, support) in values.iter_mut().zip(supports) {
-            *value = what(support);
+            *value = time_of(support);
             count += 1;
         }
+
         let values = &values[..count];
         let boot_ns = quorum::nth_largest(values, needed, |moment| moment.boot_ns)?;
         let raw_ns = quorum::nth_largest(values, needed, |moment| moment.raw_ns)?;
         Some(Moment { boot_ns, raw_ns })
     }
 
-    /// A promise belongs to a disk. One that was given before the disk was lost is void (R52).
+    /// Returns the promises that `member` has given to this master. Returns `None` if the member
+    /// gave them while it had another disk than the one in the configuration. A voter that loses
+    /// its disk forgets its promises (R52).
     fn valid_support(&self, member: &Member) -> Option<&Support> {
         self.0.get(&member.id).filter(|support| support.storage == member.storage)
     }

@@ -1,8 +1,10 @@
-//! The state that all roles share, and the rules for votes, promises and the disk.
+//! The state that all roles share, and the rules for votes, promises and disk writes.
 //!
-//! [`node_state::NodeState`] has the fields. Most other modules add the methods of one subject.
+//! The fields are in [`node_state::NodeState`]. Most other modules add the methods for one topic to
+//! that type.
 
 pub(crate) mod node_state;
+mod members;
 pub(crate) mod disk_state;
 pub(crate) mod register;
 pub mod lease;

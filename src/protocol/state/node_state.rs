@@ -1,10 +1,20 @@
-//! The state that all roles share: the persistent state, the promise, the peers, the document.
+//! The state that all roles share: the persistent state, this node's promise to a master, the
+//! peers, and the cluster configuration.
 //!
-//! The roles work on it, and decide when to stand and to lead.
+//! The roles (follower, candidate and master) operate on this state, and decide when the node runs
+//! for election or leads. This file has the basic queries, the sending of messages, and the
+//! handling of disk writes. The modules `members`, `promise`, `undo_tracking` and `selection` add
+//! further methods.
+//!
+//! A node keeps two versions of the cluster configuration (the *document*). The *accepted* one is
+//! the newest that it has, and determines who counts towards a majority. The *committed* one
+//! determines everything else (R42).
+//!
+//! A condition such as `!self.keeps(Rule::X)` is always false in production. Mutation tests use it
+//! to switch off one rule, and then check that some test fails.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
@@ -13,7 +23,7 @@ use crate::data::effects::{Alarm, Effects, Event, Fitness, StopReason};
 use crate::data::membership::{Member, Membership};
 use crate::data::message::{Envelope, Message, PeerState};
 use crate::data::timing::Timing;
-use crate::data::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term, Words};
+use crate::data::types::{Hash, Moment, NodeId, Nonce, Position, Rng, Term, Words};
 use crate::data::undo::{ReleasedTerm, UndoReport};
 use crate::mutant::Rule;
 use crate::state::activity::Activity;
@@ -21,7 +31,7 @@ use crate::state::adaptive::AdaptivePromise;
 use crate::state::departure::Departure;
 use crate::state::disk_state::DiskState;
 use crate::state::lease::Promise;
-use crate::state::liveness::{Peer, Peers, ReportedPeers};
+use crate::state::liveness::{Peers, ReportedPeers};
 use crate::state::register;
 use crate::state::selection::failback::{HandoverBackoff, LastMove};
 use crate::state::selection::failback_count::FailbackCount;
@@ -34,85 +44,134 @@ use crate::state::vote::VoteContext;
 const ALARM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The part of a node that all roles share.
+///
+/// Many fields merely hold the last `Input` of their kind, or are explained by the module that owns
+/// them. The following ones have several writers, or outlive their meaning. The writing module is
+/// named in parentheses.
+///
+/// | field | set when | cleared when |
+/// |---|---|---|
+/// | `promise` | this node gives a promise (`promise`) | the holder releases its term (`promise`); expiry does not clear it |
+/// | `pending_term` | a later term is seen while master processes run (`inbox`, `next_term`) | those processes have stopped (`activity`) |
+/// | `hold_off` | a handover with a hold-off begins (`pending_handover`); restored at startup | the handover is cancelled (`planned_stop`); an operator ends it (`failback`); expiry does not clear it |
+/// | `failback_to` | a failback begins (`pending_handover`) | the next master is known (`cluster_view`) |
+/// | `handover_backoff` | a failed cleanup cancels an automatic handover (`planned_stop`) | this master releases its term (`planned_stop`); expiry does not clear it |
+/// | `has_given_up` | a handover follows a hook or program failure (`planned_stop`); restored at startup | this node starts to act as master (`master`); `Input::HooksChanged` |
+/// | `has_failed_to_undo` | a hook's failed cleanup cancels a handover (`planned_stop`) | a service's failed cleanup does so, or this master releases its term (`planned_stop`); `Input::HooksChanged` |
+/// | `fault` | a fault may not move mastership (`failback`) | this node starts to act as master (`master`) |
+/// | `asked_to_stand`, `is_forced` | a client asks this node to run for election (`pending_handover`) | never; both apply only while `is_asked_to_stand` is true |
 #[derive(Clone, Hash, Debug)]
 pub(crate) struct NodeState {
+    /// This node's name.
     pub(crate) me: NodeId,
+    /// This node's last promise not to vote for any node other than the promise's holder.
     pub(crate) promise: Option<Promise>,
     pub(crate) peers: Peers,
     pub(crate) rng: Rng,
+    /// The state of the processes that run because this node is master.
     pub(crate) activity: Activity,
-    /// The last report of the hooks.
+    /// The last report on whether this node has cleaned up after its masterships.
     pub(crate) undo: UndoReport,
-    /// How long programs, hooks and services may take to stop in a planned end (R83).
+    /// How long programs, hooks and services may take to stop when a mastership ends as planned
+    /// (R83).
     pub(crate) stop_time: Duration,
-    /// Whether a job runs under this node's mastership (R180).
+    /// Whether a job is running on this node as master (R180).
     pub(crate) runs_job: bool,
-    /// Whether the last end that was called off was due to a fault (R182).
+    /// Whether this node's last cancelled handover was meant to move the services away from a fault
+    /// on this node (R182).
     pub(crate) was_fault_called_off: bool,
-    /// Whether a former master was not fenced yet when this node last led (R95).
+    /// Whether this master is waiting for a former master to be fenced (R95). After the mastership
+    /// ends, the last value is kept.
     pub(crate) awaits_fence: bool,
-    /// The other nodes that the record of holders names for earlier terms (R222).
+    /// The other nodes that may still have resources from their time as master, according to the
+    /// cluster's replicated state (R222).
     pub(crate) former_holders: BTreeSet<NodeId>,
-    /// The term for which a forced transfer has asked this node to stand (R224).
+    /// The term in which this node was asked to run for election by a forced transfer (R224).
     pub(crate) forced_term: Option<Term>,
+    /// What this node tracks for an orderly exit, such as when it announced the exit.
     pub(crate) departure: Departure,
-    /// Set after a handover that the master had planned itself was called off (R85).
+    /// The pause before the next automatic handover. It is set after a handover had to be cancelled
+    /// (R85).
     pub(crate) handover_backoff: Option<HandoverBackoff>,
+    /// The messages, events and orders that the current step has produced so far.
     pub(crate) effects: Effects,
+    /// The persistent state, and how much of it has reached the disk.
     pub(crate) disk_state: DiskState,
-    /// The last node that was recognized as master of a term (R10).
+    /// The last term for which this node has recognized a master, and that master (R10).
     pub(crate) master_of: Option<(Term, NodeId)>,
-    /// A term to enter once everything has stopped (R17).
+    /// A later term that this node will enter once its master processes have stopped (R17).
     pub(crate) pending_term: Option<Term>,
-    /// Whether any master has been known since this process started.
+    /// Whether this process has known of any master since it started.
     pub(crate) has_known_master: bool,
-    /// The preferred node to which this one handed over, until it leads or has failed to (R41).
+    /// The preferred node to which this node has handed mastership back (a failback). Cleared when
+    /// the next master is known (R41).
     pub(crate) failback_to: Option<NodeId>,
-    /// Set when this node is shutting down. It must not stand any more.
+    /// Whether this node is shutting down. If so, it must not run for election.
     pub(crate) is_leaving: bool,
-    /// Why this node takes no part although its disk works (R101).
+    /// The reason why this node has withdrawn from the cluster although its disk works, for example
+    /// because a forced recovery has replaced the cluster (R101).
     pub(crate) withdrawn: Option<Words>,
-    /// The last report on the health and freshness of this node.
+    /// The last report on this node's health and on how recent its data is.
     pub(crate) fitness: Fitness,
-    /// Whether this node gave up its last mastership because a hook or a program kept failing (R41).
+    /// Whether this node gave up its last mastership because a hook or a program kept failing
+    /// (R41).
     pub(crate) has_given_up: bool,
-    /// Whether a hook could not undo a term, and no later term has been undone (R41).
+    /// Whether a hook has failed to clean up after a term, and no later cleanup has succeeded
+    /// (R41).
     pub(crate) has_failed_to_undo: bool,
+    /// The history of service outages, used to decide whether mastership should move.
     pub(crate) placement: PlacementState,
+    /// The number of consecutive failbacks that did not help (R41).
     pub(crate) failbacks: FailbackCount,
+    /// The measurements of how recent this node's data is.
     pub(crate) sampler: Sampler,
+    /// The last known data position of the most recent master (R98).
     pub(crate) last_master: LastMaster,
-    /// After a step-down: no candidacy before this, unless no other node can lead.
+    /// The end of the hold-off after a step-down. Until then, this node only runs for election if
+    /// no other node can lead.
     pub(crate) hold_off: Option<Moment>,
     /// When an operator last moved mastership.
     pub(crate) last_move: Option<LastMove>,
-    /// The newest fault that did not move mastership, because only operators do.
+    /// The last fault that this master had while automatic failover was off, and when it occurred.
+    /// With automatic failover, the fault would have moved mastership.
     pub(crate) fault: Option<(StopReason, Moment)>,
-    /// The node whose hold-off an operator wants to end, until it reports that it has none.
+    /// The peer whose hold-off an operator wants to end. A hold-off is the time after a step-down
+    /// in which a node stays out of elections. Cleared when the peer reports that its hold-off has
+    /// ended.
     pub(crate) wanted_online: Option<NodeId>,
-    /// Until when this node stands because it was asked to.
+    /// The expiry time of the last request that this node run for election, or `None` if there has
+    /// been no such request.
     pub(crate) asked_to_stand: Option<Moment>,
-    /// Whether the request in `asked_to_stand` applies even if this node's data is behind.
+    /// Whether the request to run for election (`asked_to_stand`) applies even if this node's data
+    /// is behind.
     pub(crate) is_forced: bool,
-    /// When this process started, and M at that time (R12).
+    /// When this process started.
     pub(crate) started: Moment,
+    /// How long after `started` this node must neither vote nor run for election, because a promise
+    /// or lease of the previous process may still be running (R12).
     quiet_length: Duration,
-    /// The term of a crashed process that this one has released (R79).
+    /// The term in which an earlier daemon on this node crashed as master. Set once this daemon has
+    /// released that term on its behalf (R79).
     pub(crate) crashed_in: Option<Term>,
+    /// The measurements for `timing: auto`, or `None` if the timing is fixed.
     pub(crate) adaptive: Option<AdaptivePromise>,
+    /// The latest term that each former master has released.
     pub(crate) releases: BTreeMap<NodeId, ReleasedTerm>,
-    /// When an alarm of each kind was last raised about each node.
+    /// When each kind of alarm was last raised about each node. The key is `Alarm::subject`.
     alarmed: BTreeMap<(u8, Option<NodeId>), Moment>,
     /// When each voter last made this node step down by being in a later term (R17).
     pub(crate) disruptions: BTreeMap<NodeId, Moment>,
-    /// How often the failback delay of a preferred node was doubled, after short or failed terms
-    /// (R41).
+    /// For each preferred node, how many times its failback delay has been doubled. It doubles when
+    /// the node fails soon after becoming master, or fails to become master (R41).
     pub(crate) short_terms: BTreeMap<NodeId, u32>,
+    /// When this node last requested the configuration from each peer.
     last_fetch: BTreeMap<NodeId, Moment>,
     /// Since when a write to the disk has been pending.
     writing_since: Option<Moment>,
-    /// When the disk failed. One that was silenced on purpose has not failed.
+    /// When the disk failed. A node that withdraws from the cluster also stops writing to its disk,
+    /// but that does not set this field.
     pub(crate) disk_failed_at: Option<Moment>,
+    /// A cache of the reachable voters that this node listed in its last state report.
     reported_peers: ReportedPeers,
 }
 
@@ -185,17 +244,18 @@ impl NodeState {
         self.durable().term
     }
 
-    /// The members of the accepted document, which form the majorities (R42).
+    /// Returns the members of the newest accepted configuration, from which majorities are formed
+    /// (R42).
     pub(crate) fn members(&self) -> &Membership {
         &self.durable().accepted.config.members
     }
 
-    /// The timing of the committed document, which is in force (R42).
+    /// Returns the timing in effect, which is that of the committed configuration (R42).
     pub(crate) fn timing(&self) -> Timing {
         self.durable().committed.config.timing
     }
 
-    /// Whether the committed document stops everything on all nodes (R77).
+    /// Whether the committed configuration stops the services on all nodes for maintenance (R77).
     pub(crate) fn is_suspended(&self) -> bool {
         self.durable().committed.config.is_suspended()
     }
@@ -204,183 +264,61 @@ impl NodeState {
         self.timing().dead_after()
     }
 
-    /// A node that has withdrawn is as silent as one whose disk failed.
+    /// Whether this node's disk has failed. A node that has withdrawn from the cluster is treated
+    /// in the same way: it neither votes nor acknowledges anything.
     pub(crate) fn is_storage_failed(&self) -> bool {
         self.disk_state.is_failed() || self.withdrawn.is_some()
     }
 
-    /// A master that has withdrawn releases nothing: the promises to it keep the other voters from
-    /// electing a successor while they are told why (R101).
+    /// Whether this master must let its lease expire instead of releasing its term. It must if it
+    /// has withdrawn from the cluster. A release would start an election at once, before the voters
+    /// have learned the reason for the withdrawal (R101).
     pub(crate) fn keeps_term_unreleased(&self) -> bool {
         self.withdrawn.is_some() && self.keeps(Rule::WithdrawnKeepsTerm)
     }
 
-    /// Whether this node could record a vote now.
+    /// Whether this node could currently write a vote to disk.
     pub(crate) fn is_storage_writable(&self) -> bool {
         self.disk_state.is_writable() && self.withdrawn.is_none()
     }
 
-    /// This node's entry in its own document, if that lists it as a voter with this disk (R13,
-    /// R52).
-    pub(crate) fn own_vote(&self) -> Option<&Member> {
-        self.members().voter(&self.me, self.durable().identity.storage)
-    }
-
-    /// Whether `id` is a member with the disk `storage` (R52).
-    pub(crate) fn belongs(&self, id: &NodeId, storage: StorageId) -> bool {
-        self.members().find(id).is_some_and(|member| self.is_disk_of(member, storage))
-    }
-
-    /// Whether votes and acknowledgements of `id` from the disk `storage` count (R52).
-    pub(crate) fn counts(&self, id: &NodeId, storage: StorageId) -> bool {
-        let member = self.members().find(id).filter(|member| member.votes());
-        member.is_some_and(|member| self.is_disk_of(member, storage))
-    }
-
-    fn is_disk_of(&self, member: &Member, storage: StorageId) -> bool {
-        member.storage == storage || !self.keeps(Rule::StorageCounts)
-    }
-
-    pub(crate) fn other_voters(&self) -> impl Iterator<Item = &Member> + Clone {
-        self.members().voters().filter(|member| member.id != self.me)
-    }
-
-    pub(crate) fn other_voter_names(&self) -> Vec<NodeId> {
-        self.other_voters().map(|member| member.id.clone()).collect()
-    }
-
-    /// The members of the accepted and the committed document with which this node communicates:
-    /// all others, or only those that vote if this node does not (R49).
-    pub(crate) fn known_members(&self) -> Vec<Member> {
-        let accepted = self.durable().accepted.config.members.all();
-        let committed = self.durable().committed.config.members.all();
-        let mut known: BTreeMap<&NodeId, &Member> = BTreeMap::new();
-        for member in committed.chain(accepted).filter(|member| self.communicates_with(member)) {
-            known.insert(&member.id, member);
-        }
-        known.into_values().cloned().collect()
-    }
-
-    /// Observers do not communicate with each other, because there may be thousands of them.
-    fn communicates_with(&self, other: &Member) -> bool {
-        if other.id == self.me {
-            return false;
-        }
-        other.votes() || self.knows_as_voter(&self.me) || self.knows_as_voter(&other.id)
-    }
-
-    /// Whether `id` votes under the accepted or the committed document.
-    fn knows_as_voter(&self, id: &NodeId) -> bool {
-        let Durable { accepted, committed, .. } = self.durable();
-        accepted.config.members.find(id).is_some_and(Member::votes)
-            || committed.config.members.find(id).is_some_and(Member::votes)
-    }
-
-    /// The names of all [`Self::known_members`], in the same order.
-    pub(crate) fn peer_names(&self) -> Vec<NodeId> {
-        let Durable { accepted, committed, .. } = self.durable();
-        if Arc::ptr_eq(&accepted.config, &committed.config) {
-            let peers =
-                accepted.config.members.all().filter(|member| self.communicates_with(member));
-            return peers.map(|member| member.id.clone()).collect();
-        }
-        self.known_members().into_iter().map(|member| member.id).collect()
-    }
-
-    pub(crate) fn knows(&self, id: &NodeId) -> bool {
-        let accepted = &self.durable().accepted.config.members;
-        accepted.find(id).is_some() || self.durable().committed.config.members.find(id).is_some()
-    }
-
-    /// Whether `id` may lead under the accepted document, or under the committed one if only that
-    /// lists it.
-    pub(crate) fn knows_as_electable(&self, id: &NodeId) -> bool {
-        let member =
-            self.members().find(id).or_else(|| self.durable().committed.config.members.find(id));
-        let Some(member) = member else { return false };
-        member.may_lead() || !self.keeps(Rule::LeadersMayLead)
-    }
-
-    /// The peer for that voter, if it was heard within `dead_after` from the listed disk (R52).
-    pub(crate) fn heard(&self, voter: &Member, now: Moment) -> Option<&Peer> {
-        let peer = self.peers.heard(&voter.id, now, self.dead_after())?;
-        self.is_disk_of(voter, peer.presence.storage).then_some(peer)
-    }
-
-    /// The number of voters heard within `dead_after`, including this node if it votes.
-    pub(crate) fn voters_heard(&self, now: Moment) -> usize {
-        let others = self.other_voters().filter(|voter| self.heard(voter, now).is_some()).count();
-        others + usize::from(self.own_vote().is_some())
-    }
-
-    /// Whether this node hears a majority.
-    pub(crate) fn hears_majority(&self, now: Moment) -> bool {
-        self.are_enough(self.other_voters().filter(|voter| self.heard(voter, now).is_some()))
-    }
-
-    /// Whether these other voters are a majority, together with this node if it votes.
-    fn are_enough<'a>(&self, others: impl Iterator<Item = &'a Member>) -> bool {
-        let needed = self.members().majority() - usize::from(self.own_vote().is_some());
-        others.take(needed).count() == needed
-    }
-
-    /// The round trip within which a majority of `members` replies, if enough were measured.
-    pub(crate) fn round_trip_under(&self, members: &Membership) -> Option<Duration> {
-        let others = members.voters().filter(|member| member.id != self.me);
-        let measured = others.filter_map(|member| self.peers.get(&member.id)?.round_trip);
-        let mut trips: Vec<Duration> = measured.collect();
-        trips.sort_unstable();
-        let needed = members.majority() - 1;
-        if needed == 0 {
-            return Some(Duration::ZERO);
-        }
-        trips.get(needed - 1).copied()
-    }
-
-    /// Whether that voter is heard, and its clock can be relied on for a lease (R27).
-    pub(crate) fn can_rely_on(&self, voter: &Member, now: Moment) -> bool {
-        self.heard(voter, now).is_some_and(|peer| !self.is_deviant(peer))
-    }
-
-    /// Whether that peer's clock deviates too much for a lease (R27).
-    pub(crate) fn is_clock_deviant(&self, id: &NodeId) -> bool {
-        self.peers.get(id).is_some_and(|peer| self.is_deviant(peer))
-    }
-
-    fn is_deviant(&self, peer: &Peer) -> bool {
-        peer.is_clock_deviant() && self.keeps(Rule::ClockRateWatch)
-    }
-
-    /// Whether this node hears a majority whose promises could support a lease.
-    pub(crate) fn can_rely_on_majority(&self, now: Moment) -> bool {
-        self.are_enough(self.other_voters().filter(|voter| self.can_rely_on(voter, now)))
-    }
-
+    /// Returns for how much longer this node must not vote or run for election after its start (the
+    /// *quiet period*). Returns `None` if that period has ended.
     pub(crate) fn quiet_left(&self, now: Moment) -> Option<Duration> {
         let until = self.quiet_until()?;
         if now.has_surely_reached(until) {
             return None;
         }
+
+        // A `Moment` holds the readings of two clocks. The period lasts until both have reached its
+        // end.
         let boot = until.boot_ns.saturating_sub(now.boot_ns);
         let raw = until.raw_ns.saturating_sub(now.raw_ns);
         Some(Duration::from_nanos(boot.max(raw)))
     }
 
-    /// The end of the quiet period, if there is one (R12).
+    /// Returns the end of the quiet period after startup, during which this node neither votes nor
+    /// runs for election (R12). Returns `None` if no such period is needed.
     pub(crate) fn quiet_until(&self) -> Option<Moment> {
         if self.quiet_length.is_zero() {
             return None;
         }
+
+        // The quiet period must outlast the longest promise that this node gave before its restart,
+        // which may exceed the current `dead_after` (R12).
         let length =
             if self.keeps(Rule::HighWater) { self.quiet_length } else { self.dead_after() };
         Some(self.started.after(length))
     }
 
-    /// The promise to another node that is still running.
+    /// Returns this node's promise, if it was given to another node and has not expired.
     pub(crate) fn running_promise(&self, now: Moment) -> Option<&Promise> {
-        self.promise.as_ref().filter(|p| p.holder != self.me && p.remaining(now).is_some())
+        let promise = self.promise.as_ref()?;
+        let is_running = promise.holder != self.me && promise.remaining(now).is_some();
+        is_running.then_some(promise)
     }
 
+    /// Whether this node is in a condition to vote, apart from any promise that it has given.
     pub(crate) fn is_vote_ready(&self, now: Moment) -> bool {
         self.is_storage_writable()
             && self.own_vote().is_some()
@@ -390,16 +328,24 @@ impl NodeState {
             && !self.is_leaving
     }
 
-    /// Whether a write has been pending for so long that a vote could not be relied on.
+    /// Whether a disk write has been pending for so long that a vote might not be stored in time.
     fn is_disk_slow(&self, now: Moment) -> bool {
         let limit = self.dead_after() / 2;
         self.writing_since.is_some_and(|since| now.held_since(since) >= limit)
     }
 
-    pub(crate) fn poll(&self, now: Moment, lease_left: Option<Duration>) -> VoteContext<'_> {
+    /// Returns the state that is needed to decide on a vote request. `lease_left` is the remaining
+    /// time of this node's own lease, if it is master.
+    pub(crate) fn vote_context(
+        &self,
+        now: Moment,
+        lease_left: Option<Duration>,
+    ) -> VoteContext<'_> {
         VoteContext {
             now,
             durable: self.durable(),
+            // A promise stays binding even if it was given in an earlier term (R26). This filter
+            // removes such a promise only in a mutation test.
             promise: self.promise.as_ref().filter(|promise| {
                 promise.term == self.term() || self.keeps(Rule::PromiseOutlivesTerm)
             }),
@@ -433,7 +379,7 @@ impl NodeState {
         self.effects.mail.push(Envelope { to: to.clone(), message });
     }
 
-    /// Sends `message` once the record with `sequence` is on disk (P5).
+    /// Sends `message` once the record with the number `sequence` is on disk (P5).
     fn send_after(&mut self, sequence: u64, to: &NodeId, message: Message) {
         let envelope = Envelope { to: to.clone(), message };
         if self.disk_state.is_recorded(sequence) {
@@ -443,12 +389,12 @@ impl NodeState {
         }
     }
 
-    /// Sends `message` once the present term, vote and high-water mark are on disk.
+    /// Sends `message` once the current term, vote and longest promise length are on disk.
     pub(crate) fn send_after_vote(&mut self, to: &NodeId, message: Message) {
         self.send_after(self.disk_state.vote_sequence(), to, message);
     }
 
-    /// Sends `message` once the whole present record is on disk.
+    /// Sends `message` once all changes to the persistent state so far are on disk.
     pub(crate) fn send_after_record(&mut self, to: &NodeId, message: Message) {
         self.send_after(self.durable().sequence, to, message);
     }
@@ -457,19 +403,23 @@ impl NodeState {
         Nonce(self.rng.bits())
     }
 
-    /// The state of this node, for a message to `to`.
+    /// Returns this node's state report for the peer `to`, including the echo of that peer's clock.
     pub(crate) fn presence_for(&mut self, to: &NodeId, now: Moment) -> PeerState {
         PeerState { echo: self.peers.echo_for(to, now), ..self.presence(now) }
     }
 
-    /// The state of this node, not yet addressed to a peer.
+    /// Returns this node's state report, without the clock echo that is specific to each recipient.
     pub(crate) fn presence(&mut self, now: Moment) -> PeerState {
         let follows = self.follows(now);
-        let hears = self.hears(now);
+        let hears = self.reliable_voter_names(now);
+        // A node that is not a voter also reports which voters receive its messages. The master
+        // needs that list to check the node's links before it makes the node a voter (R46).
         let heard_by = self.own_vote().is_none().then(|| self.heard_by(now));
+        let (position_on_disk, _hash) = self.disk_state.on_disk();
+
         PeerState {
             term: self.durable().term,
-            position: self.disk_state.on_disk().0,
+            position: position_on_disk,
             storage: self.durable().identity.storage,
             is_vote_ready: self.is_vote_ready(now),
             is_electable: self.is_electable(now),
@@ -488,22 +438,30 @@ impl NodeState {
         }
     }
 
-    /// The voters that returned a clock reading of this node which they had just received.
+    /// Returns the voters that evidently receive this node's messages, because they have echoed a
+    /// recent clock reading of this node.
     fn heard_by(&self, now: Moment) -> Arc<[NodeId]> {
         let voters = self.other_voters().filter(|voter| self.has_recent_echo(voter, now));
         voters.map(|voter| voter.id.clone()).collect()
     }
 
+    /// Whether `voter` has received a message from this node within `dead_after`. The voter's
+    /// reports show this: each one echoes this node's last clock reading, and says how long ago
+    /// that reading arrived (`held`).
     fn has_recent_echo(&self, voter: &Member, now: Moment) -> bool {
         let Some(peer) = self.heard(voter, now) else { return false };
         peer.presence.echo.is_some_and(|echo| echo.held < self.dead_after())
     }
 
-    /// The other voters that are heard, and whose clocks can be relied on.
-    fn hears(&mut self, now: Moment) -> Arc<[NodeId]> {
+    /// Returns the other voters that are reachable and have a reliable clock. The list is allocated
+    /// again only when it changes.
+    fn reliable_voter_names(&mut self, now: Moment) -> Arc<[NodeId]> {
         let reliable = self.other_voters().filter(|voter| self.can_rely_on(voter, now));
         let names = reliable.map(|voter| &voter.id);
-        if !names.clone().eq(self.reported_peers.0.iter()) {
+        let ReportedPeers(cached) = &self.reported_peers;
+        let has_changed = !names.clone().eq(cached.iter());
+
+        if has_changed {
             self.reported_peers = ReportedPeers(names.cloned().collect());
         }
         Arc::clone(&self.reported_peers.0)
@@ -511,7 +469,8 @@ impl NodeState {
 
     // ---- the disk ------------------------------------------------------------------------
 
-    /// Every record up to `sequence` is on disk: sends the messages that waited for it.
+    /// Handles the confirmation that all records up to `sequence` are on disk, and sends the
+    /// messages that were waiting for them.
     pub(crate) fn persisted(&mut self, sequence: u64) {
         self.effects.mail.extend(self.disk_state.persisted(sequence));
         if !self.disk_state.is_waiting() {
@@ -519,16 +478,20 @@ impl NodeState {
         }
     }
 
-    /// The disk refuses records at present. Messages that need one wait (R4).
+    /// Handles a write that the disk has rejected, for example because it is full. Messages that
+    /// depend on the write keep waiting (R4), so `refused` returns none, except in a mutation test.
     pub(crate) fn storage_refused(&mut self) {
         self.effects.mail.extend(self.disk_state.refused());
     }
 
-    /// The disk failed. This node is silent from now on (R4, P11).
+    /// Handles a disk failure. From then on, this node neither votes nor acknowledges anything (R4,
+    /// P11).
     pub(crate) fn storage_failed(&mut self, error: Words, now: Moment) {
         if !self.disk_state.is_failed() && self.keeps(Rule::FailedDisk) {
             self.disk_state.fail();
-            // A disk that is silenced on purpose has not failed.
+            // A node that has withdrawn from the cluster also calls this function, to disable its
+            // writes. `error` is then the reason for the withdrawal. The disk has not really
+            // failed, so raise no alarm.
             if self.withdrawn.as_ref() != Some(&error) {
                 self.disk_failed_at = Some(now);
                 self.alarm(Alarm::StorageFailed { error }, now);
@@ -536,14 +499,16 @@ impl NodeState {
         }
     }
 
-    /// Records that the accepted document is committed.
+    /// Marks the accepted configuration as committed, and emits an event if cluster.yaml has
+    /// changed.
     pub(crate) fn commit_accepted(&mut self) {
         if let Some((position, revision)) = self.disk_state.commit_accepted() {
             self.event(Event::DocumentCommitted { position, revision });
         }
     }
 
-    /// Ends a step. Returns its effects, including the record if it has changed.
+    /// Ends one step of the state machine, and returns the messages, events and orders that the
+    /// step has produced. The result includes the persistent state if that must be written to disk.
     pub(crate) fn take_effects(&mut self, now: Moment) -> Effects {
         self.effects.persist = self.disk_state.take_record();
         if self.effects.persist.is_some() {
@@ -554,20 +519,25 @@ impl NodeState {
 
     // ---- documents ---------------------------------------------------------------------------
 
-    /// Fetches the document of `from` if that is newer, at most once per heartbeat (R70).
+    /// Requests the configuration from the peer `from` if the peer's copy, whose term and version
+    /// are `theirs`, is newer than this node's. Each peer is asked at most once per `reply_time`,
+    /// which is normally one heartbeat (R70).
     pub(crate) fn fetch_if_behind(&mut self, from: &NodeId, theirs: Position, now: Moment) {
         let mine = self.durable().accepted.position;
         let pause = self.timing().reply_time();
         let last = self.last_fetch.get(from);
-        let asked = last.is_some_and(|last| now.held_since(*last) < pause);
-        let may_ask = !asked && !self.is_storage_failed() && self.keeps(Rule::FetchWhenBehind);
+        let has_asked_recently = last.is_some_and(|last| now.held_since(*last) < pause);
+        let may_ask =
+            !has_asked_recently && !self.is_storage_failed() && self.keeps(Rule::FetchWhenBehind);
+
         if theirs > mine && may_ask {
             self.last_fetch.insert(from.clone(), now);
             self.send(from, Message::Fetch(crate::data::message::Fetch { have: mine }));
         }
     }
 
-    /// How the document at `position` with `hash`, named by `peer`, relates to this node's.
+    /// Compares the configuration that `peer` has reported, identified by `position` and `hash`,
+    /// with this node's. Raises an alarm if two different configurations have the same position.
     pub(crate) fn compare(
         &mut self,
         peer: &NodeId,

@@ -1,4 +1,8 @@
-//! Promises to masters, releases by them, and the limits on disruption and failback.
+//! The promises that this node gives to masters, and their early end when a master releases its
+//! term.
+//!
+//! A promise is a commitment not to vote for another node for a certain time. This module also
+//! limits how often a voter can make a master step down, and computes the failback delay.
 
 use core::time::Duration;
 
@@ -10,27 +14,31 @@ use crate::mutant::Rule;
 use crate::state::lease::Promise;
 use crate::state::node_state::NodeState;
 
-/// The minimum interval between step-downs of an acting master because of the same voter (R17).
+/// The minimum interval between two step-downs that the same voter can force on an active master
+/// (R17).
 pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The failback delay doubles after each short term of a preferred node, up to this many times. Only
-/// failbacks that do not help double it further (R41).
+/// How many times a preferred node's failback delay may be doubled because the node failed soon
+/// after becoming master (R41). The delay also doubles after each unsuccessful failback (see
+/// `FailbackCount`), and that has no limit.
 const COOLDOWN_DOUBLINGS_MAX: u32 = 4;
 
 impl NodeState {
-    /// Whether `holder` has released `term` or a later one (R38).
+    /// Returns whether `holder` has released (voluntarily given up) `term` or a later term (R38).
     pub(crate) fn has_released(&self, holder: &NodeId, term: Term) -> bool {
         self.releases.get(holder).is_some_and(|released| term <= released.term)
             && self.keeps(Rule::FinalRelease)
     }
 
-    /// `holder` has released a term. A promise to it for that or an earlier term ends (R37).
+    /// Records that `holder` has released a term. This ends the node's promise to `holder`, if the
+    /// promise was given for that term or an earlier one (R37).
     pub(crate) fn note_release(&mut self, holder: &NodeId, released: ReleasedTerm) {
         let term = released.term;
         let last = self.releases.entry(holder.clone()).or_insert(released);
         if term > last.term {
             *last = released;
         }
+
         if let Some(promise) = &self.promise
             && promise.holder == *holder
             && (promise.term <= term || !self.keeps(Rule::ReleaseOfOneTerm))
@@ -39,25 +47,35 @@ impl NodeState {
         }
     }
 
-    /// Prepares an only voter to stop, once nothing that it ran is alive: M becomes zero, so that
-    /// its next process leads at once. Returns true once that is on disk, or if something still
-    /// binds this node.
+    /// Prepares the cluster's only voter for a clean shutdown. Call this once all of its programs
+    /// have exited. Returns whether the daemon may exit.
     ///
-    /// The quiet period exists for two things that a new process cannot know (R12). The first is
-    /// promises to another master: this process knows all that it gave, and earlier ones expired
-    /// during its own quiet period. The second is what ran under the last lease: that is confirmed
-    /// dead. No other node can win in the meantime, because this vote is the majority. After a
-    /// crash none of this is known, the record still contains M, and the next process waits.
-    pub(crate) fn settle(&mut self, now: Moment) -> bool {
-        let is_bound = self.running_promise(now).is_some() || self.quiet_left(now).is_some();
-        if is_bound || self.is_storage_failed() {
+    /// A node normally does not vote for a while after it starts (the *quiet period*). This
+    /// function resets the stored length of that period to zero, so that the next daemon can lead
+    /// at once. The daemon may exit when the reset is on disk.
+    ///
+    /// The reset is skipped if a promise or the current quiet period is still running, or if the
+    /// disk has failed. The daemon may then exit at once. After a crash there is no reset either.
+    ///
+    /// The reset is safe, because neither reason for the quiet period applies (R12):
+    ///
+    /// - No promise to another master is running. This process knows its own promises, and those
+    ///   of earlier processes expired during its own quiet period.
+    /// - No program from the last lease is alive, as the caller has confirmed.
+    ///
+    /// No other node can win an election before the next start, because this is the only voter.
+    pub(crate) fn record_clean_stop(&mut self, now: Moment) -> bool {
+        let has_obligation = self.running_promise(now).is_some() || self.quiet_left(now).is_some();
+        if has_obligation || self.is_storage_failed() {
             return true;
         }
+
         self.disk_state.note_nothing_promised();
         !self.disk_state.is_waiting()
     }
 
-    /// Gives the master of `term` a promise of `length`. Never shortens a running one (R24, R26).
+    /// Promises `to`, the master of `term`, not to vote for another node for `length`. A promise
+    /// that is still running is never shortened (R24, R26).
     pub(crate) fn promise(&mut self, to: &NodeId, term: Term, length: Duration, now: Moment) {
         let until = now.after(length);
         let until = self.promise.as_ref().map_or(until, |old| until.latest(old.until));
@@ -65,9 +83,13 @@ impl NodeState {
             Some(Promise { holder: to.clone(), term, until, renewed: now, is_acting: false });
     }
 
-    /// Whether `voter`, which is in the later `term`, may make a master step down now. It may once
-    /// per `pause`; in between it is ignored with an alarm (R17).
-    pub(crate) fn may_disrupt(
+    /// Returns whether `voter`, which has reported the later `term`, may make this master step
+    /// down.
+    ///
+    /// Each voter may do so only once per `pause`, so this function records the time when it
+    /// returns true. If the voter tries again too soon, the function raises an alarm and returns
+    /// false (R17).
+    pub(crate) fn try_admit_disruption(
         &mut self,
         voter: &NodeId,
         term: Term,
@@ -75,41 +97,48 @@ impl NodeState {
         now: Moment,
     ) -> bool {
         let last = self.disruptions.get(voter);
-        let is_free = last.is_none_or(|last| now.held_since(*last) >= pause);
-        if is_free {
+        let is_allowed = last.is_none_or(|last| now.held_since(*last) >= pause);
+
+        if is_allowed {
             self.disruptions.insert(voter.clone(), now);
         } else {
             self.alarm(Alarm::VoterIgnored { voter: voter.clone(), term }, now);
         }
-        is_free
+        is_allowed
     }
 
-    /// How long `id` must have been able to lead before it gets mastership back (R41). Doubling
-    /// zero has no effect, so a node that has failed waits for at least the length of a promise.
-    pub(crate) fn cooldown(&self, id: &NodeId, once: Duration) -> Duration {
+    /// Returns the failback delay of `id`: how long the node must have been able to lead before it
+    /// gets mastership back (R41).
+    ///
+    /// `base_delay` is the configured delay. It is doubled repeatedly for a node that keeps failing
+    /// as master. Doubling a delay of zero would have no effect, so the doubling starts from at
+    /// least `dead_after`.
+    pub(crate) fn cooldown(&self, id: &NodeId, base_delay: Duration) -> Duration {
         match self.doublings(id) {
-            0 => once,
+            0 => base_delay,
             doublings => {
-                once.max(self.dead_after()).saturating_mul(2_u32.saturating_pow(doublings))
+                base_delay.max(self.dead_after()).saturating_mul(2_u32.saturating_pow(doublings))
             }
         }
     }
 
-    /// How often the failback delay of `id` was doubled.
+    /// Returns how many times the failback delay of `id` has been doubled.
     pub(crate) fn doublings(&self, id: &NodeId) -> u32 {
         self.short_terms.get(id).copied().unwrap_or(0).max(self.failed_failbacks())
     }
 
-    /// Whether a mastership of `id` has lasted long enough to outweigh its short terms.
+    /// Returns whether `id`, which was master for the time `lasted`, has proved to be stable. If
+    /// so, the caller resets that node's failback delay, which earlier failures may have doubled.
+    /// Always true if failback is disabled.
     pub(crate) fn is_long_term(&self, id: &NodeId, lasted: Duration) -> bool {
-        let Failback::After(once) = self.durable().committed.config.election.failback else {
+        let Failback::After(base_delay) = self.durable().committed.config.election.failback else {
             return true;
         };
-        lasted >= self.cooldown(id, once).max(self.dead_after())
+        lasted >= self.cooldown(id, base_delay).max(self.dead_after())
     }
 
-    /// `id` has failed after a short mastership, or has failed to become master. Its failback delay
-    /// grows (R41).
+    /// Doubles the failback delay of `id`, up to a limit (R41). Called when that node has failed
+    /// shortly after becoming master, or has failed to become master.
     pub(crate) fn note_short_term(&mut self, id: &NodeId) {
         let doublings = self.short_terms.entry(id.clone()).or_insert(0);
         *doublings = COOLDOWN_DOUBLINGS_MAX.min(*doublings + 1);

@@ -1,4 +1,5 @@
-//! The replicated document: which of two copies is newer, and whether a majority has it.
+//! Compares copies of the replicated cluster configuration (the `Document`), and counts the
+//! acknowledgements that commit a new version.
 
 use alloc::collections::BTreeSet;
 
@@ -6,21 +7,22 @@ use crate::data::durable::Document;
 use crate::data::membership::Membership;
 use crate::data::types::{Hash, NodeId, Position, Term};
 
-/// How a document from a peer relates to this node's.
+/// How a peer's copy of the cluster configuration relates to this node's copy.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Relation {
-    /// Accept it.
+    /// The peer's copy is newer, and should be accepted.
     Newer,
-    /// It is the document that this node has.
+    /// Both copies are identical.
     Same,
-    /// Keep the document that this node has.
+    /// The peer's copy is older, so this node keeps its own.
     Older,
-    /// The same position, but different bytes: the nodes were created from different files, or one
-    /// document is damaged.
+    /// The two copies of cluster.yaml have the same term and version, but different contents.
+    /// Either the nodes were initialized from different files, or one copy is damaged.
     Conflict,
 }
 
-/// Compares positions. Documents at the same position must have the same hash.
+/// Compares a peer's document, given by its `position` and `hash`, with `mine`. Two documents at
+/// the same position conflict unless their hashes are equal.
 pub(crate) fn relation(mine: &Document, position: Position, hash: Hash) -> Relation {
     match position.cmp(&mine.position) {
         core::cmp::Ordering::Greater => Relation::Newer,
@@ -30,35 +32,41 @@ pub(crate) fn relation(mine: &Document, position: Position, hash: Hash) -> Relat
     }
 }
 
-/// The nodes that acknowledged exactly this document, in exactly this term (R18).
+/// The acknowledgements that the master has received for one specific document in one specific term
+/// (R18).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct CommitAcks {
     term: Term,
     position: Position,
     hash: Hash,
+    /// The nodes that have acknowledged the document.
     holders: BTreeSet<NodeId>,
 }
 
 impl CommitAcks {
+    /// Starts counting the acknowledgements of `document` in `term`.
     pub(crate) fn of(term: Term, document: &Document) -> Self {
         let Document { position, hash, .. } = *document;
         Self { term, position, hash, holders: BTreeSet::new() }
     }
 
-    /// Counts `holder`, if it acknowledged exactly this document in exactly this term.
+    /// Records an acknowledgement from `holder`. It is ignored unless its term, position and hash
+    /// all match.
     pub(crate) fn count(&mut self, holder: &NodeId, term: Term, position: Position, hash: Hash) {
         if (term, position, hash) == (self.term, self.position, self.hash) {
             self.holders.insert(holder.clone());
         }
     }
 
+    /// Returns whether `holder` has acknowledged the document.
     pub(crate) fn has(&self, holder: &NodeId) -> bool {
         self.holders.contains(holder)
     }
 
-    /// Whether a majority of the document's own voters has acknowledged it (R18, R42).
+    /// Returns whether the document is committed, which requires acknowledgements from a majority
+    /// of the voters. `members` must be the member list of that same document (R18, R42).
     pub(crate) fn are_committed(&self, members: &Membership) -> bool {
-        let held = members.voters().filter(|voter| self.holders.contains(&voter.id)).count();
-        held >= members.majority()
+        let ack_count = members.voters().filter(|voter| self.holders.contains(&voter.id)).count();
+        ack_count >= members.majority()
     }
 }

@@ -1,7 +1,11 @@
-//! Decides whether a candidate gets this node's vote or pre-vote, and gives the reason if not.
+//! Decides whether this node grants a candidate its vote or pre-vote, and gives the reason for a
+//! refusal.
 //!
-//! A pure function of the node's state. Rank plays no part in it (R68): preference only determines
-//! which node asks first.
+//! The decision is a pure function of the node's state. The election policy plays no part in it
+//! (R68), and only determines which candidate asks first.
+//!
+//! A *pre-vote* is a trial round that changes no state. A candidate raises its term and asks for
+//! real votes only after a majority has granted the pre-vote.
 
 use core::time::Duration;
 
@@ -13,75 +17,93 @@ use crate::mutant::{Mutation, Rule};
 use crate::state::lease::Promise;
 use crate::state::register::{self, Relation};
 
-/// The state on which the decision depends.
+/// The part of a node's state that determines how it votes.
 #[derive(Clone, Debug)]
 pub(crate) struct VoteContext<'a> {
     pub(crate) now: Moment,
     pub(crate) durable: &'a Durable,
+    /// The node's last promise to a master not to vote for another node. It may have expired.
     pub(crate) promise: Option<&'a Promise>,
+    /// The remaining time of the quiet period after a start, during which the node must not vote.
     pub(crate) quiet_left: Option<Duration>,
+    /// The remaining time of the node's own lease as master.
     pub(crate) lease_left: Option<Duration>,
+    /// Whether programs that the node ran as master may still be running.
     pub(crate) is_stopping: bool,
     pub(crate) is_storage_writable: bool,
-    /// How fresh this node's data is, if that is known.
+    /// This node's data position (higher is newer), if it is known.
     pub(crate) freshness: Option<u64>,
+    /// The last known data position of the most recent master.
     pub(crate) last_master: Option<&'a MasterPosition>,
     pub(crate) mutation: &'a Mutation,
 }
 
 impl VoteContext<'_> {
-    /// R8. Granting a pre-vote changes nothing and resets no timer (R7).
-    pub(crate) fn pre_vote(&self, from: &NodeId, asked: &VoteRequest) -> Result<(), VoteRefusal> {
+    /// Decides whether to grant a pre-vote to `from` (R8). Granting one changes no state and resets
+    /// no timer (R7).
+    pub(crate) fn pre_vote(&self, from: &NodeId, request: &VoteRequest) -> Result<(), VoteRefusal> {
         let mine = self.durable.term;
-        if asked.term <= mine {
+        if request.term <= mine {
             return Err(VoteRefusal::StaleTerm { mine });
         }
-        self.check_candidate(from, asked)?;
-        self.position(asked)?;
-        self.data(from, asked)
+
+        self.check_candidate(from, request)?;
+        self.check_document(request)?;
+        self.check_data(from, request)
     }
 
-    /// R9. The caller writes the vote to disk before it is sent.
-    pub(crate) fn vote(&self, from: &NodeId, asked: &VoteRequest) -> Result<(), VoteRefusal> {
+    /// Decides whether to grant a vote to `from` (R9). The caller must write the vote to disk
+    /// before sending it.
+    pub(crate) fn vote(&self, from: &NodeId, request: &VoteRequest) -> Result<(), VoteRefusal> {
         let mine = self.durable.term;
-        if asked.term < mine {
+        if request.term < mine {
             return Err(VoteRefusal::StaleTerm { mine });
         }
-        self.check_candidate(from, asked)?;
-        if let Some(by) = &self.durable.vote
-            && asked.term == mine
-            && by != from
+
+        self.check_candidate(from, request)?;
+        // A node votes for at most one candidate per term.
+        if let Some(voted_for) = &self.durable.vote
+            && request.term == mine
+            && voted_for != from
             && self.keeps(Rule::OneVotePerTerm)
         {
-            return Err(VoteRefusal::AlreadyVoted { by: by.clone() });
+            return Err(VoteRefusal::AlreadyVoted { by: voted_for.clone() });
         }
-        self.position(asked)?;
-        self.data(from, asked)
+
+        self.check_document(request)?;
+        self.check_data(from, request)
     }
 
-    /// R11: whether this node may itself stand for election.
+    /// Checks that this node may run for election. A candidacy is a vote for itself, so the same
+    /// restrictions apply (R11).
     pub(crate) fn may_stand(&self, me: &NodeId) -> Result<(), VoteRefusal> {
-        self.not_bound(me)
+        self.check_free_to_vote(me)
     }
 
-    /// Whether `rule` is enabled. Outside of tests it always is.
+    /// Returns whether `rule` is enabled. Only tests ever disable a rule.
     fn keeps(&self, rule: Rule) -> bool {
         self.mutation.keeps(rule)
     }
 
-    fn check_candidate(&self, from: &NodeId, asked: &VoteRequest) -> Result<(), VoteRefusal> {
+    /// Checks that the requested term is plausible, that this node is free to vote, and that `from`
+    /// is a voter that may lead.
+    fn check_candidate(&self, from: &NodeId, request: &VoteRequest) -> Result<(), VoteRefusal> {
         let mine = self.durable.term;
-        if self.durable.highest_term().is_jump_to(asked.term) {
+        if self.durable.highest_term().is_jump_to(request.term) {
             return Err(VoteRefusal::TermJump { mine });
         }
-        let is_forced = asked.release.is_some() && !self.keeps(Rule::HandoverBound);
-        match self.not_bound(from) {
-            Err(VoteRefusal::Promised { .. }) if is_forced => {}
+
+        // This node must be free to vote. A promise to another node binds it even if the candidate
+        // is the successor in a handover (R37). `ignores_promise` is true only in a mutation test.
+        let ignores_promise = request.release.is_some() && !self.keeps(Rule::HandoverBound);
+        match self.check_free_to_vote(from) {
+            Err(VoteRefusal::Promised { .. }) if ignores_promise => {}
             verdict => verdict?,
         }
+
         let members = &self.durable.accepted.config.members;
         let Some(member) = members.find(from) else { return Err(VoteRefusal::NotAVoter) };
-        if member.storage != asked.storage && self.keeps(Rule::StorageCounts) {
+        if member.storage != request.storage && self.keeps(Rule::StorageCounts) {
             return Err(VoteRefusal::NotAVoter);
         }
         if !member.may_lead() && self.keeps(Rule::LeadersMayLead) {
@@ -90,11 +112,13 @@ impl VoteContext<'_> {
         Ok(())
     }
 
-    /// Checks that nothing forbids this node to vote for `candidate`, apart from its document.
-    fn not_bound(&self, candidate: &NodeId) -> Result<(), VoteRefusal> {
+    /// Checks that this node is free to vote for `candidate`: its disk is writable, and no quiet
+    /// period, lease, unfinished stop or promise prevents the vote.
+    fn check_free_to_vote(&self, candidate: &NodeId) -> Result<(), VoteRefusal> {
         if !self.is_storage_writable {
             return Err(VoteRefusal::StorageFailed);
         }
+
         if let Some(remaining) = self.quiet_left
             && self.keeps(Rule::QuietPeriod)
         {
@@ -106,6 +130,7 @@ impl VoteContext<'_> {
         if self.is_stopping && self.keeps(Rule::VoteWhileStopping) {
             return Err(VoteRefusal::StillStopping);
         }
+
         if let Some(promise) = self.promise
             && promise.holder != *candidate
             && let Some(remaining) = self.promise_left(promise)
@@ -116,19 +141,26 @@ impl VoteContext<'_> {
         Ok(())
     }
 
-    /// A promise binds until both clocks have reached its end (R21).
+    /// Returns the remaining time of `promise`. A promise is binding until both of the node's
+    /// clocks have reached its end (R21).
     fn promise_left(&self, promise: &Promise) -> Option<Duration> {
+        // Only a mutation test takes this branch. It wrongly ends the promise as soon as either of
+        // the node's two clocks has reached `promise.until`.
         if self.now.may_have_reached(promise.until) && !self.keeps(Rule::PromiseBySlowerClock) {
             return None;
         }
         promise.remaining(self.now)
     }
 
-    /// The winner's document replaces all others. So it has to be newer than this node's, or the
-    /// same.
-    fn position(&self, asked: &VoteRequest) -> Result<(), VoteRefusal> {
+    /// Checks that the candidate's copy of the cluster configuration is the same as this node's
+    /// copy, or newer. The winner's copy will replace all others.
+    fn check_document(&self, request: &VoteRequest) -> Result<(), VoteRefusal> {
         let mine = &self.durable.accepted;
-        match register::relation(mine, asked.position, asked.hash.unwrap_or(mine.hash)) {
+
+        // The first version of quorate sends no hash. Assume then that the candidate's
+        // configuration does not conflict with this node's.
+        let hash = request.hash.unwrap_or(mine.hash);
+        match register::relation(mine, request.position, hash) {
             Relation::Older if self.keeps(Rule::PositionCheck) => {
                 Err(VoteRefusal::PositionBehind { mine: mine.position })
             }
@@ -139,21 +171,26 @@ impl VoteContext<'_> {
         }
     }
 
-    /// No node becomes master whose data is too far behind that of the lost master (R98), or that
-    /// of this node (R72). Data of unknown age is older than any.
-    fn data(&self, from: &NodeId, asked: &VoteRequest) -> Result<(), VoteRefusal> {
-        if !is_data_accepted(asked)
-            && let Some(last) = self.barring(from, asked.freshness)
+    /// Checks that the candidate's data is not too far behind the last master's data (R98) or this
+    /// node's data (R72). An unknown position counts as behind every known position.
+    fn check_data(&self, from: &NodeId, request: &VoteRequest) -> Result<(), VoteRefusal> {
+        // Refuse the candidate if its data is too far behind the last master's (R98).
+        if !is_exempt_from_lag_limits(request)
+            && let Some(last) = self.barring(from, request.freshness)
         {
             return Err(VoteRefusal::BehindLastMaster {
                 master: last.master.clone(),
                 at: last.value,
             });
         }
-        let Some(max_lag) = self.max_lag_for(asked) else { return Ok(()) };
+
+        // Refuse a candidate whose data is too far behind this node's (R72). That only helps if
+        // this node could be elected instead. So skip the check if this node is itself too far
+        // behind the last master (`barring`).
+        let Some(max_lag) = self.max_lag_for(request) else { return Ok(()) };
         let Some(mine) = self.freshness else { return Ok(()) };
         let could_lead_instead = self.barring(&self.durable.identity.node, Some(mine)).is_none();
-        if is_older(asked.freshness, mine, max_lag)
+        if is_older(request.freshness, mine, max_lag)
             && could_lead_instead
             && self.keeps(Rule::DataCheck)
         {
@@ -162,18 +199,22 @@ impl VoteContext<'_> {
         Ok(())
     }
 
-    /// The limit for the comparison with this node's data, if there is one. A node that cannot lead
-    /// compares nothing: nobody could be elected in the place of the candidate that it refuses.
-    pub(crate) fn max_lag_for(&self, asked: &VoteRequest) -> Option<u64> {
+    /// Returns how far the candidate's data may be behind this node's data, or `None` if no limit
+    /// applies.
+    ///
+    /// Rejecting a candidate only helps if this node could be master instead. So a node that may
+    /// never be master applies no limit.
+    pub(crate) fn max_lag_for(&self, request: &VoteRequest) -> Option<u64> {
         let config = &self.durable.accepted.config;
         let own = config.members.find(&self.durable.identity.node)?;
-        if !own.may_lead() || is_data_accepted(asked) {
+        if !own.may_lead() || is_exempt_from_lag_limits(request) {
             return None;
         }
         config.election.max_lag
     }
 
-    /// The position that keeps `id`, whose data is at `value`, from being elected (R98).
+    /// Checks whether node `id`, whose data position is `value`, is too far behind the last master
+    /// to be elected (R98). Returns the last master's position if so, and `None` otherwise.
     fn barring(&self, id: &NodeId, value: Option<u64>) -> Option<&MasterPosition> {
         let limit = self.durable.accepted.config.election.max_lag_on_failover;
         self.last_master
@@ -181,14 +222,15 @@ impl VoteContext<'_> {
     }
 }
 
-/// Whether an operator has accepted the candidate's data, or the old master did after it had
-/// stopped (R97).
-fn is_data_accepted(asked: &VoteRequest) -> bool {
-    asked.is_forced || asked.release.is_some()
+/// Returns whether the candidate may be elected however far its data is behind. There are two such
+/// cases. An operator has forced the transfer, or the request carries the old master's release of
+/// its term. A master checks its successor's data before it releases (R97).
+fn is_exempt_from_lag_limits(request: &VoteRequest) -> bool {
+    request.is_forced || request.release.is_some()
 }
 
-/// Whether `id`, whose data is at `value`, is more than `limit` behind the last master. That master
-/// itself never is, whatever it reports now (R98).
+/// Returns whether node `id`, whose data position is `value`, is more than `limit` behind the last
+/// master. The last master itself is never barred, whatever position it reports (R98).
 pub(crate) fn is_barred(
     last: &MasterPosition,
     limit: Option<u64>,
@@ -198,8 +240,8 @@ pub(crate) fn is_barred(
     last.master != *id && limit.is_some_and(|limit| is_older(value, last.value, limit))
 }
 
-/// Whether data at `theirs` is older than data at `mine` by more than `max_lag`. Data of unknown
-/// age is older than any.
+/// Returns whether the data position `theirs` is more than `max_lag` behind `mine`. An unknown
+/// position counts as behind every known position.
 pub(crate) fn is_older(theirs: Option<u64>, mine: u64, max_lag: u64) -> bool {
     theirs.is_none_or(|theirs| theirs.saturating_add(max_lag) < mine)
 }

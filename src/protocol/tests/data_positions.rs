@@ -1,5 +1,5 @@
-//! Elections and handovers of a cluster whose master writes all the time. The simulator checks that
-//! every master has all confirmed writes.
+//! Tests for elections and handovers while the master continuously writes to a replicated database.
+//! The simulator checks that every new master has all confirmed writes.
 
 use core::time::Duration;
 use std::env;
@@ -16,10 +16,16 @@ use crate::tests::sim::random::Draw;
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// Election settings under which a voter refuses any candidate with older data than its own.
 const NO_LAG: Customs = Customs { max_lag: Some(0), ..Customs::PLAIN };
+/// Election settings that prefer the node with the newest data.
 const FRESHEST: Customs = Customs { policy: Policy::Freshest, ..Customs::PLAIN };
+/// Like `NO_LAG`, but in a failover a candidate's data position must also be within 100 of the last
+/// master's.
 const LIMITED: Customs = Customs { max_lag_on_failover: Some(100), ..NO_LAG };
 
+/// Returns a three-node cluster with the election settings `customs`, whose master `a` writes
+/// continuously.
 fn busy(customs: Customs) -> TestCluster {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(SECOND);
@@ -27,55 +33,68 @@ fn busy(customs: Customs) -> TestCluster {
     cluster
 }
 
-/// A primary, a replica that has been stalled for long, and a witness.
+/// Returns a cluster with the primary `a`, a replica `b` that has been stalled for 15 s, and a
+/// witness `c`.
 fn with_stale_replica(customs: Customs) -> TestCluster {
     let roles = [MemberRole::Voter, MemberRole::Voter, MemberRole::Witness];
     let mut cluster =
-        TestCluster::lacking(None, &roles, Settings::plain(Timing::LAN, Failback::Never));
+        TestCluster::led_by_a_with(None, &roles, Settings::plain(Timing::LAN, Failback::Never));
+
     cluster.run_for(SECOND);
     cluster.run_database(customs);
     cluster.accept_loss();
+
     cluster.replica(B).is_stalled = true;
     cluster.run_for(SECOND * 15);
     cluster
 }
 
-/// Collects the positions of all later `Compared` events.
+/// Returns a shared list that collects the data positions from all future `Event::Compared` events.
 fn comparisons(cluster: &mut TestCluster) -> Arc<Mutex<Vec<ComparedPosition>>> {
-    let all = Arc::new(Mutex::new(Vec::new()));
-    let kept = Arc::clone(&all);
+    let collected = Arc::new(Mutex::new(Vec::new()));
+    let sink = Arc::clone(&collected);
     cluster.world.listener = Some(Box::new(move |fact| {
         if let Fact::Told { event: Event::Compared { positions, .. }, .. } = fact {
-            kept.lock().unwrap().extend(positions.iter().cloned());
+            sink.lock().unwrap().extend(positions.iter().cloned());
         }
     }));
-    all
+    collected
 }
 
 fn transfer_to(node: usize) -> ClientRequest {
     ClientRequest::Transfer { to: Some(configs::name(node)) }
 }
 
-fn is_led_by(answer: &ClientReply, node: usize) -> bool {
+/// Returns whether `answer` reports a successful handover to `node`.
+fn is_handover_to(answer: &ClientReply, node: usize) -> bool {
     matches!(answer, ClientReply::HandedOver { to, .. } if *to == configs::name(node))
+}
+
+/// Returns how many times `node` has written the master's data position to disk.
+fn position_writes(cluster: &mut TestCluster, node: usize) -> u32 {
+    let (_, writes) = cluster.replica(node).stored;
+    writes
 }
 
 /// Promises: P8
 /// F137
 #[test]
-fn the_replica_with_the_last_writes_wins_although_its_command_is_slow() {
+fn the_replica_with_the_newest_data_wins_although_its_position_command_is_slow() {
     for customs in [NO_LAG, FRESHEST] {
         let mut cluster = busy(customs);
         let compared = comparisons(&mut cluster);
         cluster.replica(C).sample_time = Duration::from_millis(900);
         cluster.replica(B).is_stalled = true;
+
         cluster.isolate(A);
         cluster.await_no_master();
+
         let expected = [B, C].map(|node| ComparedPosition {
             node: configs::name(node),
             value: Some(cluster.replica(node).position),
             is_current: true,
         });
+
         cluster.await_master(C);
         assert_eq!(*compared.lock().unwrap(), expected);
     }
@@ -84,17 +103,23 @@ fn the_replica_with_the_last_writes_wins_although_its_command_is_slow() {
 /// Promises: P7
 /// F138
 #[test]
-fn a_command_that_hangs_or_fails_is_replaced_by_its_last_value() {
+fn the_last_known_position_is_used_if_the_position_command_hangs_or_fails() {
+    // In the first case, the `position` command hangs for 100 s. In the second, it fails after 10
+    // ms.
     for (sample_time, is_failing) in [(SECOND * 100, false), (SECOND / 100, true)] {
         let mut cluster = busy(NO_LAG);
         cluster.replica(B).is_stalled = true;
         cluster.run_for(SECOND * 5);
         let compared = comparisons(&mut cluster);
-        (cluster.replica(C).sample_time, cluster.replica(C).is_failing) = (sample_time, is_failing);
+
+        cluster.replica(C).sample_time = sample_time;
+        cluster.replica(C).is_failing = is_failing;
         let last = cluster.status(C).fitness.freshness;
+
         let lost_at = cluster.now();
         cluster.crash(A);
         cluster.await_master(C);
+
         assert!(cluster.now() < lost_at + SECOND * 3, "{:?}", cluster.now() - lost_at);
         let own = ComparedPosition { node: configs::name(C), value: last, is_current: false };
         assert_eq!(compared.lock().unwrap().last(), Some(&own));
@@ -106,38 +131,45 @@ fn a_command_that_hangs_or_fails_is_replaced_by_its_last_value() {
 #[test]
 fn an_election_that_ignores_the_data_waits_for_no_sample() {
     let mut cluster = busy(Customs::PLAIN);
-    [B, C].into_iter().for_each(|node| cluster.replica(node).sample_time = SECOND * 100);
+    for node in [B, C] {
+        cluster.replica(node).sample_time = SECOND * 100;
+    }
+
     let lost_at = cluster.now();
     cluster.crash(A);
     cluster.await_master(B);
+
     assert!(cluster.now() < lost_at + SECOND);
 }
 
 /// Promises: P9
 /// R97
 #[test]
-fn a_transfer_under_load_goes_to_a_replica_that_keeps_up_and_to_no_other() {
+fn a_transfer_under_load_is_accepted_only_for_a_replica_that_keeps_up() {
     let mut cluster = busy(Customs::PLAIN);
     cluster.replica(C).is_stalled = true;
     cluster.run_for(SECOND / 10);
+
     let term = cluster.term(A);
     let answer = cluster.ask(A, transfer_to(C));
     let is_refused =
         matches!(answer, ClientReply::HandoverRefused(HandoverRefusal::DataBehind { .. }));
     assert!(is_refused && cluster.term(A) == term, "{answer:?}");
+
     let answer = cluster.ask(A, transfer_to(B));
-    assert!(is_led_by(&answer, B), "{answer:?}");
+    assert!(is_handover_to(&answer, B), "{answer:?}");
 }
 
 /// Promises: P8, P9
 /// R97
 #[test]
-fn a_master_whose_command_fails_once_it_has_stopped_compares_the_replicas() {
+fn a_leaving_master_with_a_failing_position_command_picks_the_newest_replica() {
     let mut cluster = busy(NO_LAG);
     cluster.work_stubbornly(A);
     cluster.replica(A).is_failing = true;
     cluster.replica(B).is_stalled = true;
     cluster.run_for(SECOND / 10);
+
     cluster.leave(A);
     cluster.await_master(C);
 }
@@ -148,8 +180,11 @@ fn a_master_whose_command_fails_once_it_has_stopped_compares_the_replicas() {
 fn a_replica_that_samples_later_than_the_master_does_not_displace_it() {
     let settings =
         Settings { customs: FRESHEST, ..Settings::plain(Timing::LAN, Failback::After(SECOND)) };
-    let mut cluster = TestCluster::cast(&[MemberRole::Voter; 3], settings, 1);
+    let mut cluster = TestCluster::with_roles(&[MemberRole::Voter; 3], settings, 1);
     cluster.await_master(B);
+
+    // The `position` command takes a different time on each node: 700 ms on `A`, 10 ms on the
+    // master `B`, and 1,400 ms on `C`.
     cluster.replica_times(&[700, 10, 1_400].map(Duration::from_millis));
     cluster.assert_only_acting(B, SECOND * 60);
 }
@@ -157,9 +192,10 @@ fn a_replica_that_samples_later_than_the_master_does_not_displace_it() {
 /// Promises: P8
 /// F139
 #[test]
-fn every_node_reports_that_no_successor_is_within_the_limit() {
+fn every_node_reports_that_no_successor_is_within_the_lag_limit() {
     for (customs, expected) in [(NO_LAG, LagLimit::MaxLag), (LIMITED, LagLimit::OnFailover)] {
         let mut cluster = with_stale_replica(customs);
+
         for node in [A, B, C] {
             let blockers = cluster.status(node).blockers;
             let [FailoverBlocker::DataBehind { limit, .. }] = blockers[..] else {
@@ -167,19 +203,23 @@ fn every_node_reports_that_no_successor_is_within_the_limit() {
             };
             assert_eq!(limit, expected);
         }
+
         cluster.replica(B).is_stalled = false;
-        cluster.await_that("it has caught up", |cluster| cluster.status(A).blockers.is_empty());
+        cluster.await_that("the replica has caught up", |cluster| {
+            cluster.status(A).blockers.is_empty()
+        });
     }
 }
 
 /// Promises: P8
 /// F139
 #[test]
-fn a_failover_to_unhealthy_nodes_only_is_reported() {
+fn the_status_reports_when_all_possible_successors_are_unhealthy() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.set_health(B, false);
     cluster.run_for(SECOND);
     assert_eq!(cluster.status(A).blockers, []);
+
     cluster.set_health(C, false);
     cluster.run_for(SECOND);
     assert_eq!(cluster.status(A).blockers, [FailoverBlocker::OnlyUnhealthy]);
@@ -188,11 +228,12 @@ fn a_failover_to_unhealthy_nodes_only_is_reported() {
 /// Promises: P7
 /// R98
 #[test]
-fn the_lost_master_is_never_barred_even_if_its_position_is_unknown() {
+fn the_last_master_can_be_reelected_even_if_its_position_is_unknown() {
     let mut cluster = with_stale_replica(LIMITED);
     cluster.crash(A);
     cluster.run_for(SECOND * 10);
     assert_eq!(cluster.acting(), None);
+
     cluster.replica(A).is_failing = true;
     cluster.restart(A);
     cluster.await_master(A);
@@ -201,43 +242,52 @@ fn the_lost_master_is_never_barred_even_if_its_position_is_unknown() {
 /// Promises: P7
 #[test]
 fn without_a_master_only_a_forced_transfer_elects_a_stale_replica() {
-    for asked in [B, C] {
+    for contacted in [B, C] {
         let mut cluster = with_stale_replica(LIMITED);
         cluster.crash(A);
         cluster.run_for(SECOND * 5);
-        let answer = cluster.ask(asked, transfer_to(B));
+
+        let answer = cluster.ask(contacted, transfer_to(B));
         let is_refused =
             matches!(answer, ClientReply::HandoverRefused(HandoverRefusal::DataBehind { .. }));
         assert!(is_refused, "{answer:?}");
-        let answer = cluster.ask(asked, ClientRequest::ForceTransfer { to: configs::name(B) });
-        assert!(is_led_by(&answer, B), "{answer:?}");
+
+        let answer = cluster.ask(contacted, ClientRequest::ForceTransfer { to: configs::name(B) });
+        assert!(is_handover_to(&answer, B), "{answer:?}");
     }
 }
 
 /// Promises: P8
 /// F140
 #[test]
-fn a_replica_that_was_down_learns_the_position_of_the_lost_master_from_the_witness() {
+fn a_restarted_replica_learns_the_position_of_the_lost_master_from_the_witness() {
     let mut cluster = with_stale_replica(LIMITED);
     cluster.crash(B);
-    cluster.replica(B).stored.0 = None;
+    // Erase the master's position from the disk of `b`, so that only the witness knows it.
+    let (stored_position, _writes) = &mut cluster.replica(B).stored;
+    *stored_position = None;
+
     cluster.crash(A);
     cluster.restart(B);
     cluster.run_for(SECOND * 10);
+
     assert_eq!(cluster.acting(), None);
 }
 
 /// Promises: P8
 /// R98
 #[test]
-fn the_position_of_a_busy_master_is_rarely_stored() {
+fn the_position_of_a_busy_master_is_rarely_written_to_disk() {
     let mut cluster = busy(LIMITED);
     cluster.run_for(SECOND * 10);
-    let before = [A, B, C].map(|node| cluster.replica(node).stored.1);
+    let write_counts = [A, B, C].map(|node| position_writes(&mut cluster, node));
+
+    // Each node writes the master's position to disk every 900 s, so it does so exactly once in the
+    // next 1,000 s.
     cluster.run_for(SECOND * 1_000);
     assert_eq!(
-        [A, B, C].map(|node| cluster.replica(node).stored.1),
-        before.map(|writes| writes + 1)
+        [A, B, C].map(|node| position_writes(&mut cluster, node)),
+        write_counts.map(|writes| writes + 1)
     );
 }
 
@@ -245,25 +295,31 @@ fn the_position_of_a_busy_master_is_rarely_stored() {
 /// R98
 #[test]
 fn a_new_epoch_is_stored_although_no_replica_lags() {
+    // Promoting a database starts a new epoch, which is kept in the high bits of the data position.
+    // The position then jumps by far more than through normal writes.
     const EPOCH: u64 = 1 << 44;
     let mut cluster = busy(LIMITED);
     cluster.run_for(SECOND * 10);
-    // The second one falls into the pause after any write for a node that seemed to lag.
+
+    // Raise the epoch, and check that all nodes write it to disk. The first write could have
+    // another cause: the jump makes replicas seem to lag, and lag triggers a write too. Such writes
+    // are rate-limited, so repeat the test. The second write can only be due to the epoch.
     for epoch in 1..=2 {
         cluster.database().offset += EPOCH;
         cluster.run_for(SECOND * 6);
         for node in [A, B, C] {
-            assert_eq!(cluster.replica(node).stored.0.as_ref().unwrap().value / EPOCH, epoch);
+            let (stored_position, _writes) = &cluster.replica(node).stored;
+            assert_eq!(stored_position.as_ref().unwrap().value / EPOCH, epoch);
         }
     }
 }
 
-/// `DATA_SEEDS=N` runs more than the default.
+/// Set `DATA_SEEDS=N` to run N random seeds instead of 25.
 ///
 /// Promises: P7, P8
 /// R96
 #[test]
-fn no_confirmed_write_is_lost_however_masters_end() {
+fn no_confirmed_write_is_lost_in_random_failovers_and_handovers() {
     let seeds = env::var("DATA_SEEDS").map_or(25, |count| count.parse().unwrap());
     for seed in 1..=seeds {
         let mut draw = Draw::new(seed);
@@ -271,33 +327,42 @@ fn no_confirmed_write_is_lost_however_masters_end() {
         let customs =
             Customs { policy: draw.pick(&[Policy::LowestId, Policy::Freshest]), ..NO_LAG };
         let failback = draw.pick(&[Failback::Never, Failback::After(SECOND * 2)]);
-        let mut cluster = TestCluster::cast(
+        let mut cluster = TestCluster::with_roles(
             &roles,
             Settings { customs, ..Settings::plain(Timing::LAN, failback) },
             seed,
         );
+
         cluster.world.add_database();
         cluster.database().chance = Some(draw.fork());
         println!("seed {seed}");
+
         for _ in 0..8 {
             cluster.await_that("there is a master", |cluster| cluster.acting().is_some());
             cluster.run_for(draw.between(SECOND, SECOND * 6));
             end_master(&mut cluster, &mut draw);
             cluster.run_for(draw.between(SECOND, SECOND * 5));
             cluster.heal();
-            (0..roles.len()).for_each(|node| cluster.start(node));
+            for node in 0..roles.len() {
+                cluster.start(node);
+            }
         }
+
         assert!(cluster.database().confirmed > 0);
     }
 }
 
+/// Ends the current mastership in a randomly chosen way.
 fn end_master(cluster: &mut TestCluster, draw: &mut Draw) {
     let Some(master) = cluster.acting() else { return };
     let size = cluster.world.plan.size;
+    // Pick a random node other than the master.
     let other = (master + 1 + draw.index(size - 1)) % size;
+
     match draw.index(7) {
         0 => cluster.world.lose_power(master),
         1 => cluster.isolate(master),
+        // The master loses one link first, and the others later.
         2 => {
             cluster.cut(master, other);
             cluster.run_for(draw.between(SECOND / 10, SECOND * 3));
@@ -309,9 +374,14 @@ fn end_master(cluster: &mut TestCluster, draw: &mut Draw) {
         }
         4 => cluster.leave(master),
         5 => cluster.client_request(master, transfer_to(other)),
+        // All nodes lose power, and the master stays down.
         _ => {
-            (0..size).for_each(|node| cluster.world.lose_power(node));
-            (0..size).filter(|node| *node != master).for_each(|node| cluster.start(node));
+            for node in 0..size {
+                cluster.world.lose_power(node);
+            }
+            for node in (0..size).filter(|node| *node != master) {
+                cluster.start(node);
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The replicated document: who may change it, when it is committed, and how every node gets it.
+//! Tests for the replicated cluster configuration (the `Document`): which node may change it, when
+//! a change is committed, and how the change reaches every node.
 
 use alloc::sync::Arc;
 use core::time::Duration;
@@ -12,17 +13,20 @@ use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::{Nonce, Term};
 
+/// A recognizable setting that the tests write into the configuration.
 const NEW: Failback = Failback::After(Duration::from_secs(77));
 
 /// Promises: P4
 #[test]
-fn an_acknowledged_edit_survives_its_master() {
+fn an_acknowledged_edit_survives_a_crash_of_the_master() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
     let answer = cluster.edit(A, NEW);
     let ClientReply::Edited(EditOutcome::Committed { revision, .. }) = answer else {
         panic!("{answer:?}")
     };
+
     cluster.crash(A);
     cluster.await_master(B);
     assert_eq!(cluster.status(B).revision, revision);
@@ -32,11 +36,13 @@ fn an_acknowledged_edit_survives_its_master() {
 /// Promises: P4, P10
 /// F73
 #[test]
-fn an_edit_on_a_master_that_is_cut_off_is_unknown_not_acknowledged() {
+fn an_edit_on_an_isolated_master_has_an_unknown_outcome() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
     cluster.isolate(A);
     assert_eq!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Unknown));
+
     cluster.await_master(B);
     cluster.heal();
     cluster.await_that("a has b's document", |cluster| {
@@ -48,44 +54,50 @@ fn an_edit_on_a_master_that_is_cut_off_is_unknown_not_acknowledged() {
 /// Promises: P4
 /// H47
 #[test]
-fn of_two_editors_with_the_same_text_before_them_one_is_told_to_look_again() {
+fn the_second_of_two_edits_based_on_the_same_revision_is_rejected() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
-    let seen = cluster.status(A).revision;
+    let base_revision = cluster.status(A).revision;
     assert!(matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. })));
+
     let settings = Settings::plain(Timing::LAN, Failback::Never);
     let document = configs::document(3, settings, 99);
-    let answer = cluster.ask(A, ClientRequest::Propose { revision: seen, document });
+    let answer = cluster.ask(A, ClientRequest::Propose { revision: base_revision, document });
     assert_eq!(
         answer,
-        ClientReply::Edited(EditOutcome::Rejected(Rejection::RevisionMoved { now: seen + 1 }))
+        ClientReply::Edited(EditOutcome::Rejected(Rejection::RevisionMoved {
+            now: base_revision + 1
+        }))
     );
 }
 
 /// Promises: P4
 #[test]
-fn a_change_of_master_moves_the_position_and_not_the_revision() {
+fn a_new_master_advances_the_document_position_but_not_the_revision() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
     let before = cluster.status(A);
+
     cluster.crash(A);
     cluster.await_master(B);
+
     let after = cluster.status(B);
     assert!(after.accepted > before.accepted);
-    assert_eq!(after.accepted.term, after.term, "re-stamped in its own term");
+    assert_eq!(after.accepted.term, after.term, "the new master stamps the document with its term");
     assert_eq!(after.revision, before.revision);
     assert_eq!(cluster.disk(B).accepted.hash, cluster.disk(C).accepted.hash);
 }
 
 /// Promises: P4, P7
 #[test]
-fn whoever_was_away_gets_the_document_on_return() {
+fn a_node_that_was_isolated_receives_the_new_document_when_it_reconnects() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.isolate(C);
     cluster.run_for(Duration::from_secs(1));
     assert!(matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. })));
+
     cluster.heal();
-    cluster.await_that("c has it", |cluster| {
+    cluster.await_that("c has committed the edit", |cluster| {
         cluster.disk(C).committed.config.election.failback == NEW
     });
 }
@@ -97,18 +109,22 @@ fn a_voter_without_the_newest_document_is_not_elected_but_fetches_it() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.cut(A, B);
     cluster.run_for(Duration::from_secs(1));
+
     assert!(matches!(cluster.edit(A, NEW), ClientReply::Edited(EditOutcome::Committed { .. })));
     cluster.crash(A);
-    cluster.await_that("somebody acts", |cluster| cluster.acting().is_some());
-    let master = cluster.acting().expect("somebody acts");
+
+    cluster.await_that("a master is active", |cluster| cluster.acting().is_some());
+    let master = cluster.acting().expect("a master is active");
     assert_eq!(cluster.disk(master).accepted.config.election.failback, NEW);
 }
 
 /// Promises: P2
 #[test]
-fn the_term_that_a_document_names_never_falls() {
+fn an_edit_cannot_lower_the_term_that_is_written_in_the_document() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
+    // Set the configuration's `term` field to 70. Every later master must then have a higher term.
     let settings = configs::settings(&cluster.disk(A).committed);
     let ClientRequest::Propose { revision, mut document } = cluster.next_edit(A, settings) else {
         panic!("an edit is proposed");
@@ -116,61 +132,77 @@ fn the_term_that_a_document_names_never_falls() {
     Arc::make_mut(&mut document.config).term = Term(70);
     let answer = cluster.ask(A, ClientRequest::Propose { revision, document });
     assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
-    cluster.await_that("a leads above it", |cluster| {
+
+    cluster.await_that("a is master in a term above 70", |cluster| {
         cluster.acting() == Some(A) && cluster.term(A) > Term(70)
     });
+
+    // This edit would reset the document's `term` field from 70 to its default, and must be
+    // refused. Nodes reject a term that is implausibly far above their own, unless that field shows
+    // that it was raised on purpose. A node that was offline could therefore reject the master if
+    // the field were reset.
     cluster.run_for(Duration::from_secs(1));
     let answer = cluster.edit(A, NEW);
     let refused = ClientReply::Edited(EditOutcome::Rejected(Rejection::OtherCluster));
-    assert_eq!(answer, refused, "who missed the named term would refuse every later master");
+    assert_eq!(answer, refused, "an edit must not lower the term in the document");
 }
 
 /// Promises: P4, P10
 #[test]
-fn an_edit_asked_of_a_follower_is_decided_by_the_master() {
+fn an_edit_sent_to_a_follower_is_decided_by_the_master() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
-    let seen = cluster.status(B).revision;
+    let base_revision = cluster.status(B).revision;
+
     let answer = cluster.edit(B, NEW);
     let ClientReply::Edited(EditOutcome::Committed { position, revision }) = answer else {
         panic!("{answer:?}")
     };
-    assert_eq!((revision, position.term), (seen + 1, cluster.term(A)));
+    assert_eq!((revision, position.term), (base_revision + 1, cluster.term(A)));
     assert_eq!(cluster.disk(A).committed.config.election.failback, NEW);
+
+    // A second edit, sent to the other follower, is based on the old revision.
     let settings = Settings::plain(Timing::LAN, Failback::Never);
     let document = configs::document(3, settings, 99);
-    let answer = cluster.ask(C, ClientRequest::Propose { revision: seen, document });
-    let moved = Rejection::RevisionMoved { now: seen + 1 };
+    let answer = cluster.ask(C, ClientRequest::Propose { revision: base_revision, document });
+    let moved = Rejection::RevisionMoved { now: base_revision + 1 };
     assert_eq!(answer, ClientReply::Edited(EditOutcome::Rejected(moved)));
 }
 
 /// Promises: P10
 #[test]
-fn without_a_master_nobody_takes_an_edit() {
+fn an_edit_is_rejected_while_there_is_no_master() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
     cluster.crash(A);
     cluster.crash(C);
     cluster.await_that("b knows no master", |cluster| cluster.status(B).master.is_none());
-    let nobody = Rejection::NotMaster { master: None };
-    assert_eq!(cluster.edit(B, NEW), ClientReply::Edited(EditOutcome::Rejected(nobody)));
+
+    let no_master = Rejection::NotMaster { master: None };
+    assert_eq!(cluster.edit(B, NEW), ClientReply::Edited(EditOutcome::Rejected(no_master)));
 }
 
 /// Promises: P4, P10
 #[test]
-fn an_edit_whose_answer_does_not_come_is_unknown() {
+fn an_edit_whose_reply_is_lost_has_an_unknown_outcome() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
     cluster.cut_one_way(A, B);
     assert_eq!(cluster.edit(B, NEW), ClientReply::Edited(EditOutcome::Unknown));
-    assert_eq!(cluster.disk(A).committed.config.election.failback, NEW, "and yet it committed");
+    assert_eq!(
+        cluster.disk(A).committed.config.election.failback,
+        NEW,
+        "the master committed the edit anyway"
+    );
 }
 
 /// Promises: P4
 #[test]
-fn an_edit_that_reaches_another_term_than_it_was_meant_for_is_unknown() {
+fn a_forwarded_edit_that_was_addressed_to_an_earlier_term_is_not_applied() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
     let before = cluster.status(A).revision;
     let ClientRequest::Propose { revision, document } =
         cluster.next_edit(B, Settings::plain(Timing::LAN, NEW))
@@ -179,7 +211,8 @@ fn an_edit_that_reaches_another_term_than_it_was_meant_for_is_unknown() {
     };
     let term = Term(cluster.term(A).0 - 1);
     let edit = Edit { term, nonce: Nonce(7), revision, document };
-    cluster.tell(A, B, Message::Edit(edit));
+
+    cluster.deliver(A, B, Message::Edit(edit));
     cluster.run_for(Duration::from_secs(1));
     assert_eq!(cluster.status(A).revision, before);
 }
@@ -187,14 +220,23 @@ fn an_edit_that_reaches_another_term_than_it_was_meant_for_is_unknown() {
 /// Promises: P4, P6
 /// F41
 #[test]
-fn timing_is_edited_in_steps_that_each_fit_into_the_lease_before() {
+fn the_timing_can_be_lengthened_only_in_steps_that_fit_into_the_current_lease() {
     let ms = Duration::from_millis;
-    let step = |dead| Timing::new(ms(100), ms(dead), ms(100), 10_000, ms(20)).expect("fits");
+    let timing_with = |dead_after_ms| {
+        Timing::new(ms(100), ms(dead_after_ms), ms(100), 10_000, ms(20))
+            .expect("the timing is valid")
+    };
+
     let mut cluster = TestCluster::timed(3, Timing::LAN);
     cluster.run_for(Duration::from_secs(5));
+
+    // The jump from the LAN timing to the default timing is too large for a single edit.
     let at_once = cluster.edit_timing(A, Timing::DEFAULT);
     assert_eq!(at_once, ClientReply::Edited(EditOutcome::Rejected(Rejection::LeaseTooShort)));
-    for timing in [step(1_000), step(3_000), Timing::DEFAULT, Timing::LAN] {
+
+    // Lengthen the timing to the default in three smaller steps, each of which succeeds. The last
+    // edit shortens it back to the LAN timing in a single step.
+    for timing in [timing_with(1_000), timing_with(3_000), Timing::DEFAULT, Timing::LAN] {
         let answer = cluster.edit_timing(A, timing);
         assert!(
             matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })),
@@ -206,11 +248,15 @@ fn timing_is_edited_in_steps_that_each_fit_into_the_lease_before() {
 }
 
 #[test]
-fn slow_replies_refuse_no_edit_that_keeps_timing_and_members() {
+fn slow_links_do_not_prevent_an_edit_that_leaves_timing_and_members_unchanged() {
     let mut cluster = TestCluster::timed(3, Timing::DEFAULT);
     cluster.run_for(Duration::from_secs(1));
+    // Make round trips take 120% of `slack`, the longest round trip that the timing allows, by
+    // delaying each direction by 60%. With links this slow, the master accepts an edit only if it
+    // leaves the timing unchanged.
     cluster.slow_links(Timing::DEFAULT.slack() * 6 / 10);
     cluster.run_for(Duration::from_secs(10));
+
     let answer = cluster.edit_timing(A, Timing::DEFAULT);
     assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
 }
@@ -218,12 +264,14 @@ fn slow_replies_refuse_no_edit_that_keeps_timing_and_members() {
 /// Promises: P7
 /// R28, F44
 #[test]
-fn a_timing_under_which_nobody_could_lead_is_refused() {
+fn a_timing_that_is_too_tight_for_the_network_latency_is_rejected() {
     let ms = Duration::from_millis;
-    let tight = Timing::new(ms(100), ms(600), ms(195), 10_000, ms(20)).expect("just fits");
+    let tight =
+        Timing::new(ms(100), ms(600), ms(195), 10_000, ms(20)).expect("the timing is barely valid");
     let mut cluster = TestCluster::timed(3, Timing::DEFAULT);
     cluster.slow_links(ms(80));
     cluster.run_for(Duration::from_secs(5));
+
     let answer = cluster.edit_timing(A, tight);
     assert!(
         matches!(answer, ClientReply::Edited(EditOutcome::Rejected(Rejection::TooFarApart { .. }))),
@@ -235,18 +283,24 @@ fn a_timing_under_which_nobody_could_lead_is_refused() {
 /// Promises: P1, P4
 /// R44, F80
 #[test]
-fn who_does_not_understand_the_document_keeps_and_acknowledges_it_and_does_not_lead() {
+fn a_node_acknowledges_a_document_that_it_does_not_understand_but_does_not_lead() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
     let revision = cluster.status(A).revision;
     let settings = Settings::plain(Timing::LAN, Failback::Never);
     let mut document = configs::document(3, settings, 99);
     Arc::make_mut(&mut document.config).is_understood = false;
     let answer = cluster.ask(A, ClientRequest::Propose { revision, document });
     assert!(matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. })), "{answer:?}");
+
+    // The committed configuration is marked as one that this version of quorate does not
+    // understand. No node may become master with it, so neither a transfer nor a failover finds a
+    // new master.
     cluster.run_for(Duration::from_secs(1));
     let answer = cluster.ask(A, ClientRequest::Transfer { to: None });
     assert!(matches!(answer, ClientReply::HandoverRefused(_)), "{answer:?}");
+
     cluster.crash(A);
     cluster.run_for(Duration::from_secs(20));
     assert_eq!(cluster.acting(), None);
@@ -254,13 +308,16 @@ fn who_does_not_understand_the_document_keeps_and_acknowledges_it_and_does_not_l
 
 /// R195
 #[test]
-fn a_master_rejects_the_first_checks_if_it_cannot_read_them() {
+fn a_master_rejects_an_edit_that_enables_monitoring_if_it_does_not_understand_it() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
     let revision = cluster.status(A).revision;
     let mut document = configs::document(3, Settings::plain(Timing::LAN, Failback::Never), 99);
     let config = Arc::make_mut(&mut document.config);
-    (config.is_monitoring, config.is_understood) = (true, false);
+    config.is_monitoring = true;
+    config.is_understood = false;
+
     let refusal = Rejection::Members(crate::membership::ChangeRefusal::MasterMustLead);
     let answer = cluster.ask(B, ClientRequest::Propose { revision, document });
     assert_eq!(answer, ClientReply::Edited(EditOutcome::Rejected(refusal)));

@@ -1,9 +1,11 @@
-//! What is known against a node keeps mastership away from it, until an operator or an outage asks
-//! for another attempt (R41, R177).
+//! Tests that mastership avoids a node with a known problem, such as a service that failed there.
+//! The node is tried again only on an operator's request or during an outage (R41, R177).
 
 use core::time::Duration;
 
-use super::fitness::{crashed, failing, has_crashed, report, transfer};
+use super::fitness::{
+    all_healthy, cache_down, cache_failed_last_run, report, transfer, with_failing_probes,
+};
 use super::test_cluster::{A, B, C, TestCluster};
 use super::undoing::FAILING;
 use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
@@ -16,39 +18,44 @@ use crate::timing::Timing;
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A fit node whose service `web` is like this.
+/// Returns the report of a fit node whose service `web` is in the given state.
 pub(super) fn with_web(web: ServiceFitness) -> Fitness {
-    let mut fitness = failing(&[]);
+    let mut fitness = all_healthy();
     fitness.services.insert("web".into(), web);
     fitness
 }
 
+/// Returns the report of a fit node whose definition of the service `web` is outdated.
 pub(super) fn outdated() -> Fitness {
     with_web(ServiceFitness { is_outdated: true, ..ServiceFitness::default() })
 }
 
-/// `b` is master, and the failback to `a` is due in five seconds.
+/// Transfers mastership to `b`, so that the failback to `a` is due in five seconds.
 pub(super) fn before_a_failback(mut cluster: TestCluster) -> TestCluster {
     cluster.run_for(SECOND);
     cluster.edit(A, Failback::After(SECOND * 5));
     cluster.run_for(SECOND);
+
     assert!(matches!(cluster.ask(A, transfer(B)), ClientReply::HandedOver { .. }));
     cluster
 }
 
-/// `cache` crashes on each master in turn.
+/// Crashes the service `cache` on `a`, `b` and `c` in turn, each while it is master.
 fn crash_on_every_node(cluster: &mut TestCluster) {
-    report(cluster, [failing(&[]), failing(&[]), failing(&[])]);
+    report(cluster, [all_healthy(), all_healthy(), all_healthy()]);
     for (node, next) in [(A, B), (B, C)] {
-        cluster.report_fitness(node, crashed());
+        cluster.report_fitness(node, cache_down());
         cluster.await_master(next);
-        cluster.report_fitness(node, has_crashed());
+        cluster.report_fitness(node, cache_failed_last_run());
     }
-    cluster.report_fitness(C, crashed());
+    cluster.report_fitness(C, cache_down());
 }
 
+/// Crashes a service on every node in turn, and asserts that mastership then stays on the last
+/// node.
 pub(crate) fn crash_a_service_wherever_it_starts(mut cluster: TestCluster) {
     crash_on_every_node(&mut cluster);
+
     let term = cluster.term(C);
     cluster.run_for(MINUTE);
     assert!(cluster.term(C) == term, "P8 a service that crashes everywhere moves once per node");
@@ -64,18 +71,19 @@ fn a_service_that_crashes_wherever_it_starts_is_tried_once_on_each_node() {
 
 /// R177
 #[test]
-fn a_node_whose_failed_run_is_disproved_takes_over_from_a_failing_master() {
+fn a_node_whose_failed_run_is_cleared_takes_over_from_a_failing_master() {
     let mut cluster = TestCluster::led_by_a(3);
     crash_on_every_node(&mut cluster);
-    cluster.report_fitness(B, failing(&[]));
+    cluster.report_fitness(B, all_healthy());
     cluster.await_master(B);
 }
 
 /// R177
 #[test]
-fn only_a_transfer_that_names_the_node_tries_a_failed_run_again() {
+fn a_transfer_goes_to_a_node_with_a_failed_run_only_if_it_names_that_node() {
     let mut cluster = TestCluster::led_by_a(3);
-    report(&mut cluster, [failing(&[]), has_crashed(), failing(&["cache"])]);
+    report(&mut cluster, [all_healthy(), cache_failed_last_run(), with_failing_probes(&["cache"])]);
+
     let refused = ClientReply::HandoverRefused(HandoverRefusal::Unhealthy);
     assert_eq!(cluster.ask(A, ClientRequest::Transfer { to: None }), refused);
     assert_eq!(cluster.ask(A, transfer(C)), refused);
@@ -86,11 +94,14 @@ fn only_a_transfer_that_names_the_node_tries_a_failed_run_again() {
 #[test]
 fn a_node_with_a_failed_run_is_the_last_resort_of_a_failover() {
     let mut cluster = TestCluster::led_by_a(3);
-    report(&mut cluster, [failing(&[]), has_crashed(), failing(&[])]);
+    report(&mut cluster, [all_healthy(), cache_failed_last_run(), all_healthy()]);
+
     cluster.crash(A);
     cluster.await_master(C);
+
+    // Once `a` is back with two failing probes, `b` with its one failed run is the best node left.
     cluster.restart(A);
-    cluster.report_fitness(A, failing(&["cache", "web"]));
+    cluster.report_fitness(A, with_failing_probes(&["cache", "web"]));
     cluster.run_for(SECOND * 5);
     cluster.crash(C);
     cluster.await_master(B);
@@ -100,10 +111,14 @@ fn a_node_with_a_failed_run_is_the_last_resort_of_a_failover() {
 #[test]
 fn a_service_that_works_again_does_not_move_to_a_node_on_which_it_has_failed() {
     let mut cluster = TestCluster::led_by_a(3);
-    report(&mut cluster, [has_crashed(), has_crashed(), has_crashed()]);
+    report(
+        &mut cluster,
+        [cache_failed_last_run(), cache_failed_last_run(), cache_failed_last_run()],
+    );
     cluster.assert_only_acting(A, MINUTE);
 }
 
+/// Gives the preferred node `a` an outdated service file, and asserts that no failback happens.
 pub(crate) fn prefer_an_outdated_node(cluster: TestCluster) {
     let mut cluster = before_a_failback(cluster);
     cluster.report_fitness(A, outdated());
@@ -113,17 +128,25 @@ pub(crate) fn prefer_an_outdated_node(cluster: TestCluster) {
 
 /// R41
 #[test]
-fn no_failback_goes_to_a_node_against_which_anything_is_known() {
-    let of_older_release = Fitness { unfitness: None, ..has_crashed() };
+fn there_is_no_failback_to_a_node_with_any_known_problem() {
+    // Each of these values describes a node with a different problem. In the first, the node lists
+    // a failed service but claims to be fit. An older version of quorate reports that some time
+    // after a failure.
+    let of_older_release = Fitness { unfitness: None, ..cache_failed_last_run() };
     let lacks_backup = with_web(ServiceFitness { awaits_backup: true, ..Default::default() });
     let stopped = with_web(ServiceFitness { is_stopped_after_failure: true, ..Default::default() });
     let unanswered = with_web(ServiceFitness { is_unanswered: true, ..Default::default() });
-    for known in [has_crashed(), of_older_release, outdated(), lacks_backup, stopped, unanswered] {
+
+    for fitness in
+        [cache_failed_last_run(), of_older_release, outdated(), lacks_backup, stopped, unanswered]
+    {
         let mut cluster = before_a_failback(TestCluster::led_by_a(3));
-        cluster.report_fitness(A, known);
+
+        cluster.report_fitness(A, fitness);
         cluster.assert_only_acting(B, MINUTE);
         assert_eq!(cluster.status(C).failback, None);
-        cluster.report_fitness(A, failing(&[]));
+
+        cluster.report_fitness(A, all_healthy());
         cluster.await_master(A);
     }
 }
@@ -133,36 +156,49 @@ fn no_failback_goes_to_a_node_against_which_anything_is_known() {
 fn no_failback_begins_while_the_last_stop_of_the_master_has_failed() {
     let mut cluster = before_a_failback(TestCluster::led_by_a(3));
     let web = ServiceFitness { runs_after_failed_stop: true, ..ServiceFitness::default() };
+
     cluster.report_fitness(B, with_web(web));
     cluster.assert_only_acting(B, MINUTE);
-    cluster.report_fitness(B, failing(&[]));
+
+    cluster.report_fitness(B, all_healthy());
     cluster.await_master(A);
 }
 
+/// Makes the master's cleanup hook fail during a failback, and asserts that the cancelled failback
+/// is not repeated.
 pub(crate) fn fail_to_undo_for_a_failback(cluster: TestCluster) {
     let mut cluster = before_a_failback(cluster);
     cluster.set_hooks(FAILING);
-    let first = cluster.term(B).0;
+
+    let first_term = cluster.term(B).0;
     cluster.run_for(MINUTE * 2);
-    assert!(cluster.term(B).0 == first + 1, "P8 a failback that was called off is not repeated");
+    // The first failback is cancelled, so `B` resumes as master in the next term. A higher term
+    // would show that the failback was attempted again.
+    assert!(
+        cluster.term(B).0 == first_term + 1,
+        "P8 a failback that was called off is not repeated"
+    );
 }
 
 /// R41, R85
 #[test]
-fn a_failback_that_a_hook_has_called_off_is_not_tried_again() {
+fn a_failback_that_was_cancelled_by_a_failing_hook_is_not_retried() {
     fail_to_undo_for_a_failback(TestCluster::led_by_a(3));
 }
 
 /// R41
 #[test]
-fn a_node_that_has_given_up_for_a_hook_gets_no_failback_until_its_hooks_change() {
+fn a_node_that_stepped_down_for_a_failing_hook_gets_no_failback_until_hooks_change() {
     let mut cluster = TestCluster::of(3, Failback::After(SECOND * 5));
     cluster.await_master(A);
     cluster.run_for(SECOND);
+
     cluster
         .ask(A, ClientRequest::StepDown { hold_off: SECOND, reason: StepDownReason::HookFailed });
     cluster.await_master(B);
     cluster.assert_only_acting(B, MINUTE);
+
+    // The ranking shows that `a` is not expected to be able to run the service.
     assert!(!cluster.ranking(C).iter().any(|it| it.id == name(A) && it.prospect.would_run("web")));
     cluster.world.feed(A, Input::HooksChanged);
     cluster.await_master(A);
@@ -172,37 +208,44 @@ fn a_node_that_has_given_up_for_a_hook_gets_no_failback_until_its_hooks_change()
 #[test]
 fn a_failover_prefers_a_node_with_current_files() {
     let mut cluster = TestCluster::led_by_a(3);
-    report(&mut cluster, [failing(&[]), outdated(), outdated()]);
-    cluster.report_fitness(C, failing(&[]));
+    report(&mut cluster, [all_healthy(), outdated(), outdated()]);
+    cluster.report_fitness(C, all_healthy());
     cluster.run_for(SECOND);
+
     cluster.crash(A);
-    cluster.await_that("another acts", |it| it.acting().is_some_and(|node| node != A));
+    cluster.await_that("another node is master", |it| it.acting().is_some_and(|node| node != A));
     assert_eq!(cluster.acting(), Some(C));
 }
 
 /// R230
 #[test]
-fn after_a_restart_of_all_nodes_the_outdated_ones_wait_for_a_current_one_that_starts_later() {
+fn after_a_full_restart_outdated_nodes_wait_for_an_up_to_date_node_that_starts_later() {
     let mut cluster = TestCluster::led_by_a(3);
-    // Every node has given a promise by then, and so has a quiet period.
+
+    // Run until every node has promised its support to the master. A node that has given such a
+    // promise has to wait for a while after a restart before it may vote.
     cluster.run_for(SECOND * 3);
-    [A, B, C].into_iter().for_each(|node| cluster.crash(node));
-    for (node, fitness) in [(A, outdated()), (B, outdated()), (C, failing(&[]))] {
+    for node in [A, B, C] {
+        cluster.crash(node);
+    }
+    for (node, fitness) in [(A, outdated()), (B, outdated()), (C, all_healthy())] {
         cluster.restart(node);
         cluster.report_fitness(node, fitness);
         cluster.run_for(Timing::LAN.dead_after() / 4);
     }
-    cluster.await_that("a node acts", |it| it.acting().is_some());
+
+    cluster.await_that("a master is active", |it| it.acting().is_some());
     assert_eq!(cluster.acting(), Some(C));
 }
 
 /// R41
 #[test]
-fn a_planned_failback_is_dropped_if_the_reply_of_the_preferred_node_has_a_doubt() {
+fn a_planned_failback_is_dropped_if_the_preferred_node_then_reports_a_problem() {
     let mut cluster = before_a_failback(TestCluster::led_by_a(3));
     cluster.await_that("the failback is planned", |cluster| {
         cluster.world.machines[B].node.as_ref().is_some_and(|node| node.plans_handover())
     });
+
     let awaits_backup = ServiceFitness { awaits_backup: true, ..ServiceFitness::default() };
     cluster.report_fitness(A, with_web(awaits_backup));
     cluster.assert_only_acting(B, MINUTE);

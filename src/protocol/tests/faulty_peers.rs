@@ -1,4 +1,5 @@
-//! Harmful messages from peers with a valid key: a valid key does not make a peer correct.
+//! Tests that the cluster survives harmful messages from an authenticated peer. A peer with a valid
+//! key can still be faulty.
 
 use core::time::Duration;
 
@@ -10,13 +11,15 @@ use crate::message::{
 use crate::tests::sim::configs;
 use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
 
+/// A document position that is implausibly far ahead of any real one.
 const AHEAD: Position = Position { term: Term(u64::MAX), version: u64::MAX };
 
-fn presence(of: usize, term: Term) -> PeerState {
+/// Returns a forged state in which node `sender` claims to be the master of `term`.
+fn presence(sender: usize, term: Term) -> PeerState {
     PeerState {
         term,
         position: AHEAD,
-        storage: configs::storage(of),
+        storage: configs::storage(sender),
         is_vote_ready: true,
         is_electable: true,
         is_stopping: false,
@@ -25,7 +28,7 @@ fn presence(of: usize, term: Term) -> PeerState {
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,
-        follows: Some(configs::name(of)),
+        follows: Some(configs::name(sender)),
         hears: vec![configs::name(A); 9].into(),
         heard_by: None,
         reading: Moment::default(),
@@ -34,7 +37,8 @@ fn presence(of: usize, term: Term) -> PeerState {
     }
 }
 
-fn heartbeat(of: usize, term: Term) -> Heartbeat {
+/// Returns a forged heartbeat from node `sender`, with extreme values in most fields.
+fn heartbeat(sender: usize, term: Term) -> Heartbeat {
     Heartbeat {
         term,
         sequence: u64::MAX,
@@ -43,7 +47,7 @@ fn heartbeat(of: usize, term: Term) -> Heartbeat {
         hash: Hash([9; 32]),
         committed: AHEAD,
         is_acting: true,
-        presence: presence(of, term),
+        presence: presence(sender, term),
         caretaker_for: None,
     }
 }
@@ -51,9 +55,11 @@ fn heartbeat(of: usize, term: Term) -> Heartbeat {
 /// Promises: P12, P10
 /// F113, F114, F115
 #[test]
-fn nothing_a_peer_makes_up_moves_the_mastership() {
+fn forged_messages_from_a_peer_do_not_move_mastership() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
+    // Build messages with impossible terms, positions and hashes.
     let document = cluster.disk(C).accepted.restamped(AHEAD);
     let verdict = HeartbeatReply::Granted;
     let vote_reply = VoteReply {
@@ -71,6 +77,8 @@ fn nothing_a_peer_makes_up_moves_the_mastership() {
         hash: Hash([9; 32]),
         storage: configs::storage(B),
     };
+
+    // Deliver every kind of message to the master and to the other follower, as if `B` had sent it.
     for to in [A, C] {
         for message in [
             Message::Beat(presence(B, Term(u64::MAX))),
@@ -95,9 +103,10 @@ fn nothing_a_peer_makes_up_moves_the_mastership() {
                 is_forced: false,
             }),
         ] {
-            cluster.tell(to, B, message);
+            cluster.deliver(to, B, message);
         }
     }
+
     assert_eq!(cluster.term(C), Term(1));
     cluster.assert_only_acting(A, Duration::from_secs(5));
 }
@@ -105,16 +114,18 @@ fn nothing_a_peer_makes_up_moves_the_mastership() {
 /// Promises: P12
 /// F113
 #[test]
-fn a_term_at_the_edge_of_belief_is_taken_and_survived() {
+fn the_largest_allowed_term_jump_is_accepted_and_the_cluster_recovers() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
     let mut beat = heartbeat(B, Term(1 + TERM_JUMP_MAX));
     beat.promise = Duration::from_millis(600);
     beat.position = Position { term: Term(1 + TERM_JUMP_MAX), version: 9 };
-    cluster.tell(C, B, Message::Heartbeat(beat));
+    cluster.deliver(C, B, Message::Heartbeat(beat));
     assert_eq!(cluster.term(C), Term(1 + TERM_JUMP_MAX));
+
     cluster.run_for(Duration::from_secs(10));
-    assert_eq!(cluster.acting(), Some(A), "a gives way once and leads again above that term");
+    assert_eq!(cluster.acting(), Some(A), "a steps down once and is reelected in a later term");
 }
 
 /// Promises: P10, P2
@@ -123,12 +134,15 @@ fn a_term_at_the_edge_of_belief_is_taken_and_survived() {
 fn a_second_master_in_a_term_is_refused() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
+    // `B` sends an otherwise plausible heartbeat for the term in which `A` is master.
     let mut beat = heartbeat(B, Term(1));
     beat.promise = Duration::from_millis(600);
     beat.position = cluster.disk(A).accepted.position;
     beat.hash = cluster.disk(A).accepted.hash;
-    cluster.tell(C, B, Message::Heartbeat(beat));
-    let (to, _) = cluster.status(C).promise.expect("c is promised");
+    cluster.deliver(C, B, Message::Heartbeat(beat));
+
+    let (to, _) = cluster.status(C).promise.expect("c has given a promise");
     assert_eq!(to, configs::name(A));
     cluster.assert_only_acting(A, Duration::from_secs(5));
 }
@@ -136,9 +150,12 @@ fn a_second_master_in_a_term_is_refused() {
 /// Promises: P10
 /// F63, F116
 #[test]
-fn a_disk_that_does_not_count_topples_no_master() {
+fn a_reply_with_an_unlisted_storage_id_does_not_depose_the_master() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
+
+    // A refusal with a later term would normally make the master step down. This one must not,
+    // because it carries a disk id that cluster.yaml does not list for `B`.
     let document = cluster.disk(A).accepted;
     let mut foreign = presence(B, Term(2));
     foreign.storage = configs::storage(8);
@@ -150,7 +167,8 @@ fn a_disk_that_does_not_count_topples_no_master() {
         verdict: HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine: Term(2) }),
         presence: foreign,
     };
-    cluster.tell(A, B, Message::HeartbeatAck(ack));
+
+    cluster.deliver(A, B, Message::HeartbeatAck(ack));
     cluster.assert_only_acting(A, Duration::from_secs(5));
     assert_eq!(cluster.term(A), Term(1));
 }
@@ -158,10 +176,12 @@ fn a_disk_that_does_not_count_topples_no_master() {
 /// Promises: P10
 /// F87
 #[test]
-fn a_made_up_release_silences_nobody() {
+fn a_forged_release_does_not_end_the_promise_to_the_master() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(Duration::from_secs(1));
-    let asked = VoteRequest {
+
+    // `B` asks for a vote, and falsely claims that `A` has released its term.
+    let request = VoteRequest {
         term: Term(2),
         position: cluster.disk(B).accepted.position,
         hash: None,
@@ -171,9 +191,11 @@ fn a_made_up_release_silences_nobody() {
         freshness: None,
         is_forced: false,
     };
-    cluster.tell(C, B, Message::PreVote(asked.clone()));
-    cluster.tell(C, B, Message::Vote(asked));
-    let (to, _) = cluster.status(C).promise.expect("c is promised");
+
+    cluster.deliver(C, B, Message::PreVote(request.clone()));
+    cluster.deliver(C, B, Message::Vote(request));
+
+    let (to, _) = cluster.status(C).promise.expect("c has given a promise");
     assert_eq!(to, configs::name(A));
     cluster.assert_only_acting(A, Duration::from_secs(5));
 }

@@ -1,4 +1,5 @@
-//! Nodes whose data is older than that of others: who still gets votes, and who takes over.
+//! Tests nodes whose data is older than that of other nodes: whether they still get votes, and
+//! which node takes over.
 
 use core::time::Duration;
 
@@ -10,10 +11,11 @@ use crate::tests::sim::configs::{self, Customs};
 use crate::types::Term;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Longer than any back-off at the lan timing.
+/// A duration that is longer than any election back-off with `Timing::LAN`.
 const LONG: Duration = Duration::from_secs(10);
 
-/// Three nodes led by a, whose voters refuse data that is older by more than `max_lag`.
+/// Returns a cluster of three nodes with `A` as master. A voter refuses a candidate whose data is
+/// more than `max_lag` behind its own.
 fn with_max_lag(max_lag: u64) -> TestCluster {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(SECOND);
@@ -22,8 +24,9 @@ fn with_max_lag(max_lag: u64) -> TestCluster {
     cluster
 }
 
-fn set_freshness(cluster: &mut TestCluster, all: [u64; 3]) {
-    for (node, freshness) in all.into_iter().enumerate() {
+/// Sets the data positions of `A`, `B` and `C`, and gives the nodes time to exchange them.
+fn set_freshness(cluster: &mut TestCluster, positions: [u64; 3]) {
+    for (node, freshness) in positions.into_iter().enumerate() {
         cluster.set_freshness(node, freshness);
     }
     cluster.run_for(SECOND);
@@ -37,7 +40,8 @@ fn force(node: usize) -> ClientRequest {
     ClientRequest::ForceTransfer { to: configs::name(node) }
 }
 
-fn is_led_by(answer: &ClientReply, node: usize) -> bool {
+/// Returns whether `answer` reports a successful handover to `node`.
+fn is_handover_to(answer: &ClientReply, node: usize) -> bool {
     matches!(answer, ClientReply::HandedOver { to, .. } if *to == configs::name(node))
 }
 
@@ -46,21 +50,23 @@ fn is_led_by(answer: &ClientReply, node: usize) -> bool {
 #[test]
 fn the_preferred_node_does_not_lead_if_another_voter_has_newer_data() {
     let mut cluster = with_max_lag(0);
-    // The newest data of all is that of the master. It died with it.
+    // The master has the newest data, which becomes unavailable when it crashes below.
     set_freshness(&mut cluster, [9, 7, 8]);
+
     let ranking = cluster.ranking(A);
     let b = ranking.iter().find(|ranked_member| ranked_member.id == configs::name(B));
     assert_eq!(
         b.and_then(|ranked_member| ranked_member.ineligibility),
         Some(Ineligibility::DataBehind)
     );
+
     cluster.crash(A);
     cluster.await_master(C);
 }
 
 /// Promises: P7
 #[test]
-fn data_within_the_allowance_prevents_nobody() {
+fn a_lag_within_max_lag_does_not_keep_a_node_from_being_elected() {
     let mut cluster = with_max_lag(2);
     set_freshness(&mut cluster, [9, 6, 8]);
     cluster.crash(A);
@@ -70,7 +76,7 @@ fn data_within_the_allowance_prevents_nobody() {
 /// Promises: P7
 /// R72
 #[test]
-fn where_the_age_of_all_data_is_unknown_somebody_leads() {
+fn a_master_is_elected_even_if_no_node_knows_its_data_position() {
     let mut cluster = with_max_lag(0);
     cluster.crash(A);
     cluster.await_master(B);
@@ -78,7 +84,7 @@ fn where_the_age_of_all_data_is_unknown_somebody_leads() {
 
 /// Promises: P7, P8
 #[test]
-fn a_node_whose_data_is_of_unknown_age_waits_for_one_that_knows() {
+fn a_node_with_an_unknown_data_position_gives_way_to_a_node_with_a_known_one() {
     let mut cluster = with_max_lag(0);
     cluster.set_freshness(C, 0);
     cluster.run_for(SECOND);
@@ -89,14 +95,17 @@ fn a_node_whose_data_is_of_unknown_age_waits_for_one_that_knows() {
 /// Promises: P7, P10
 /// R72
 #[test]
-fn a_refused_node_raises_no_terms_while_it_keeps_asking() {
+fn a_refused_candidate_does_not_raise_the_term_while_it_keeps_retrying() {
     let mut cluster = with_max_lag(0);
     set_freshness(&mut cluster, [9, 7, 8]);
     let before = cluster.term(B);
+
     cluster.crash(A);
-    // The only voter with newer data can vote, but is heard by nobody who could vote for it.
+    // `C` refuses to vote for `B`, whose data is older. Block the messages from `C` to `B`, so that
+    // `C` cannot be elected either. With no master, `B` keeps retrying.
     cluster.cut_one_way(C, B);
     cluster.run_for(LONG);
+
     cluster.heal();
     cluster.await_master(C);
     assert!(cluster.term(C) <= Term(before.0 + 2), "{:?} after {before:?}", cluster.term(C));
@@ -104,34 +113,40 @@ fn a_refused_node_raises_no_terms_while_it_keeps_asking() {
 
 /// Promises: P7
 #[test]
-fn an_operator_can_choose_older_data_where_nobody_else_can_lead() {
+fn an_operator_can_force_a_node_with_older_data_to_lead_if_there_is_no_master() {
     let mut cluster = with_max_lag(0);
     set_freshness(&mut cluster, [9, 7, 8]);
-    let unasked = Customs { max_lag: Some(0), is_automatic: false, ..Customs::PLAIN };
-    cluster.edit_customs(A, unasked);
+    let manual_failover = Customs { max_lag: Some(0), is_automatic: false, ..Customs::PLAIN };
+    cluster.edit_customs(A, manual_failover);
     cluster.run_for(SECOND);
+
     cluster.crash(A);
     cluster.run_for(LONG);
+
     assert_eq!(cluster.ask(C, transfer_to(B)), ClientReply::HandoverUnknown, "c has newer data");
+
     let answer = cluster.ask(C, force(B));
-    assert!(is_led_by(&answer, B), "{answer:?}");
+    assert!(is_handover_to(&answer, B), "{answer:?}");
 }
 
 /// Promises: P9
 #[test]
 fn a_transfer_to_older_data_has_to_be_forced() {
-    for asked in [A, C] {
+    for via_node in [A, C] {
         let mut cluster = TestCluster::led_by_a(3);
         cluster.run_for(SECOND);
         set_freshness(&mut cluster, [9, 7, 9]);
+
         let refusal = HandoverRefusal::DataBehind { master: 9, target: Some(7) };
-        let answer = cluster.ask(asked, transfer_to(B));
+        let answer = cluster.ask(via_node, transfer_to(B));
         assert_eq!(answer, ClientReply::HandoverRefused(refusal));
         cluster.assert_only_acting(A, SECOND);
-        let answer = cluster.ask(asked, force(B));
-        assert!(is_led_by(&answer, B), "{answer:?}");
-        let answer = cluster.ask(asked, transfer_to(C));
-        assert!(is_led_by(&answer, C), "newer data is no obstacle: {answer:?}");
+
+        let answer = cluster.ask(via_node, force(B));
+        assert!(is_handover_to(&answer, B), "{answer:?}");
+
+        let answer = cluster.ask(via_node, transfer_to(C));
+        assert!(is_handover_to(&answer, C), "newer data is no obstacle: {answer:?}");
     }
 }
 
@@ -140,15 +155,17 @@ fn a_transfer_to_older_data_has_to_be_forced() {
 fn a_forced_transfer_succeeds_although_all_voters_have_newer_data() {
     let mut cluster = with_max_lag(1);
     set_freshness(&mut cluster, [9, 7, 9]);
+
     let refusal = HandoverRefusal::DataBehind { master: 9, target: Some(7) };
     assert_eq!(cluster.ask(A, transfer_to(B)), ClientReply::HandoverRefused(refusal));
+
     let answer = cluster.ask(A, force(B));
-    assert!(is_led_by(&answer, B), "{answer:?}");
+    assert!(is_handover_to(&answer, B), "{answer:?}");
 }
 
 /// Promises: P8, P9
 #[test]
-fn a_master_that_goes_hands_over_to_data_within_the_allowance() {
+fn a_leaving_master_hands_over_to_a_node_whose_lag_is_within_max_lag() {
     let mut cluster = with_max_lag(1);
     set_freshness(&mut cluster, [9, 7, 8]);
     cluster.leave(A);

@@ -1,7 +1,8 @@
-//! The promises of the protocol, one sentence per test, and the simulator.
+//! Tests of the protocol's guarantees, and the simulator on which they run. The name of each test
+//! states what it checks.
 //!
-//! A `Promises:` line above a test names the promises that it shows; `tests/tidy` checks that none
-//! is missing.
+//! The guarantees are numbered (P1, P2 and so on). A `Promises:` line above a test lists the
+//! guarantees that the test covers, and `tests/tidy` checks that every guarantee is covered.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]

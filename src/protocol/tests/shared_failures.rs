@@ -1,53 +1,63 @@
-//! When a failure no longer counts against a node, because its cause was shared (R177).
+//! Tests when a service's failure stops counting against the node on which it happened (R177). The
+//! node is then called *excused*.
+//!
+//! For example, a service fails on the master `A`, also fails on the next master `B`, and then
+//! recovers on `B`. That shows that the cause was not specific to `A`, so `A` is excused.
 
 use core::time::Duration;
 
-use super::fitness::{failing, report, transfer};
-use super::placement::{down, marked, starting};
+use super::fitness::{all_healthy, report, transfer, with_failing_probes};
+use super::placement::{starting, with_failed_runs, with_services_down};
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::fitness::{Fitness, ServiceFitness, Unfitness};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Longer than a service has to work for its outage to end.
+/// A little more than the minute for which a service has to work before its outage ends.
 const RECOVERY: Duration = Duration::from_secs(62);
 const CACHE: &[&str] = &["cache"];
 
+/// Returns whether the failure of the service `cache` on `node` has stopped counting against that
+/// node. This happens once the node knows that the same cause has affected another node too.
 fn is_excused(cluster: &TestCluster, node: usize) -> bool {
     let running = cluster.world.machines[node].node.as_ref().expect("the node runs");
     running.shared_failures().contains("cache")
 }
 
-/// `cache` fails on the master `from`, and mastership moves to `to`.
+/// Makes `cache` fail on the master `from`, and waits until mastership has moved to `to`.
 fn fail_over(cluster: &mut TestCluster, from: usize, to: usize) {
-    cluster.report_fitness(from, down(CACHE));
+    cluster.report_fitness(from, with_services_down(CACHE));
     cluster.await_master(to);
-    cluster.report_fitness(from, marked(CACHE));
+    cluster.report_fitness(from, with_failed_runs(CACHE));
 }
 
-/// The same, if `to` has failed before and so would have to wait.
+/// Like `fail_over`, but moves mastership with a manual transfer. Use this if `cache` has already
+/// failed on `to`, because an automatic move there would be delayed.
 fn fail_over_by_hand(cluster: &mut TestCluster, from: usize, to: usize) {
-    cluster.report_fitness(from, down(CACHE));
+    cluster.report_fitness(from, with_services_down(CACHE));
     cluster.ask(from, transfer(to));
     cluster.await_master(to);
-    cluster.report_fitness(from, marked(CACHE));
+    cluster.report_fitness(from, with_failed_runs(CACHE));
 }
 
-/// The master `node` reports `fitness` for a moment, and then works until the outage is over.
+/// Makes the master `node` report the failure in `fitness` for one second. The node then reports
+/// good health for `RECOVERY`, which is long enough to end the outage.
 fn fail_and_recover(cluster: &mut TestCluster, node: usize, fitness: Fitness) {
     cluster.report_fitness(node, fitness);
     cluster.run_for(SECOND);
-    cluster.report_fitness(node, failing(&[]));
+    cluster.report_fitness(node, all_healthy());
     cluster.assert_only_acting(node, RECOVERY);
 }
 
-/// `cache` has just failed on `A`, and `B` is master. `C` cannot run it.
+/// Returns a cluster in which `cache` has just failed on `A`, and `B` has taken over. `C` cannot
+/// run `cache`.
 fn after_a_failure_of_a() -> TestCluster {
     let mut cluster = TestCluster::led_by_a(3);
-    report(&mut cluster, [failing(&[]), failing(&[]), failing(CACHE)]);
+    report(&mut cluster, [all_healthy(), all_healthy(), with_failing_probes(CACHE)]);
     fail_over(&mut cluster, A, B);
     cluster
 }
 
+/// Returns `fitness` with `change` applied to its service `cache`.
 fn with_cache(mut fitness: Fitness, change: fn(&mut ServiceFitness)) -> Fitness {
     change(fitness.services.get_mut("cache").unwrap());
     fitness
@@ -57,16 +67,20 @@ fn with_cache(mut fitness: Fitness, change: fn(&mut ServiceFitness)) -> Fitness 
 #[test]
 fn only_the_nodes_that_failed_before_the_master_are_excused() {
     let mut cluster = TestCluster::led_by_a(3);
-    report(&mut cluster, [failing(&[]), failing(&[]), failing(&[])]);
+    report(&mut cluster, [all_healthy(), all_healthy(), all_healthy()]);
+    // `cache` fails on `A`, `B` and `C` in turn, and then works on `B`.
     fail_over(&mut cluster, A, B);
     fail_over(&mut cluster, B, C);
     fail_over_by_hand(&mut cluster, C, B);
-    cluster.report_fitness(B, failing(&[]));
+    cluster.report_fitness(B, all_healthy());
 
     cluster.run_for(SECOND * 50);
     assert!(!is_excused(&cluster, A), "the service has not worked for a minute yet");
     cluster.run_for(SECOND * 12);
     assert!(is_excused(&cluster, A));
+    // The recovery of `cache` on `B` clears only those nodes of blame on which it had failed before
+    // it failed on `B`. That is true of `A`. On `C` it failed later, perhaps for another cause, so
+    // that failure still counts.
     assert!(!is_excused(&cluster, C));
 }
 
@@ -76,7 +90,8 @@ fn a_node_is_excused_although_the_cause_ends_only_after_its_second_turn() {
     let mut cluster = after_a_failure_of_a();
     fail_over_by_hand(&mut cluster, B, A);
     fail_over_by_hand(&mut cluster, A, B);
-    cluster.report_fitness(B, failing(&[]));
+
+    cluster.report_fitness(B, all_healthy());
     cluster.run_for(RECOVERY);
     assert!(is_excused(&cluster, A));
 }
@@ -86,18 +101,22 @@ fn a_node_is_excused_although_the_cause_ends_only_after_its_second_turn() {
 fn a_failure_of_the_master_in_a_later_outage_excuses_no_node() {
     let mut cluster = after_a_failure_of_a();
     cluster.run_for(RECOVERY);
-    fail_and_recover(&mut cluster, B, down(CACHE));
+    fail_and_recover(&mut cluster, B, with_services_down(CACHE));
     assert!(!is_excused(&cluster, A));
 }
 
 /// R177
 #[test]
-fn a_failure_of_the_master_that_has_a_cause_of_its_own_excuses_no_node() {
-    let outdated = with_cache(down(CACHE), |cache| cache.is_outdated = true);
-    let awaits_web = starting(down(CACHE), "web");
-    let broken = Fitness { unfitness: Some(Unfitness::Broken), ..failing(&[]) };
+fn a_failure_of_the_master_with_a_local_cause_excuses_no_node() {
+    // `B` fails in three ways whose cause may be local to `B`: its service file is outdated,
+    // another service is still starting, or the whole node is broken. None of these shows a cause
+    // common to both nodes, so the earlier failure on `A` must still count against `A`.
+    let outdated = with_cache(with_services_down(CACHE), |cache| cache.is_outdated = true);
+    let awaits_web = starting(with_services_down(CACHE), "web");
+    let broken = Fitness { unfitness: Some(Unfitness::Broken), ..all_healthy() };
+
     for (failure, is_shared) in
-        [(down(CACHE), true), (outdated, false), (awaits_web, false), (broken, false)]
+        [(with_services_down(CACHE), true), (outdated, false), (awaits_web, false), (broken, false)]
     {
         let mut cluster = after_a_failure_of_a();
         fail_and_recover(&mut cluster, B, failure.clone());
@@ -107,16 +126,17 @@ fn a_failure_of_the_master_that_has_a_cause_of_its_own_excuses_no_node() {
 
 /// R177
 #[test]
-fn a_service_that_is_stopped_for_the_repair_has_to_work_again_first() {
+fn a_service_stopped_for_repair_must_work_again_before_a_node_is_excused() {
     let mut cluster = after_a_failure_of_a();
-    cluster.report_fitness(B, down(CACHE));
+    cluster.report_fitness(B, with_services_down(CACHE));
     cluster.run_for(SECOND);
-    let stopped = with_cache(failing(&[]), |cache| cache.is_stopped = true);
+    let stopped = with_cache(all_healthy(), |cache| cache.is_stopped = true);
     report(&mut cluster, [stopped.clone(), stopped.clone(), stopped]);
+
     cluster.run_for(RECOVERY * 2);
     assert!(!is_excused(&cluster, A));
 
-    report(&mut cluster, [marked(CACHE), failing(&[]), failing(&[])]);
+    report(&mut cluster, [with_failed_runs(CACHE), all_healthy(), all_healthy()]);
     cluster.run_for(RECOVERY);
     assert!(is_excused(&cluster, A));
 }
@@ -125,14 +145,20 @@ fn a_service_that_is_stopped_for_the_repair_has_to_work_again_first() {
 #[test]
 fn a_node_that_takes_the_working_service_back_and_fails_is_not_excused_again() {
     let mut cluster = after_a_failure_of_a();
-    fail_and_recover(&mut cluster, B, down(CACHE));
+    fail_and_recover(&mut cluster, B, with_services_down(CACHE));
     assert!(is_excused(&cluster, A));
 
-    cluster.report_fitness(A, with_cache(failing(&[]), |cache| cache.is_failure_shared = true));
+    // `A` reports that its earlier failure was not its own fault, because `cache` has failed on
+    // another node too (`is_failure_shared`). Then, with `cache` working, an operator moves
+    // mastership back to `A`.
+    cluster.report_fitness(A, with_cache(all_healthy(), |cache| cache.is_failure_shared = true));
     cluster.ask(B, transfer(A));
     cluster.await_master(A);
     cluster.run_for(SECOND);
+
+    // As before, `cache` fails on `A`, then fails on `B`, and recovers on `B`. This time, `A` is
+    // not excused.
     fail_over(&mut cluster, A, B);
-    fail_and_recover(&mut cluster, B, down(CACHE));
+    fail_and_recover(&mut cluster, B, with_services_down(CACHE));
     assert!(!is_excused(&cluster, A));
 }

@@ -1,4 +1,5 @@
-//! Maintenance that stops everything: no node acts, and it can be ended at any time.
+//! Tests suspension, the kind of maintenance that stops everything. No node acts as master during a
+//! suspension, and an operator can end it at any time.
 
 use core::time::Duration;
 
@@ -11,11 +12,13 @@ use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Longer than any back-off at the lan timing.
+/// A duration that is longer than any back-off delay under `Timing::LAN`.
 const LONG: Duration = Duration::from_secs(10);
 
+/// The election settings of a suspended cluster.
 const SUSPENDED: Customs = Customs { is_suspended: true, ..Customs::PLAIN };
 
+/// Returns a cluster of three nodes that is completely suspended. Its last master was `a`.
 fn suspended() -> TestCluster {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(SECOND);
@@ -28,6 +31,8 @@ fn is_committed(answer: &ClientReply) -> bool {
     matches!(answer, ClientReply::Edited(EditOutcome::Committed { .. }))
 }
 
+/// Waits until `node` reports that the suspension is complete, which means that everything has
+/// stopped.
 fn await_stop(cluster: &mut TestCluster, node: usize) {
     cluster.await_that("everything has stopped", |cluster| {
         cluster.status(node).suspension == Some(Suspension::Complete)
@@ -44,13 +49,20 @@ fn assert_nobody_acts(cluster: &mut TestCluster, span: Duration) {
 /// Promises: P1, P7
 /// R77
 #[test]
-fn nobody_acts_until_any_node_ends_it_and_then_the_same_master_at_once() {
+fn no_node_acts_while_suspended_and_the_same_master_resumes_promptly_afterwards() {
     let mut cluster = suspended();
     let term = cluster.term(A);
+
     assert_nobody_acts(&mut cluster, LONG * 3);
-    assert_eq!(cluster.term(A), term, "nothing moves meanwhile");
+    assert_eq!(cluster.term(A), term, "the term must not change while suspended");
     assert_eq!(cluster.status(B).master, None);
-    assert_eq!(cluster.status(B).reason, Some(ChangeReason::Released), "it has not failed");
+    assert_eq!(
+        cluster.status(B).reason,
+        Some(ChangeReason::Released),
+        "the master released its lease and did not fail"
+    );
+
+    // Any node can end the suspension.
     let answer = cluster.edit_customs(C, Customs::PLAIN);
     assert!(is_committed(&answer), "{answer:?}");
     let before = cluster.now();
@@ -63,11 +75,12 @@ fn nobody_acts_until_any_node_ends_it_and_then_the_same_master_at_once() {
 /// Promises: P1, P7
 /// R77
 #[test]
-fn it_survives_the_loss_of_the_master_and_the_restart_of_all() {
+fn a_suspension_survives_the_loss_of_the_master_and_a_restart_of_all_nodes() {
     let mut cluster = suspended();
     cluster.crash(A);
     assert_nobody_acts(&mut cluster, LONG);
     await_stop(&mut cluster, B);
+
     for node in [B, C] {
         cluster.crash(node);
     }
@@ -76,37 +89,42 @@ fn it_survives_the_loss_of_the_master_and_the_restart_of_all() {
     }
     assert_nobody_acts(&mut cluster, LONG);
     await_stop(&mut cluster, C);
+
     let answer = cluster.edit_customs(B, Customs::PLAIN);
     assert!(is_committed(&answer), "{answer:?}");
-    cluster.await_that("somebody acts", |cluster| cluster.acting().is_some());
+    cluster.await_that("a node acts as master", |cluster| cluster.acting().is_some());
 }
 
 /// Promises: P6
 /// R77
 #[test]
-fn it_is_complete_only_once_the_last_program_is_dead() {
+fn a_suspension_is_complete_only_after_the_last_program_has_exited() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(SECOND);
     cluster.work_stubbornly(A);
+
     assert!(is_committed(&cluster.edit_customs(B, SUSPENDED)));
-    cluster.await_that("every node says whether everything has stopped", |cluster| {
+    cluster.await_that("every node reports a complete suspension", |cluster| {
         let all = [A, B, C].map(|node| cluster.status(node).suspension);
-        let is_complete = all.contains(&Some(Suspension::Complete));
-        assert!(!is_complete || cluster.acting().is_none(), "{all:?}");
+        let is_any_complete = all.contains(&Some(Suspension::Complete));
+        // No node may report that everything has stopped while the master's programs still run.
+        assert!(!is_any_complete || cluster.acting().is_none(), "{all:?}");
         all.iter().all(|one| *one == Some(Suspension::Complete))
     });
 }
 
 /// Promises: P9
 #[test]
-fn mastership_cannot_be_moved_meanwhile() {
+fn mastership_cannot_be_transferred_while_suspended() {
     let mut cluster = suspended();
     cluster.run_for(SECOND);
+
     let refused = ClientReply::HandoverRefused(HandoverRefusal::Suspended);
     for node in [A, B] {
         let client_request = ClientRequest::Transfer { to: Some(configs::name(C)) };
         assert_eq!(cluster.ask(node, client_request), refused);
     }
+
     cluster.leave(A);
     assert_nobody_acts(&mut cluster, LONG);
     await_stop(&mut cluster, B);
@@ -114,13 +132,15 @@ fn mastership_cannot_be_moved_meanwhile() {
 
 /// Promises: P7
 #[test]
-fn an_only_node_can_be_suspended_too() {
+fn a_single_node_cluster_can_be_suspended() {
     let mut cluster = TestCluster::of(1, Failback::Never);
     cluster.await_master(A);
     cluster.run_for(SECOND);
+
     assert!(is_committed(&cluster.edit_customs(A, SUSPENDED)));
     await_stop(&mut cluster, A);
     assert_nobody_acts(&mut cluster, LONG);
+
     assert!(is_committed(&cluster.edit_customs(A, Customs::PLAIN)));
     cluster.await_master(A);
 }

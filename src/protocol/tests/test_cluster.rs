@@ -1,6 +1,7 @@
-//! A small simulated cluster without faults, with methods for operations and single faults.
+//! A small simulated cluster for scripted tests. It has no random faults. Instead, a test calls
+//! methods to perform operations and to inject individual faults.
 //!
-//! Tests see only what operators see, and the content of the disks.
+//! Tests can observe only what an operator could, and the contents of the disks.
 
 use core::time::Duration;
 
@@ -15,8 +16,8 @@ use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::configs::{self, Customs, Settings};
 use crate::tests::sim::data::{Database, Replica};
 use crate::tests::sim::disk::{Disk, Health};
-use crate::tests::sim::guard::{Hooks, Temper};
-use crate::tests::sim::machine::Nap;
+use crate::tests::sim::guard::{ExitSpeed, Hooks};
+use crate::tests::sim::machine::SleepState;
 use crate::tests::sim::missing::Missing;
 use crate::tests::sim::operator::Snapshot;
 use crate::tests::sim::plan::Plan;
@@ -26,80 +27,88 @@ use crate::tests::sim::world::{Due, Listener, World};
 use crate::timing::Timing;
 use crate::types::{Moment, Term};
 
-/// Long enough for anything these tests wait for.
+/// The timeout, in simulated time, for every condition that a test waits for.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) const A: usize = 0;
 pub(crate) const B: usize = 1;
 pub(crate) const C: usize = 2;
 
-/// A cluster of nodes `a`, `b`, `c` … with the lan timing.
+/// A simulated cluster of the nodes `a`, `b`, `c` and so on. By default it uses the LAN timing.
 pub(crate) struct TestCluster {
     pub(crate) world: World,
 }
 
 impl TestCluster {
-    /// `size` nodes, failback after `failback`, all started.
+    /// Creates a cluster of `size` voters with the given `failback`. The daemons start once time
+    /// advances.
     pub(crate) fn of(size: usize, failback: Failback) -> Self {
         let settings = Settings::plain(Timing::LAN, failback);
         Self::founded(size, settings)
     }
 
-    /// `size` nodes that never fail back, under `timing`, of which the preferred one leads.
+    /// Creates a cluster of `size` voters with `timing` and no failback, and waits until `a` is
+    /// master.
     pub(crate) fn timed(size: usize, timing: Timing) -> Self {
         let settings = Settings::plain(timing, Failback::Never);
-        Self::lacking(None, &vec![MemberRole::Voter; size], settings)
+        Self::led_by_a_with(None, &vec![MemberRole::Voter; size], settings)
     }
 
-    /// Nodes for these roles under `settings`, of which the preferred one leads, with something
-    /// `missing`.
-    pub(crate) fn lacking(
+    /// Creates a cluster with one node for each of `roles`, and waits until all nodes are up and
+    /// `a` is master. `missing` is a safety rule to disable.
+    pub(crate) fn led_by_a_with(
         missing: Option<Missing>,
         roles: &[MemberRole],
         settings: Settings,
     ) -> Self {
         let mut cluster = Self::seeded(missing, roles, settings, 1);
         let nodes = 0..roles.len();
-        cluster.await_that("all run", |cluster| nodes.clone().all(|node| cluster.is_up(node)));
+        cluster.await_that("all daemons are running", |cluster| {
+            nodes.clone().all(|node| cluster.is_up(node))
+        });
         cluster.await_master(A);
         cluster
     }
 
-    /// The same, with one more machine, which has no state yet.
+    /// Like `led_by_a_with`, but adds a spare machine that has no state yet. Simulated operators
+    /// can copy another machine onto it.
     pub(crate) fn with_spare_machine(
         missing: Option<Missing>,
         roles: &[MemberRole],
         settings: Settings,
     ) -> Self {
         let mut plan = Plan::calm(&[roles, &[MemberRole::Observer]].concat(), settings);
-        (plan.newcomers, plan.has_copies) = (1, true);
+        plan.newcomers = 1;
+        plan.has_copies = true;
+
         let mut world = World::new(plan, Draw::new(1), missing, Detail::Kept);
         let founding = world.machines[A].disk.record().accepted.clone();
         world.employ_operators(founding);
+
         let mut cluster = Self { world };
         cluster.await_master(A);
         cluster
     }
 
-    /// `size` nodes with the lan timing, failback after `failback`; chance follows `seed`.
-    pub(crate) fn by_chance(size: usize, failback: Failback, seed: u64) -> Self {
+    /// Like `of`, but uses `seed` for all random choices.
+    pub(crate) fn with_seed(size: usize, failback: Failback, seed: u64) -> Self {
         let settings = Settings::plain(Timing::LAN, failback);
         Self::seeded(None, &vec![MemberRole::Voter; size], settings, seed)
     }
 
-    /// `size` nodes with the lan timing, every message and every write of which takes one
-    /// millisecond, and somebody who hears of every fact. What is left to chance follows `seed`.
-    pub(crate) fn overheard(
+    /// Creates a cluster of `size` voters that passes every simulated event to `listener`. Every
+    /// message and every disk write takes one millisecond. All other random choices use `seed`.
+    pub(crate) fn with_listener(
         size: usize,
         failback: Failback,
         seed: u64,
         listener: Listener,
     ) -> Self {
-        Self::overheard_by(&vec![MemberRole::Voter; size], failback, seed, listener)
+        Self::with_roles_and_listener(&vec![MemberRole::Voter; size], failback, seed, listener)
     }
 
-    /// The same with those roles.
-    pub(crate) fn overheard_by(
+    /// Like `with_listener`, but creates one node for each of `roles`.
+    pub(crate) fn with_roles_and_listener(
         roles: &[MemberRole],
         failback: Failback,
         seed: u64,
@@ -108,21 +117,25 @@ impl TestCluster {
         let size = roles.len();
         let settings = Settings::plain(Timing::LAN, failback);
         let mut cluster = Self::seeded(None, roles, settings, seed);
+
         cluster.set_delay(Duration::from_millis(1));
         for node in 0..size {
             cluster.slow_disk(node, Duration::from_millis(1));
         }
-        // All at once, so that a page about something else begins the same way every time.
+
+        // Start all daemons at the same time, so that every transcript begins in the same way.
         let now = cluster.world.now;
         cluster.world.queue.forget_after(now, |due| matches!(due, Due::Start { .. }));
         for node in 0..size {
             cluster.start(node);
         }
+
         cluster.world.listener = Some(listener);
         cluster
     }
 
-    /// Three nodes with the lan timing under these customs, all started at once.
+    /// Creates a cluster of three voters with the election settings `customs`, and starts all
+    /// daemons at the same time.
     pub(crate) fn under(customs: Customs, failback: Failback) -> Self {
         let settings = Settings { customs, ..Settings::plain(Timing::LAN, failback) };
         let mut cluster = Self::founded(3, settings);
@@ -132,8 +145,8 @@ impl TestCluster {
         cluster
     }
 
-    /// Nodes for these roles under `settings`; chance follows `seed`.
-    pub(crate) fn cast(roles: &[MemberRole], settings: Settings, seed: u64) -> Self {
+    /// Creates a cluster with one node for each of `roles`, and uses `seed` for all random choices.
+    pub(crate) fn with_roles(roles: &[MemberRole], settings: Settings, seed: u64) -> Self {
         Self::seeded(None, roles, settings, seed)
     }
 
@@ -152,32 +165,34 @@ impl TestCluster {
         }
     }
 
-    /// `size` nodes of which the preferred one leads, and which never fail back by themselves.
+    /// Creates a cluster of `size` voters without failback, and waits until `a` is master.
     pub(crate) fn led_by_a(size: usize) -> Self {
         Self::timed(size, Timing::LAN)
     }
 
-    /// The state of `node`, which did not start yet, comes from this document.
+    /// Replaces the initial state of `node` by one that is created from `document`. The node must
+    /// not have started yet.
     pub(crate) fn found_from(&mut self, node: usize, document: &Document) {
         let disk = &mut self.world.machines[node].disk;
         *disk = Disk::new(configs::founding(node, document), disk.latency);
     }
 
-    // ---- verbs -------------------------------------------------------------------------------
+    // ---- operations and faults ---------------------------------------------------------------
 
-    /// Lets the next event happen, if one is due by `limit`.
+    /// Processes the next event if it is due by the simulated time `limit`. Returns whether there
+    /// was such an event.
     pub(crate) fn advance(&mut self, limit: Duration) -> bool {
-        let more = self.world.advance(TrueTime::default().after(limit));
+        let was_due = self.world.advance(TrueTime::default().after(limit));
         self.assert_sound();
-        more
+        was_due
     }
 
-    /// Asks a node for something and does not wait.
+    /// Sends a client request to `node` without waiting for the reply.
     pub(crate) fn client_request(&mut self, node: usize, client_request: ClientRequest) {
         self.world.ask(node, client_request);
     }
 
-    /// Asks for a daemon to be started now.
+    /// Schedules the daemon of `node` to start at the current time.
     pub(crate) fn start(&mut self, node: usize) {
         self.world.queue.put(self.world.now, Due::Start { node });
     }
@@ -187,26 +202,30 @@ impl TestCluster {
         self.assert_sound();
     }
 
+    /// Kills the daemon of `node`. It stays down until the test starts it again.
     pub(crate) fn crash(&mut self, node: usize) {
         self.world.crash(node);
     }
 
+    /// Starts the daemon of `node`, and waits until it is running.
     pub(crate) fn restart(&mut self, node: usize) {
         self.start(node);
-        self.await_that("it starts", |cluster| cluster.is_up(node));
+        self.await_that("the daemon is running", |cluster| cluster.is_up(node));
     }
 
-    /// What runs under a master's lease ends, untold.
+    /// Ends the programs that run under the lease of `node`, although the daemon has not ordered
+    /// them to stop.
     pub(crate) fn end_work(&mut self, node: usize) {
         self.world.end_work(node);
     }
 
-    /// What runs at `node` from now on ends at the last allowed moment.
+    /// Makes the programs on `node` stop only at the last allowed moment.
     pub(crate) fn work_stubbornly(&mut self, node: usize) {
-        self.world.machines[node].guard.set_temper(Temper::Stubborn);
+        self.world.machines[node].guard.set_exit_speed(ExitSpeed::Stubborn);
     }
 
-    /// Every node has these hooks from now on, and the master holds the resource.
+    /// Installs `hooks` on every node. The hooks simulate acquiring and releasing a resource. The
+    /// current master gets that resource at once, as if its `master` hook had already run.
     pub(crate) fn set_hooks(&mut self, hooks: Hooks) {
         for node in 0..self.world.plan.size {
             self.world.machines[node].guard.set_hooks(hooks);
@@ -216,22 +235,23 @@ impl TestCluster {
         self.run_for(Duration::from_secs(1));
     }
 
-    /// The nodes that hold the resource of the hooks.
+    /// Returns the nodes that hold the resource that the hooks manage.
     pub(crate) fn holders(&self) -> Vec<usize> {
         let holds = |node: &usize| self.world.machines[*node].guard.holds().is_some();
         (0..self.world.plan.size).filter(holds).collect()
     }
 
+    /// Pauses the daemon of `node`, as SIGSTOP does. Its programs keep running.
     pub(crate) fn pause(&mut self, node: usize) {
-        self.world.put_to_sleep(node, Nap::Paused);
+        self.world.put_to_sleep(node, SleepState::Paused);
     }
 
-    /// The machine sleeps; one of its clocks runs on.
+    /// Suspends the machine. Its boot clock keeps running, and its raw monotonic clock stops.
     pub(crate) fn suspend(&mut self, node: usize) {
-        self.world.put_to_sleep(node, Nap::Suspended);
+        self.world.put_to_sleep(node, SleepState::Suspended);
     }
 
-    /// The virtual machine stands still, and so do its clocks.
+    /// Freezes the machine and both of its clocks, as pausing a virtual machine does.
     pub(crate) fn halt(&mut self, node: usize) {
         self.suspend(node);
         let now = self.world.now;
@@ -248,21 +268,23 @@ impl TestCluster {
         self.cut_one_way(other, one);
     }
 
-    /// Nothing that `from` sends reaches `to`.
+    /// Cuts the link in one direction, so that all messages from `from` to `to` are lost.
     pub(crate) fn cut_one_way(&mut self, from: usize, to: usize) {
         self.world.network.cut(from, to);
     }
 
-    /// Every message takes about this long from now on.
+    /// Sets the latency of all messages to `delay`, plus up to one millisecond of jitter.
     pub(crate) fn slow_links(&mut self, delay: Duration) {
         let weather = &mut self.world.network.weather;
-        (weather.delay_min, weather.delay_max) = (delay, delay + Duration::from_millis(1));
+        weather.delay_min = delay;
+        weather.delay_max = delay + Duration::from_millis(1);
     }
 
-    /// Every message takes exactly this long from now on.
+    /// Sets the latency of all messages to exactly `delay`.
     pub(crate) fn set_delay(&mut self, delay: Duration) {
         let weather = &mut self.world.network.weather;
-        (weather.delay_min, weather.delay_max) = (delay, delay);
+        weather.delay_min = delay;
+        weather.delay_max = delay;
     }
 
     pub(crate) fn isolate(&mut self, node: usize) {
@@ -271,9 +293,11 @@ impl TestCluster {
         }
     }
 
+    /// Repairs all links.
     pub(crate) fn heal(&mut self) {
         for from in 0..self.world.plan.size {
             for to in 0..self.world.plan.size {
+                // Reconnect only the links that had a fault.
                 if self.world.network.mend_wholly(from, to) {
                     self.world.open_soon(from, to);
                 }
@@ -281,11 +305,12 @@ impl TestCluster {
         }
     }
 
+    /// Makes the next write to the disk of `node` fail with an I/O error.
     pub(crate) fn break_disk(&mut self, node: usize) {
         self.world.machines[node].disk.health = Health::Failing;
     }
 
-    /// This node's disk takes no record until `mend_disk`.
+    /// Fills the disk of `node`, so that it rejects all writes until `mend_disk` is called.
     pub(crate) fn fill_disk(&mut self, node: usize) {
         self.world.machines[node].disk.health = Health::Full;
     }
@@ -294,24 +319,26 @@ impl TestCluster {
         self.world.machines[node].disk.health = Health::Sound;
     }
 
-    /// Writes of this node end after `latency` from now on.
+    /// Sets the latency of disk writes on `node`.
     pub(crate) fn slow_disk(&mut self, node: usize, latency: Duration) {
         self.world.machines[node].disk.latency = (latency, latency + Duration::from_nanos(1));
     }
 
-    /// Both clocks of this node run off by so many parts per million, beyond any bound.
+    /// Makes both clocks of `node` drift by `ppm` parts per million. The invariant checks assume a
+    /// maximum drift, which is raised to `ppm` if it is lower.
     pub(crate) fn run_clocks_off(&mut self, node: usize, ppm: i64) {
         self.world.set_clock_rates(node, (ppm, ppm));
         let bound = &mut self.world.history.drift_ppm;
         *bound = ppm.unsigned_abs().max(*bound);
     }
 
-    /// One clock of this node is fast by so many parts per million, the other is honest.
+    /// Makes the boot clock of `node` run fast by `ppm` parts per million. Its raw monotonic clock
+    /// stays accurate.
     pub(crate) fn slew_clock(&mut self, node: usize, ppm: i64) {
         self.world.set_clock_rates(node, (ppm, 0));
     }
 
-    /// The data of `node` are this fresh from now on.
+    /// Reports `node` as healthy, with the data position `freshness`.
     pub(crate) fn set_freshness(&mut self, node: usize, freshness: u64) {
         self.set_fitness(node, true, freshness);
     }
@@ -322,14 +349,16 @@ impl TestCluster {
         self.world.feed(node, Input::Condition(fitness));
     }
 
-    /// The master `a` writes from now on, under these customs, and every node has taken a sample.
+    /// Applies the election settings `customs`, and starts a simulated database to which the master
+    /// `a` writes. Then lets enough time pass for every node to query the replication position of
+    /// its copy of the database.
     pub(crate) fn run_database(&mut self, customs: Customs) {
         self.edit_customs(A, customs);
         self.database();
         self.run_for(Duration::from_millis(5_500));
     }
 
-    /// The database, which is added at the first call.
+    /// Returns the simulated database, which the first call creates.
     pub(crate) fn database(&mut self) -> &mut Database {
         if self.world.database.is_none() {
             self.world.add_database();
@@ -341,19 +370,19 @@ impl TestCluster {
         &mut self.database().replicas[node]
     }
 
-    /// How long the `position` command of each node takes.
+    /// Sets how long the `position` command takes on each node.
     pub(crate) fn replica_times(&mut self, times: &[Duration]) {
         for (node, time) in times.iter().enumerate() {
             self.replica(node).sample_time = *time;
         }
     }
 
-    /// A master may lack confirmed writes from now on.
+    /// Allows a new master to lack confirmed database writes without failing the test.
     pub(crate) fn accept_loss(&mut self) {
         self.database().is_lossless = false;
     }
 
-    /// The work at `node` is in order from now on, or is not.
+    /// Reports `node` as healthy or broken.
     pub(crate) fn set_health(&mut self, node: usize, is_healthy: bool) {
         let unfitness = (!is_healthy).then_some(Unfitness::Broken);
         self.report_fitness(node, Fitness { unfitness, ..Fitness::default() });
@@ -363,48 +392,55 @@ impl TestCluster {
         self.world.feed(node, Input::Condition(fitness));
     }
 
-    /// `original` is copied while it runs, and both go on. `callers` reach the copy instead.
+    /// Clones the running machine `original` onto the machine `copy`, and lets both run. The nodes
+    /// in `callers` then connect to the copy instead of the original.
     pub(crate) fn copy_machine(&mut self, original: usize, copy: usize, callers: &[usize]) {
-        let answers = callers.iter().fold(0, |bits, caller| bits | 1 << caller);
+        let caller_mask = callers.iter().fold(0, |bits, caller| bits | 1 << caller);
         self.world.copy_state(original, copy);
-        self.world.start_copy(original, copy, answers);
+        self.world.start_copy(original, copy, caller_mask);
     }
 
-    /// The machine starts with what was on its disk before.
+    /// Starts `node` with `record` on its disk, as if an old snapshot had been restored.
     pub(crate) fn put_back(&mut self, node: usize, record: Durable) {
         self.world.start_from(node, Snapshot::of(record));
     }
 
+    /// Asks the daemon of `node` to shut down in an orderly way.
     pub(crate) fn leave(&mut self, node: usize) {
         self.world.feed(node, Input::Leave);
     }
 
     /// Hands `message` to a node as if `from` had sent it.
-    pub(crate) fn tell(&mut self, node: usize, from: usize, message: Message) {
+    pub(crate) fn deliver(&mut self, node: usize, from: usize, message: Message) {
         self.world.feed(node, Input::Received { from: configs::name(from), message });
         self.assert_sound();
     }
 
-    /// Asks a node for something and waits for the answer.
+    /// Sends a client request to `node`, and waits for the reply.
     pub(crate) fn ask(&mut self, node: usize, client_request: ClientRequest) -> ClientReply {
         let request = self.world.ask(node, client_request);
         let has_answer = |world: &World| world.answers.iter().any(|(id, _)| *id == request);
         assert!(self.world.run_until(PATIENCE, has_answer), "no answer to {request:?}");
-        let found = self.world.answers.iter().find(|(id, _)| *id == request);
-        found.map(|(_, answer)| answer.clone()).expect("it was just seen")
+
+        let (_, answer) =
+            self.world.answers.iter().find(|(id, _)| *id == request).expect("it was just seen");
+        answer.clone()
     }
 
-    /// Proposes the next document, with these contents, to a node.
+    /// Submits an edit of cluster.yaml with this `failback` and otherwise default settings to
+    /// `node`, and waits for the reply.
     pub(crate) fn edit(&mut self, node: usize, failback: Failback) -> ClientReply {
         self.edit_to(node, Settings::plain(Timing::LAN, failback))
     }
 
-    /// Proposes a document with another timing to a node.
+    /// Submits an edit of cluster.yaml with this `timing` and otherwise default settings to `node`,
+    /// and waits for the reply.
     pub(crate) fn edit_timing(&mut self, node: usize, timing: Timing) -> ClientReply {
         self.edit_to(node, Settings::plain(timing, Failback::Never))
     }
 
-    /// Proposes a document under other customs to a node.
+    /// Submits an edit of cluster.yaml that changes the election settings to `customs`, and waits
+    /// for the reply.
     pub(crate) fn edit_customs(&mut self, node: usize, customs: Customs) -> ClientReply {
         let settings = configs::settings(&self.disk(node).committed);
         self.edit_to(node, Settings { customs, ..settings })
@@ -415,25 +451,28 @@ impl TestCluster {
         self.ask(node, client_request)
     }
 
-    /// Proposes a document in which the nodes are for something else, and does not wait.
+    /// Submits an edit of cluster.yaml that gives the members these `roles`, without waiting for
+    /// the reply.
     pub(crate) fn propose_roles(&mut self, node: usize, roles: &[MemberRole]) {
         let client_request = self.next_roles(node, roles);
         self.world.ask(node, client_request);
     }
 
-    /// Proposes a document in which the nodes are for something else.
+    /// Submits an edit of cluster.yaml that gives the members these `roles`, and waits for the
+    /// reply.
     pub(crate) fn edit_roles(&mut self, node: usize, roles: &[MemberRole]) -> ClientReply {
         let client_request = self.next_roles(node, roles);
         self.ask(node, client_request)
     }
 
-    /// The wish to replace the document that `node` knows by one with these roles.
+    /// Builds a request that edits the current revision of cluster.yaml on `node` to have these
+    /// `roles`.
     pub(crate) fn next_roles(&mut self, node: usize, roles: &[MemberRole]) -> ClientRequest {
         let settings = configs::settings(&self.disk(node).committed);
         self.next_document(node, roles, settings)
     }
 
-    /// Proposes a document with another timing, and does not wait.
+    /// Submits an edit of cluster.yaml that changes the timing, without waiting for the reply.
     pub(crate) fn propose_timing(&mut self, node: usize, timing: Timing) {
         let committed = self.disk(node).committed;
         let settings = Settings { timing, ..configs::settings(&committed) };
@@ -441,6 +480,8 @@ impl TestCluster {
         self.world.ask(node, client_request);
     }
 
+    /// Builds a request that edits the current revision of cluster.yaml on `node`. The number of
+    /// the edit is part of the content, so that no two edits are equal.
     fn next_document(
         &mut self,
         node: usize,
@@ -450,19 +491,26 @@ impl TestCluster {
         let revision = self.status(node).revision;
         self.world.edits += 1;
         let document = configs::document_of(roles, settings, self.world.edits);
-        ClientRequest::Propose { revision, document: document.expect("somebody may lead") }
+        ClientRequest::Propose {
+            revision,
+            document: document.expect("at least one node can be master"),
+        }
     }
 
-    /// The wish to replace the document that `node` knows by the next one, with these contents.
+    /// Builds a request that changes the settings in cluster.yaml to `settings`. The edit is based
+    /// on the revision that `node` currently has.
     pub(crate) fn next_edit(&mut self, node: usize, settings: Settings) -> ClientRequest {
         let revision = self.status(node).revision;
         self.world.edits += 1;
         let roles = &self.world.plan.roles;
         let document = configs::document_of(roles, settings, self.world.edits);
-        ClientRequest::Propose { revision, document: document.expect("somebody may lead") }
+        ClientRequest::Propose {
+            revision,
+            document: document.expect("at least one node can be master"),
+        }
     }
 
-    // ---- what is seen ------------------------------------------------------------------------
+    // ---- observations ------------------------------------------------------------------------
 
     pub(crate) fn status(&self, node: usize) -> Status {
         let machine = &self.world.machines[node];
@@ -470,7 +518,8 @@ impl TestCluster {
         running.status(machine.clocks.read(self.world.now))
     }
 
-    /// The rules by which the daemon of `node` decides.
+    /// Returns the mutation-testing settings of `node`, which say whether a protocol rule is
+    /// disabled.
     pub(crate) fn rules(&self, node: usize) -> &Mutation {
         self.world.machines[node].node.as_ref().expect("the node runs").mutation()
     }
@@ -485,21 +534,22 @@ impl TestCluster {
         self.world.machines[node].node.is_some()
     }
 
-    /// Whether nothing that `from` sends reaches `to`.
+    /// Whether all messages from `from` to `to` are lost.
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.world.network.is_cut(from, to)
     }
 
-    /// How long until the clocks of a machine show `moment`, if neither runs off.
+    /// Returns the time until the clocks of `node` reach `moment`, assuming that they do not drift.
     pub(crate) fn until(&self, node: usize, moment: Moment) -> Duration {
         moment.held_since(self.world.machines[node].clocks.read(self.world.now))
     }
 
-    /// The record on a node's disk.
+    /// Returns the state that is stored on the disk of `node`.
     pub(crate) fn disk(&self, node: usize) -> Durable {
         self.world.machines[node].disk.record().clone()
     }
 
+    /// Returns the node that is acting as master, if any.
     pub(crate) fn acting(&self) -> Option<usize> {
         self.world.acting()
     }
@@ -513,24 +563,27 @@ impl TestCluster {
     }
 
     pub(crate) fn await_master(&mut self, node: usize) {
-        self.await_that("it acts", |cluster| cluster.acting() == Some(node));
+        self.await_that("the expected node acts as master", |cluster| {
+            cluster.acting() == Some(node)
+        });
     }
 
     pub(crate) fn await_no_master(&mut self) {
-        self.await_that("nobody acts", |cluster| cluster.acting().is_none());
+        self.await_that("no node acts as master", |cluster| cluster.acting().is_none());
     }
 
-    /// Runs until `is_so`; the oracles of the simulator look on all the while.
-    pub(crate) fn await_that(&mut self, what: &str, is_so: impl Fn(&Self) -> bool) {
+    /// Runs the cluster until `condition` holds. Panics after `PATIENCE`, or if an invariant is
+    /// violated in the meantime.
+    pub(crate) fn await_that(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
         let limit = self.world.now.after(PATIENCE);
-        while !is_so(self) {
-            let more = self.world.advance(limit);
+        while !condition(self) {
+            let was_due = self.world.advance(limit);
             self.assert_sound();
-            assert!(more, "never came to be: {what}");
+            assert!(was_due, "never came to be: {what}");
         }
     }
 
-    /// Asserts that for `span` exactly `node` acts, without a break.
+    /// Runs the cluster for `span`, and asserts that `node` is the acting master the whole time.
     pub(crate) fn assert_only_acting(&mut self, node: usize, span: Duration) {
         let limit = self.world.now.after(span);
         while self.world.advance(limit) {
@@ -540,6 +593,7 @@ impl TestCluster {
         assert_eq!(self.status(node).current_role, CurrentRole::Master);
     }
 
+    /// Panics if the simulator has found a violated invariant.
     fn assert_sound(&self) {
         if let Some(broken) = &self.world.broken {
             panic!("{} {}: {}", broken.promise, broken.sentence, broken.detail);

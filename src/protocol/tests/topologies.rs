@@ -1,5 +1,5 @@
-//! Unusual networks and long absences: a majority that can communicate has one master, and keeps
-//! it.
+//! Tests unusual network topologies and long absences of nodes. A majority that can communicate
+//! must elect one master and keep it.
 
 use core::time::Duration;
 
@@ -12,6 +12,7 @@ const D: usize = 3;
 const E: usize = 4;
 const SECOND: Duration = Duration::from_secs(1);
 
+/// Returns the term that each of `nodes` has stored on disk.
 fn terms(cluster: &TestCluster, nodes: &[usize]) -> Vec<Term> {
     nodes.iter().map(|node| cluster.disk(*node).term).collect()
 }
@@ -19,14 +20,17 @@ fn terms(cluster: &TestCluster, nodes: &[usize]) -> Vec<Term> {
 /// F08
 /// Promises: P7, P10
 #[test]
-fn a_triangle_with_two_tails_has_one_master_for_ten_minutes_and_no_new_term() {
+fn a_partially_connected_cluster_keeps_one_master_and_term_for_ten_minutes() {
+    // `a`, `b` and `c` are fully connected. `d` can reach only `b`, and `e` can reach only `c`.
     let mut cluster = TestCluster::of(5, Failback::Never);
     for (one, other) in [(D, A), (D, C), (D, E), (E, A), (E, B)] {
         cluster.cut(one, other);
     }
-    cluster.await_that("somebody acts", |cluster| cluster.acting().is_some());
-    let master = cluster.acting().expect("somebody acts");
-    assert!([A, B, C].contains(&master), "a tail hears no majority");
+
+    cluster.await_that("a node acts as master", |cluster| cluster.acting().is_some());
+    let master = cluster.acting().expect("a node acts as master");
+    assert!([A, B, C].contains(&master), "d and e cannot reach a majority");
+
     cluster.run_for(SECOND * 2);
     let before = terms(&cluster, &[A, B, C, D, E]);
     cluster.assert_only_acting(master, SECOND * 600);
@@ -36,31 +40,36 @@ fn a_triangle_with_two_tails_has_one_master_for_ten_minutes_and_no_new_term() {
 /// F12
 /// Promises: P1, P6, P10
 #[test]
-fn of_two_voters_neither_leads_without_the_other() {
-    for lost in [A, B] {
+fn neither_of_two_voters_becomes_master_without_the_other() {
+    for (lost, remaining) in [(A, B), (B, A)] {
         let mut cluster = TestCluster::led_by_a(2);
         cluster.crash(lost);
         cluster.await_no_master();
         cluster.run_for(SECOND * 60);
+
         assert_eq!(cluster.acting(), None);
-        let left = cluster.status(A + B - lost);
-        assert_eq!((left.quorum_have, left.quorum_need), (1, 2));
+        let survivor = cluster.status(remaining);
+        assert_eq!((survivor.quorum_have, survivor.quorum_need), (1, 2));
+
         cluster.restart(lost);
-        cluster.await_that("somebody acts", |cluster| cluster.acting().is_some());
+        cluster.await_that("a node acts as master", |cluster| cluster.acting().is_some());
     }
 }
 
 /// F19
 /// Promises: P10
 #[test]
-fn a_node_that_was_alone_for_a_day_comes_back_in_its_old_term() {
+fn a_node_that_is_isolated_for_a_day_returns_without_raising_the_term() {
+    // With a heartbeat only every 15 s, a whole day can be simulated quickly.
     let slow = Timing::new(SECOND * 15, SECOND * 60, SECOND, 10_000, SECOND);
     let mut cluster = TestCluster::timed(3, slow.expect("fits"));
     cluster.run_for(SECOND * 60);
+
     cluster.isolate(C);
     let before = terms(&cluster, &[A, C]);
     cluster.assert_only_acting(A, SECOND * 86_400);
-    assert_eq!(terms(&cluster, &[A, C]), before, "it may not take a term by itself");
+    assert_eq!(terms(&cluster, &[A, C]), before, "an isolated node must not raise its term");
+
     cluster.heal();
     cluster.assert_only_acting(A, SECOND * 600);
     assert_eq!(terms(&cluster, &[A, C]), before);
@@ -69,23 +78,29 @@ fn a_node_that_was_alone_for_a_day_comes_back_in_its_old_term() {
 /// F20
 /// Promises: P7
 #[test]
-fn a_voter_with_an_old_term_helps_to_elect_at_once_on_its_return() {
+fn a_returning_voter_with_an_old_term_immediately_helps_to_elect_a_master() {
     let mut cluster = TestCluster::led_by_a(3);
     cluster.run_for(SECOND);
     cluster.isolate(B);
+
+    // Crash and restart the master three times while `b` is isolated. Each time, a new election
+    // raises the term.
     for _ in 0..3 {
-        let master = cluster.acting().expect("somebody acts");
+        let master = cluster.acting().expect("a node acts as master");
         cluster.crash(master);
         cluster.restart(master);
         cluster.await_no_master();
-        cluster.await_that("somebody acts", |cluster| cluster.acting().is_some());
+        cluster.await_that("a node acts as master", |cluster| cluster.acting().is_some());
     }
-    let master = cluster.acting().expect("somebody acts");
-    assert!(cluster.disk(B).term < cluster.disk(master).term, "b knows nothing of the last terms");
+
+    let master = cluster.acting().expect("a node acts as master");
+    assert!(cluster.disk(B).term < cluster.disk(master).term, "b has missed the latest terms");
+
+    // Crash the master. The remaining node then needs the vote of `b` to reach a majority.
     cluster.heal();
     cluster.crash(master);
     let died = cluster.now();
-    cluster.await_that("somebody else acts", |cluster| {
+    cluster.await_that("another node acts as master", |cluster| {
         cluster.acting().is_some_and(|acting| acting != master)
     });
     assert!(cluster.now() - died < Timing::LAN.dead_after() * 3, "{:?}", cluster.now() - died);
@@ -94,20 +109,25 @@ fn a_voter_with_an_old_term_helps_to_elect_at_once_on_its_return() {
 /// F94
 /// Promises: P2, P7
 #[test]
-fn two_that_each_think_themselves_preferred_settle_it_within_three_terms() {
+fn two_candidates_that_cannot_reach_each_other_yield_a_master_within_three_terms() {
     let mut cluster = TestCluster::led_by_a(3);
+    // `a` and `b` cannot reach each other, so each considers itself the best candidate.
     cluster.cut(A, B);
+
     for _ in 0..10 {
         let before = cluster.disk(C).term;
+
         for node in [A, B, C] {
             cluster.crash(node);
         }
         for node in [A, B, C] {
             cluster.restart(node);
         }
+
         cluster.await_no_master();
-        cluster.await_that("one of them acts", |cluster| cluster.acting().is_some());
-        assert!(cluster.disk(C).term.0 - before.0 <= 3, "{before:?} {:?}", cluster.disk(C).term);
+        cluster.await_that("a node acts as master", |cluster| cluster.acting().is_some());
+        let after = cluster.disk(C).term;
+        assert!(after.0 - before.0 <= 3, "{before:?} {after:?}");
         cluster.run_for(SECOND);
     }
 }

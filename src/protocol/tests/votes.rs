@@ -1,4 +1,5 @@
-//! Which candidates get a vote, and the reason if one does not.
+//! Tests of the rules by which a node grants or refuses its vote. In all of them, the candidate B
+//! requests the vote of A.
 
 use core::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
 const NOW: Moment = Moment { boot_ns: 1_000_000_000, raw_ns: 1_000_000_000 };
 const SECOND: Duration = Duration::from_secs(1);
 
+/// Returns the persistent state of the voter A, which is in term 5 and has not voted.
 fn record() -> Durable {
     let settings = Settings::plain(Timing::LAN, Failback::Never);
     let mut record = configs::founding(A, &configs::document(3, settings, 0));
@@ -24,6 +26,7 @@ fn record() -> Durable {
     record
 }
 
+/// Returns a request of the candidate B for term 6, which the voter has no reason to refuse.
 fn vote_request() -> VoteRequest {
     VoteRequest {
         term: Term(6),
@@ -37,38 +40,43 @@ fn vote_request() -> VoteRequest {
     }
 }
 
+/// Returns a promise, valid for one more second, to vote for no node other than `holder`.
 fn promise_to(holder: usize) -> Promise {
     let until = NOW.after(SECOND);
     let holder = configs::name(holder);
     Promise { holder, term: Term(5), until, renewed: NOW, is_acting: true }
 }
 
-/// The verdict of a node with `record` that is otherwise free.
-fn verdict(record: &Durable, asked: &VoteRequest) -> Result<(), VoteRefusal> {
-    poll(record, &Mutation::default(), None, |_| {}).vote(&configs::name(B), asked)
+/// Returns how a voter answers `request` if its stored state is `record` and it has made no
+/// promise.
+fn verdict(record: &Durable, request: &VoteRequest) -> Result<(), VoteRefusal> {
+    vote_context(record, &Mutation::default(), None, |_| {}).vote(&configs::name(B), request)
 }
 
-/// The verdict of a node that also promised something.
-fn promised(promise: &Promise) -> Result<(), VoteRefusal> {
+/// Returns the answer that a voter who has made `promise` gives to the default vote request.
+fn verdict_with_promise(promise: &Promise) -> Result<(), VoteRefusal> {
     let record = record();
     let mutation = Mutation::default();
-    poll(&record, &mutation, Some(promise), |_| {}).vote(&configs::name(B), &vote_request())
+    vote_context(&record, &mutation, Some(promise), |_| {}).vote(&configs::name(B), &vote_request())
 }
 
-/// The verdict of a node in a state that `tweak` describes.
-fn bound(tweak: impl Fn(&mut VoteContext<'_>)) -> Result<(), VoteRefusal> {
+/// Returns the voter's answer to the default vote request, after `tweak` has modified the voter's
+/// state.
+fn verdict_with(tweak: impl Fn(&mut VoteContext<'_>)) -> Result<(), VoteRefusal> {
     let record = record();
     let mutation = Mutation::default();
-    poll(&record, &mutation, None, tweak).vote(&configs::name(B), &vote_request())
+    vote_context(&record, &mutation, None, tweak).vote(&configs::name(B), &vote_request())
 }
 
-fn poll<'a>(
+/// Returns the state of a voter whose only possible reason to refuse a vote is `promise`. `tweak`
+/// can then modify that state.
+fn vote_context<'a>(
     durable: &'a Durable,
     mutation: &'a Mutation,
     promise: Option<&'a Promise>,
     tweak: impl Fn(&mut VoteContext<'_>),
 ) -> VoteContext<'a> {
-    let mut poll = VoteContext {
+    let mut context = VoteContext {
         last_master: None,
         now: NOW,
         durable,
@@ -80,19 +88,22 @@ fn poll<'a>(
         freshness: None,
         mutation,
     };
-    tweak(&mut poll);
-    poll
+
+    tweak(&mut context);
+    context
 }
 
 /// Promises: P3
 /// R68
 #[test]
-fn one_term_one_vote() {
+fn a_node_votes_for_only_one_candidate_in_a_term() {
     let mut record = record();
     record.term = Term(6);
     assert_eq!(verdict(&record, &vote_request()), Ok(()));
+
     record.vote = Some(configs::name(B));
-    assert_eq!(verdict(&record, &vote_request()), Ok(()), "the same vote again is no second one");
+    assert_eq!(verdict(&record, &vote_request()), Ok(()), "the same candidate may ask again");
+
     record.vote = Some(configs::name(C));
     let by = configs::name(C);
     assert_eq!(verdict(&record, &vote_request()), Err(VoteRefusal::AlreadyVoted { by }));
@@ -100,96 +111,109 @@ fn one_term_one_vote() {
 
 /// Promises: P1
 #[test]
-fn a_promise_binds_towards_everybody_but_its_holder() {
+fn a_promise_blocks_votes_for_every_candidate_except_its_holder() {
     let to_c = promise_to(C);
-    let refused = promised(&to_c);
+    let refused = verdict_with_promise(&to_c);
     assert_eq!(refused, Err(VoteRefusal::Promised { to: configs::name(C), remaining: SECOND }));
+
     let to_b = promise_to(B);
-    assert_eq!(promised(&to_b), Ok(()));
+    assert_eq!(verdict_with_promise(&to_b), Ok(()));
 }
 
 /// Promises: P1
 #[test]
-fn a_promise_ends_only_when_both_clocks_say_so() {
+fn a_promise_expires_only_when_both_clocks_have_reached_its_end() {
     let mut promise = promise_to(C);
+    // Let the promise end now on the boot clock, but 1 ns later on the raw clock. It must still be
+    // in force.
     promise.until = NOW;
     promise.until.raw_ns += 1;
-    let refused = promised(&promise);
+    let refused = verdict_with_promise(&promise);
     assert!(matches!(refused, Err(VoteRefusal::Promised { .. })), "{refused:?}");
+
+    // Let the promise expire now on both clocks. The vote is then granted.
     promise.until = NOW;
-    assert_eq!(promised(&promise), Ok(()));
+    assert_eq!(verdict_with_promise(&promise), Ok(()));
 }
 
 /// Promises: P4
 #[test]
-fn an_older_document_gets_no_vote() {
-    let mut asked = vote_request();
-    asked.position.version = 6;
+fn a_candidate_with_an_older_configuration_gets_no_vote() {
+    let mut request = vote_request();
+    request.position.version = 6;
     let mine = record().accepted.position;
-    assert_eq!(verdict(&record(), &asked), Err(VoteRefusal::PositionBehind { mine }));
-    asked.position = Position { term: Term(5), version: 1 };
-    assert_eq!(verdict(&record(), &asked), Ok(()), "a later term beats any version");
+    assert_eq!(verdict(&record(), &request), Err(VoteRefusal::PositionBehind { mine }));
+
+    request.position = Position { term: Term(5), version: 1 };
+    assert_eq!(verdict(&record(), &request), Ok(()), "a later term beats any version");
 }
 
 /// Promises: P4
 #[test]
-fn another_document_at_the_same_position_gets_no_vote() {
-    let mut asked = vote_request();
-    asked.hash = Some(Hash([9; 32]));
+fn a_candidate_with_a_different_configuration_at_the_same_position_gets_no_vote() {
+    let mut request = vote_request();
+    request.hash = Some(Hash([9; 32]));
     let at = record().accepted.position;
-    assert_eq!(verdict(&record(), &asked), Err(VoteRefusal::PositionConflict { at }));
-    asked.hash = None;
-    assert_eq!(verdict(&record(), &asked), Ok(()), "the first release does not say it");
-    asked = VoteRequest { hash: Some(Hash([9; 32])), ..vote_request() };
-    asked.position.version += 1;
-    assert_eq!(verdict(&record(), &asked), Ok(()), "a newer one is another one");
+    assert_eq!(verdict(&record(), &request), Err(VoteRefusal::PositionConflict { at }));
+
+    request.hash = None;
+    assert_eq!(verdict(&record(), &request), Ok(()), "the first version of quorate sends no hash");
+
+    request = VoteRequest { hash: Some(Hash([9; 32])), ..vote_request() };
+    request.position.version += 1;
+    assert_eq!(verdict(&record(), &request), Ok(()), "a newer version may have another hash");
 }
 
 /// Promises: P1, P6, P11
 /// R8
 #[test]
-fn a_quiet_stopping_leading_or_failed_node_votes_for_nobody() {
-    let quiet = bound(|poll| poll.quiet_left = Some(SECOND));
+fn a_node_does_not_vote_in_its_quiet_period_as_master_while_stopping_or_without_a_disk() {
+    let quiet = verdict_with(|context| context.quiet_left = Some(SECOND));
     assert_eq!(quiet, Err(VoteRefusal::QuietPeriod { remaining: SECOND }));
-    let leading = bound(|poll| poll.lease_left = Some(SECOND));
+
+    let leading = verdict_with(|context| context.lease_left = Some(SECOND));
     assert_eq!(leading, Err(VoteRefusal::LeaseHolder { remaining: SECOND }));
-    let stopping = bound(|poll| poll.is_stopping = true);
+
+    let stopping = verdict_with(|context| context.is_stopping = true);
     assert_eq!(stopping, Err(VoteRefusal::StillStopping));
-    let failed = bound(|poll| poll.is_storage_writable = false);
+
+    let failed = verdict_with(|context| context.is_storage_writable = false);
     assert_eq!(failed, Err(VoteRefusal::StorageFailed));
 }
 
 /// Promises: P10
 /// F63
 #[test]
-fn another_disk_under_a_known_name_is_no_voter() {
-    let mut asked = vote_request();
-    asked.storage = configs::storage(8);
-    assert_eq!(verdict(&record(), &asked), Err(VoteRefusal::NotAVoter));
+fn a_candidate_with_a_known_name_but_another_storage_id_gets_no_vote() {
+    let mut request = vote_request();
+    // Disk 8 belongs to none of the three members.
+    request.storage = configs::storage(8);
+    assert_eq!(verdict(&record(), &request), Err(VoteRefusal::NotAVoter));
 }
 
 /// Promises: P12
 /// R6, F113
 #[test]
-fn an_impossible_term_is_refused() {
-    let mut asked = vote_request();
-    asked.term = Term(5 + TERM_JUMP_MAX + 1);
-    assert_eq!(verdict(&record(), &asked), Err(VoteRefusal::TermJump { mine: Term(5) }));
-    asked.term = Term(5 + TERM_JUMP_MAX);
-    assert_eq!(verdict(&record(), &asked), Ok(()));
+fn a_term_that_is_too_far_ahead_is_refused() {
+    let mut request = vote_request();
+    request.term = Term(5 + TERM_JUMP_MAX + 1);
+    assert_eq!(verdict(&record(), &request), Err(VoteRefusal::TermJump { mine: Term(5) }));
+
+    request.term = Term(5 + TERM_JUMP_MAX);
+    assert_eq!(verdict(&record(), &request), Ok(()));
 }
 
 /// Promises: P2
 #[test]
 fn an_old_term_gets_no_vote() {
-    let mut asked = vote_request();
-    asked.term = Term(4);
-    assert_eq!(verdict(&record(), &asked), Err(VoteRefusal::StaleTerm { mine: Term(5) }));
+    let mut request = vote_request();
+    request.term = Term(4);
+    assert_eq!(verdict(&record(), &request), Err(VoteRefusal::StaleTerm { mine: Term(5) }));
 }
 
 /// Promises: P1
 #[test]
-fn refusals_are_sentences_people_can_read() {
+fn a_refusal_is_displayed_as_readable_text() {
     let to = configs::name(C);
     let refusal = VoteRefusal::Promised { to, remaining: Duration::from_millis(310) };
     assert_eq!(refusal.to_string(), "promised to c for 310 ms");

@@ -1,6 +1,7 @@
-//! The daemon's handle of a hook supervisor: starts it, exchanges messages with it, and cleans up
-//! after one that was killed. It never blocks; the caller decides when a supervisor counts as
-//! unresponsive.
+//! The daemon's handle to a hook supervisor. The handle starts the supervisor, exchanges messages
+//! with it, and cleans up if it was killed.
+//!
+//! No method blocks. The caller decides when a supervisor counts as unresponsive.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -17,23 +18,25 @@ use crate::hooks::NAME;
 use crate::hooks::messages::{HookCommand, HookReport};
 use crate::process_tree::ProcessTree;
 
-/// A running supervisor.
+/// The handle to a running hook supervisor.
 #[derive(Debug)]
 pub struct HookSupervisorHandle {
-    line: Channel<HookCommand, HookReport>,
+    channel: Channel<HookCommand, HookReport>,
     pid: Pid,
 }
 
 impl HookSupervisorHandle {
-    /// Starts a supervisor, whose hooks have `limits`. Of all supervisors with the same `lock`,
-    /// only one is ready at a time. The hooks may be the programs of a step of a `service`.
+    /// Starts a supervisor whose hooks run with `limits`.
+    ///
+    /// If `lock` is given, the supervisor accepts commands only once it has locked that file.
+    /// `service` is the name of the service whose commands the supervisor will run, if any.
     #[expect(clippy::disallowed_methods, reason = "the hook supervisor is started here only")]
     pub fn start(
         lock: Option<&Path>,
         limits: ChildLimits,
         service: Option<&str>,
     ) -> io::Result<Self> {
-        let (line, theirs) = Channel::to_child()?;
+        let (channel, theirs) = Channel::to_child()?;
         let child = Command::new("/proc/self/exe")
             .arg0("quorate")
             .arg(NAME)
@@ -42,53 +45,67 @@ impl HookSupervisorHandle {
             .envs(service.map(|name| (environment::SERVICE, name)))
             .stdin(Stdio::from(theirs))
             .stdout(Stdio::null())
-            // Keys typed at a terminal are for the daemon.
+            // A separate process group keeps the terminal's Ctrl-C from reaching the supervisor.
             .process_group(0)
             .spawn()?;
+
         let pid = Pid::from_child(&child);
         limits.apply_to(pid);
-        Ok(Self { line, pid })
+        Ok(Self { channel, pid })
     }
 
-    /// Its process id.
+    /// Returns the supervisor's process id.
     pub fn pid(&self) -> i32 {
         self.pid.as_raw_nonzero().get()
     }
 
-    /// Sends a command; false if the supervisor does not accept it now, or is gone.
-    pub fn send(&self, order: &HookCommand) -> bool {
-        self.line.send(order)
+    /// Sends a command without blocking. Returns false if the socket is full or the supervisor is
+    /// gone.
+    pub fn send(&self, command: &HookCommand) -> bool {
+        self.channel.send(command)
     }
 
-    /// Its next report.
+    /// Returns the supervisor's next report without blocking.
     pub fn try_receive(&self) -> ChannelMessage<HookReport> {
-        self.line.try_receive()
+        self.channel.try_receive()
     }
 
-    /// Whether it has ended and been reaped. Must not be called again once it was true.
+    /// Reaps the supervisor if it has exited, and returns whether it has. Do not call this again
+    /// after it has returned true, because the process id may have been reused.
     pub fn is_reaped(&self) -> bool {
+        // `Ok(None)` means that the supervisor is still running. An error means that it was already
+        // reaped elsewhere.
         !matches!(waitpid(Some(self.pid), WaitOptions::NOHANG), Ok(None))
     }
 
-    /// Kills its programs, then the supervisor itself; what escaped is reparented to this process.
-    /// The order ensures that one of both always cleans up: if this process dies, the stopped
-    /// supervisor continues.
+    /// Pauses the supervisor with `SIGSTOP`, kills its programs, and then kills the supervisor. Any
+    /// process that escapes is reparented to the calling process.
+    ///
+    /// The supervisor is killed last in case the calling process, its parent, dies halfway through.
+    /// The kernel then resumes the supervisor with `SIGCONT`, and the supervisor kills the
+    /// remaining programs itself.
     pub fn kill(&self) {
         Self::kill_all(std::slice::from_ref(self));
     }
 
-    /// The same for several supervisors, in the time that one takes.
+    /// Like `kill`, but for several supervisors at once. This is as fast as killing a single one.
     pub fn kill_all(all: &[Self]) {
-        // Any of these may have just ended, which is the goal.
-        let signal = |signal| all.iter().for_each(|it| kill_process(it.pid, signal).unwrap_or(()));
-        signal(Signal::STOP);
+        let signal_all = |signal| {
+            for handle in all {
+                // Errors are ignored. They mean that the supervisor has already exited, so it need
+                // not be killed.
+                let _ = kill_process(handle.pid, signal);
+            }
+        };
+
+        signal_all(Signal::STOP);
         ProcessTree::kill_below(&all.iter().map(Self::pid).collect::<Vec<_>>());
-        signal(Signal::KILL);
+        signal_all(Signal::KILL);
     }
 }
 
 impl AsFd for HookSupervisorHandle {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.line.as_fd()
+        self.channel.as_fd()
     }
 }

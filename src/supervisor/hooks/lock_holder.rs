@@ -1,5 +1,5 @@
-//! Finds the process that holds a lock for which a hook supervisor waits, as the kernel lists it
-//! (proc_locks(5)).
+//! Finds out from /proc/locks (proc_locks(5)) which process holds the lock that a hook supervisor
+//! is waiting for.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -9,7 +9,7 @@ use quorate_system::procfs::{self, Snapshot};
 
 use crate::process_tree;
 
-/// The process that holds `lock`, and what is alive below it, for people.
+/// Returns a message that names the process which holds `lock`, and its living descendants.
 pub(super) fn describe(lock: &File) -> String {
     let locks = fs::read_to_string("/proc/locks").unwrap_or_default();
     let inode = lock.metadata().map(|file| file.ino()).unwrap_or_default();
@@ -18,26 +18,35 @@ pub(super) fn describe(lock: &File) -> String {
                 show its process"
             .to_owned();
     };
-    let mut below = Snapshot::take().map(|all| all.below(&[holder], |_| false)).unwrap_or_default();
-    below.retain(|one| !one.is_dead());
-    let waits = if below.is_empty() {
+
+    // List all living descendants of the lock holder.
+    let mut descendants =
+        Snapshot::take().map(|all| all.below(&[holder], |_| false)).unwrap_or_default();
+    descendants.retain(|process| !process.is_dead());
+    let waits = if descendants.is_empty() {
         String::new()
     } else {
-        format!(", which is waiting for {} to exit", process_tree::describe(&below))
+        format!(", which is waiting for {} to exit", process_tree::describe(&descendants))
     };
+
     format!("hooks.lock is held by {}{waits}", kill::name(holder, &procfs::command_of(holder)))
 }
 
-/// The process that holds the file with that inode. A line is
-/// `1: FLOCK ADVISORY WRITE PID MAJOR:MINOR:INODE 0 EOF`.
+/// Returns the id of the process that has locked the file with this inode. `locks` is the content
+/// of /proc/locks, whose lines look like `1: FLOCK ADVISORY WRITE PID MAJOR:MINOR:INODE 0 EOF`.
 fn holder(locks: &str, inode: u64) -> Option<i32> {
     let inode = inode.to_string();
     locks.lines().find_map(|line| {
-        // A waiting process has an arrow after the number.
+        // Processes that only wait for a lock do not match: their lines have `->` before `FLOCK`.
         let [_, "FLOCK", _, _, pid, file, ..] = *line.split_whitespace().collect::<Vec<_>>() else {
             return None;
         };
-        let is_it = file.rsplit(':').next() == Some(inode.as_str());
-        pid.parse().ok().filter(|pid| is_it && *pid > 0)
+
+        let is_same_file = file.rsplit(':').next() == Some(inode.as_str());
+        if !is_same_file {
+            return None;
+        }
+        // The id is zero or negative if the lock holder is not a process in our PID namespace.
+        pid.parse().ok().filter(|pid| *pid > 0)
     })
 }

@@ -1,16 +1,20 @@
-//! Messages between the daemon and its hook supervisor, over the same kind of socket as those of
-//! `quorate run`. The supervisor runs what it is given, and does not know what a hook is for.
+//! The messages between the daemon and its hook supervisor. They use the same kind of channel as
+//! those of `quorate run`. The supervisor runs the programs that it is given, without knowing their
+//! purpose.
+//!
+//! `until` is the time at which the master's programs must begin to stop, and `kill` is the time at
+//! which all remaining processes are killed. `undo` is the cleanup program that runs in between.
 //!
 //! ```text
 //! daemon                              supervisor
 //!   │◄──────────────────────────── ready │  no earlier supervisor of this directory is alive
-//!   │── arm {until, kill, undo} ────────►│  what runs from now on acts as master
-//!   │── run {charge} ───────────────────►│
+//!   │── arm {until, kill, undo} ────────►│  the following programs run in the master role
+//!   │── run {spec} ─────────────────────►│
 //!   │◄─────────────── line …, ended {id} │
-//!   │── extend {until, kill} … beat ────►│  ◄── beat, while anything runs or is armed
-//!   │── stop {kill} ────────────────────►│  kills what runs, runs `undo`, until `kill`
-//!   │── postpone {kill} … ──────────────►│  in a planned end, while the lease is renewed
-//!   │◄────────────── ended {undo}, gone  │  nothing is alive any more
+//!   │── extend {until, kill} … beat ────►│  both send beats while a program runs, or while armed
+//!   │── stop {kill} ────────────────────►│  kills the programs, then runs `undo` until `kill`
+//!   │── postpone {kill} … ──────────────►│  during a planned stop, each time the lease is renewed
+//!   │◄────────────── ended {undo}, gone  │  no process is left
 //! ```
 
 use std::path::PathBuf;
@@ -18,30 +22,35 @@ use std::path::PathBuf;
 use quorate_config::wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
 
-/// A program to run to its end.
+/// A program that the hook supervisor runs to completion.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HookSpec {
-    /// Identifies the run.
+    /// The id by which reports refer to this run of the program.
     pub id: u64,
     /// The program and its arguments.
     pub cmd: Vec<String>,
-    /// Its complete environment.
+    /// The program's complete environment. No variables are inherited.
     pub environment: Vec<(String, String)>,
-    /// Its standard input.
+    /// The text that the program gets on its standard input.
     pub stdin: String,
+    /// How long the program may run before it is killed.
     pub timeout_ms: u64,
-    /// Whether processes that earlier runs left behind survive this run, however it ends.
+    /// Whether the background processes of earlier programs survive if this program fails or times
+    /// out. Normally they are killed in that case. This is true for health checks.
     pub spares_others: bool,
 }
 
-/// How the supervisor of a step tells the daemon of a successful stop, in place of a dead runner.
+/// The data that a hook supervisor needs to tell the daemon that a step of a service has stopped
+/// successfully. Normally the supervisor's parent, the service runner, tells the daemon. The notice
+/// covers the case that the runner has died.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StopNotice {
     /// The daemon's control socket.
     pub socket: PathBuf,
-    /// The number by which the daemon knows this run of the step.
+    /// The daemon's id for this run of the service step.
     pub run: u64,
-    /// The id of the program that stops the step.
+    /// The `HookSpec::id` of the `stop` command of the service step. The supervisor notifies the
+    /// daemon only if that command has succeeded.
     pub undo: u64,
 }
 
@@ -49,42 +58,50 @@ pub struct StopNotice {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HookCommand {
-    /// Programs that are run from now on act under mastership.
+    /// Tells the supervisor that this node has become master. The deadlines in this command apply
+    /// to every program that the supervisor starts afterwards.
     Arm {
-        /// When they have to end.
+        /// The time at which the programs must stop, unless the deadline is extended.
         until: MomentReport,
-        /// When everything that is alive is killed.
+        /// The time at which all remaining processes are killed.
         kill: MomentReport,
-        /// The program that runs between the two.
+        /// The cleanup program, which runs between `until` and `kill`.
         undo: Option<HookSpec>,
     },
-    /// The deadlines changed.
+    /// Replaces both deadlines.
     Extend {
-        /// When the programs have to end.
+        /// The time at which the programs must stop, unless the deadline is extended again.
         until: MomentReport,
-        /// When everything that is alive is killed.
+        /// The time at which all remaining processes are killed.
         kill: MomentReport,
     },
-    /// Another program undoes mastership, since a reload has replaced the hooks.
+    /// Replaces the program that cleans up after the master role with `undo`. The daemon sends this
+    /// when a configuration reload has changed the hooks. If `undo` is `None`, the previous program
+    /// is kept.
     Rearm { undo: Option<HookSpec> },
-    /// End and undo mastership, and kill what is alive at `kill`.
+    /// Ends the master role: kills the running programs, and then runs the cleanup program.
     Stop {
-        /// When everything that is alive is killed.
+        /// The time at which all remaining processes are killed, including the cleanup program.
         kill: MomentReport,
-        /// The program that runs until then, if it replaces the earlier one.
+        /// If set, this cleanup program replaces the one that was sent earlier.
         undo: Option<HookSpec>,
     },
-    /// After `Stop`: the lease was renewed (R83).
+    /// Postpones the time at which the remaining processes are killed, which an earlier `Stop` has
+    /// set. The daemon sends this if it has renewed its lease while the programs are stopping
+    /// (R83).
     Postpone {
-        /// When everything that is alive is killed.
+        /// The new time at which all remaining processes are killed.
         kill: MomentReport,
     },
-    /// Run this program. What it leaves behind is killed when it ends, unless it succeeded while
-    /// armed, or spares others.
+    /// Runs this program. When it exits, the background processes that it leaves behind are
+    /// normally killed. They survive only if this node is master (after `Arm`), and either the
+    /// program has succeeded or `spares_others` is set.
     Run(HookSpec),
-    /// What to send at the exit, if the last program was a successful `undo` (R250).
+    /// Asks the supervisor to notify the daemon when a step of a service has been stopped (R250).
+    /// The supervisor does so just before it exits, provided that its last program was the step's
+    /// `stop` command and succeeded. `None` cancels the request.
     Notice(Option<StopNotice>),
-    /// The daemon is alive.
+    /// A heartbeat, which shows that the daemon is alive.
     Beat,
 }
 
@@ -94,41 +111,43 @@ pub enum HookCommand {
 pub enum HookReport {
     /// The supervisor accepts commands.
     Ready {
-        /// Protections that the system refused.
+        /// A message for each protection, such as memory locking, that the system refused.
         notes: Vec<String>,
     },
-    /// The supervisor does not accept commands yet: that of an earlier daemon has not ended.
+    /// The supervisor does not accept commands yet, because the supervisor of an earlier daemon
+    /// still holds the lock.
     Waits {
-        /// The process that holds the lock, and what it waits for.
+        /// A message that names the lock holder, and the processes that the holder is waiting for.
         words: String,
     },
     /// A line of a program's output.
     Line {
-        /// The run.
+        /// The id of the run that printed the line.
         id: u64,
-        /// The line, without its end.
+        /// The line, without the newline character.
         text: String,
     },
-    /// A program ended, and with it what it left behind, unless that may stay.
+    /// A program has ended. Its background processes have been killed too, unless they are allowed
+    /// to survive (see `HookCommand::Run`).
     Ended {
-        /// The run.
+        /// The id of the run.
         id: u64,
-        /// How it ended.
+        /// How the program ended.
         end: HookExit,
-        /// The last line of its output, if there was any.
+        /// The last non-blank line of the program's output, if there was one.
         last: Option<String>,
-        /// How many bytes of its output were dropped.
+        /// The number of output bytes that were dropped.
         dropped: u64,
-        /// Its duration.
+        /// How long the program ran.
         took_ms: u64,
     },
-    /// Nothing that acted under mastership is alive.
+    /// The master role has ended, and none of the processes that ran in it is alive.
     Gone,
-    /// The supervisor is alive.
+    /// A heartbeat, which shows that the supervisor is alive.
     Beat,
-    /// The supervisor cannot work.
+    /// The supervisor could not initialize, and exits.
     Failed {
-        /// The reason.
+        /// The error message.
         words: String,
     },
 }
@@ -137,20 +156,20 @@ pub enum HookReport {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HookExit {
-    /// By itself, with this exit code.
+    /// The program exited with this code.
     Code(u8),
-    /// By this signal, which the supervisor did not send.
+    /// The program was terminated by this signal, which the supervisor did not send.
     Signal(i32),
-    /// It was killed at its timeout.
+    /// The program was killed when its timeout expired.
     TimedOut,
-    /// It was killed, or never started, because mastership ended.
+    /// The program was killed, or never started, because this node's master role ended.
     Stopped,
-    /// It could not be started; the last line says why.
+    /// The program could not be started. The last line of output gives the reason.
     NotStarted,
 }
 
 impl HookExit {
-    /// Whether it succeeded.
+    /// Returns whether the program exited with code 0.
     pub fn is_success(self) -> bool {
         self == Self::Code(0)
     }

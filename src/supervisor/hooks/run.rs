@@ -1,4 +1,4 @@
-//! One run of one hook: its process, its output, its timeout and its result. The supervisor decides
+//! Tracks one run of a hook: its process, output, timeout and result. The hook supervisor decides
 //! when to kill it.
 
 use std::fs::File;
@@ -10,7 +10,7 @@ use quorate_protocol::types::Moment;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
-use crate::exec::{self, Apart, ExecEnvironment, StartLine};
+use crate::exec::{self, ExecEnvironment, HookSetup, LauncherConnection};
 use crate::hooks::messages::{HookExit, HookReport, HookSpec};
 use crate::hooks::output::{Lines, Output};
 use crate::process_tree::ProcessTree;
@@ -19,37 +19,49 @@ use crate::process_tree::ProcessTree;
 #[derive(Debug)]
 pub(super) struct Run {
     id: u64,
+    /// The hook's main process.
     main: Pid,
-    start: StartLine,
+    /// The connection to the launcher that executes the hook.
+    start: LauncherConnection,
     began: Moment,
+    /// The time at which the hook's timeout expires.
     timeout: Moment,
     output: Output,
     lines: Lines,
+    /// The result, which is set when the main process exits or the supervisor aborts the run.
     end: Option<HookExit>,
+    /// Whether the main process has been reaped. After that, its process id may be reused.
     is_reaped: bool,
     spares_others: bool,
 }
 
 impl Run {
-    /// Starts it. Everything that it starts has to end at `until`, and must not begin later.
+    /// Starts the hook through a helper process, which executes the hook only if the deadline
+    /// `until` has not passed. That deadline can be extended later. `score` is the OOM score that
+    /// the hook is to run with.
     pub(super) fn begin(spec: &HookSpec, until: Moment, score: Option<&str>) -> io::Result<Self> {
         let began = crate::now();
-        // A file, not a pipe: a program that does not read it blocks nothing.
+
+        // Use a file rather than a pipe, so that the write cannot block if the hook does not read.
         let mut stdin = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
         stdin.write_all(spec.stdin.as_bytes())?;
         stdin.rewind()?;
-        let (heard, stdout) = io::pipe()?;
+
+        // Standard output and standard error share one pipe.
+        let (reader, stdout) = io::pipe()?;
         let output = [OwnedFd::from(stdout.try_clone()?), OwnedFd::from(stdout)];
-        let room = ExecEnvironment { environment: &spec.environment, score };
-        let apart = Apart { room, stdin: OwnedFd::from(stdin), output };
-        let (main, start) = exec::start_apart(&spec.cmd, until, apart)?;
+
+        let environment = ExecEnvironment { environment: &spec.environment, score };
+        let setup = HookSetup { environment, stdin: OwnedFd::from(stdin), output };
+        let (main, start) = exec::start_hook(&spec.cmd, until, setup)?;
+
         Ok(Self {
             id: spec.id,
             main,
             start,
             began,
             timeout: began.after(Duration::from_millis(spec.timeout_ms)),
-            output: Output::new(heard)?,
+            output: Output::new(reader)?,
             lines: Lines::default(),
             end: None,
             is_reaped: false,
@@ -57,96 +69,116 @@ impl Run {
         })
     }
 
-    /// It may begin until then, if it has not begun yet.
-    pub(super) fn may_begin(&mut self, until: Option<Moment>) {
+    /// Sends `until` to the hook's launcher as a new start deadline, if the launcher has missed the
+    /// previous one. Sends nothing if `until` is `None`, or if the run already has a result.
+    pub(super) fn renew_start_deadline(&mut self, until: Option<Moment>) {
         let until = if self.end.is_none() { until } else { None };
-        self.start.answer(until);
+        self.start.renew_deadline(until);
     }
 
-    /// Reads its new output, and passes it on as far as `tell` accepts it.
+    /// Reads the hook's new output and passes each line to `report`. A line for which `report`
+    /// returns false counts as dropped.
     pub(super) fn read_output(&mut self, report: impl FnMut(&HookReport) -> bool) {
-        self.take_in(false, report);
+        self.forward_output(false, report);
     }
 
-    fn take_in(&mut self, is_last: bool, mut report: impl FnMut(&HookReport) -> bool) {
+    /// Like `read_output`. If `is_last`, this is the final call, so a line that lacks its newline
+    /// is forwarded too.
+    fn forward_output(&mut self, is_last: bool, mut report: impl FnMut(&HookReport) -> bool) {
         let Self { id, output, lines, .. } = self;
+
+        // `lost` collects the lines that cannot be sent, so that they can be counted as dropped
+        // afterwards. The closure cannot update the count itself, because `lines` is mutably
+        // borrowed while the closure runs.
         let mut lost = Vec::new();
-        let mut pass_on = |text: String| {
+        let mut forward = |text: String| {
             let line = HookReport::Line { id: *id, text };
-            if let (false, HookReport::Line { text, .. }) = (report(&line), line) {
+            let is_sent = report(&line);
+            if !is_sent && let HookReport::Line { text, .. } = line {
                 lost.push(text);
             }
         };
-        output.read(|bytes| lines.take(bytes, &mut pass_on));
-        if is_last || output.waits_on().is_none() {
-            lines.end(&mut pass_on);
+
+        output.read(|bytes| lines.take(bytes, &mut forward));
+        let is_pipe_closed = output.fd_to_poll().is_none();
+        if is_last || is_pipe_closed {
+            lines.end(&mut forward);
         }
-        lost.iter().for_each(|line| lines.lost(line));
+
+        for line in &lost {
+            lines.lost(line);
+        }
     }
 
-    /// A process was reaped, perhaps the main process of this run.
+    /// Records the exit status of a reaped process if it is the main process of this run.
     pub(super) fn note_reaped(&mut self, pid: Pid, status: WaitStatus) {
-        if pid == self.main {
-            self.end = self.end.or(end_of(status));
-            self.is_reaped |= end_of(status).is_some();
+        if pid == self.main
+            && let Some(end) = end_of(status)
+        {
+            self.end_as(end);
+            self.is_reaped = true;
         }
     }
 
-    /// Whether its main process has been reaped.
+    /// Returns whether the hook's main process has been reaped.
     pub(super) fn is_reaped(&self) -> bool {
         self.is_reaped
     }
 
-    /// Whether processes that other runs left behind survive this run, however it ends.
+    /// Returns whether the background processes of earlier runs survive even if this run fails.
     pub(super) fn spares_others(&self) -> bool {
         self.spares_others
     }
 
-    /// Kills its main process and all descendants, except orphans.
+    /// Kills the hook's main process and its descendants. Descendants whose parent has already
+    /// exited are not found, and survive.
     pub(super) fn kill(&self) {
         if !self.is_reaped {
-            // It has not been reaped, so its process id is still valid.
+            // The process has not been reaped, so its id cannot have been reused. Stop it first, so
+            // that it cannot fork while its descendants are killed.
             let _ = kill_process(self.main, Signal::STOP);
             ProcessTree::kill_below(&[self.main.as_raw_nonzero().get()]);
             let _ = kill_process(self.main, Signal::KILL);
         }
     }
 
-    /// The result, once its main process has ended or has to end.
+    /// Returns the result, once the main process has exited or the supervisor has aborted the run.
     pub(super) fn end(&self) -> Option<HookExit> {
         self.end
     }
 
-    /// It has to end, with this result unless it already has one.
+    /// Marks the run as ended with the result `end`, unless it already has a result. The supervisor
+    /// kills the processes afterwards.
     pub(super) fn end_as(&mut self, end: HookExit) {
         self.end = self.end.or(Some(end));
     }
 
-    /// Identifies the run.
     pub(super) fn id(&self) -> u64 {
         self.id
     }
 
-    /// When its timeout expires.
+    /// Returns the time at which the hook's timeout expires.
     pub(super) fn timeout(&self) -> Moment {
         self.timeout
     }
 
-    /// The descriptors to wait for: its start and its output.
-    pub(super) fn waits_on(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
-        self.start.waits_on().into_iter().chain(self.output.waits_on())
+    /// Returns the descriptors to poll: the connection to the launcher, and the output pipe.
+    pub(super) fn fds_to_poll(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.start.fd_to_poll().into_iter().chain(self.output.fd_to_poll())
     }
 
-    /// The final report, and the output that other processes may still write to.
+    /// Forwards the remaining output and returns the final report. Also returns the output pipe,
+    /// because background processes may still write to it.
     pub(super) fn conclude(
         mut self,
         report: impl FnMut(&HookReport) -> bool,
     ) -> (HookReport, Output) {
-        self.take_in(true, report);
+        self.forward_output(true, report);
+
         let began = self.began;
         let report = HookReport::Ended {
             id: self.id,
-            end: explained(self.end.unwrap_or(HookExit::Stopped), self.lines.last()),
+            end: detect_launch_failure(self.end.unwrap_or(HookExit::Stopped), self.lines.last()),
             last: self.lines.last().map(str::to_owned),
             dropped: self.lines.dropped(),
             took_ms: u64::try_from(crate::now().held_since(began).as_millis()).unwrap_or(u64::MAX),
@@ -155,17 +187,23 @@ impl Run {
     }
 }
 
-/// How a process ended; none while it is alive.
+/// Returns how a process ended, or `None` if it has only been stopped.
 fn end_of(status: WaitStatus) -> Option<HookExit> {
     let code = status.exit_status().and_then(|code| u8::try_from(code).ok()).map(HookExit::Code);
     code.or(status.terminating_signal().map(HookExit::Signal))
 }
 
-/// The result, if the step before the hook failed: that has exit codes of its own, and a message.
-fn explained(end: HookExit, last: Option<&str>) -> HookExit {
-    let is_ours = last.is_some_and(|line| line.starts_with(exec::WORDS));
+/// Returns `NotStarted` if the launcher failed to execute the hook, and `end` otherwise.
+///
+/// A launch failure is recognized by two signs: the exit code is one of the launcher's, and the
+/// last line of output (`last`) is an error message of the launcher. The exit code alone is not
+/// enough, because a hook may use the same codes.
+fn detect_launch_failure(end: HookExit, last: Option<&str>) -> HookExit {
+    let is_launcher_error = last.is_some_and(|line| line.starts_with(exec::WORDS));
     match end {
-        HookExit::Code(exec::NOT_FOUND | exec::CANNOT_START | exec::FAILED) if is_ours => {
+        HookExit::Code(exec::NOT_FOUND | exec::CANNOT_START | exec::FAILED)
+            if is_launcher_error =>
+        {
             HookExit::NotStarted
         }
         HookExit::Code(_)
@@ -176,7 +214,7 @@ fn explained(end: HookExit, last: Option<&str>) -> HookExit {
     }
 }
 
-/// The report of a run that was never started.
+/// Returns the report for a hook that was never started.
 pub(super) fn not_begun(id: u64, end: HookExit, last: Option<String>) -> HookReport {
     HookReport::Ended { id, end, last, dropped: 0, took_ms: 0 }
 }

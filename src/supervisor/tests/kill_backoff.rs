@@ -1,4 +1,4 @@
-//! The pauses between two attempts to kill a process tree, without any process.
+//! Tests of the delays between attempts to kill a process tree. They start no real process.
 
 use std::time::Duration;
 
@@ -11,14 +11,18 @@ fn at(ms: u64) -> Moment {
 
 /// F97
 #[test]
-fn what_does_not_die_is_looked_at_less_often_and_told_of_now_and_then() {
-    let mut rounds = KillBackoff::default();
-    assert!(!rounds.is_report_due(at(5_000)), "nothing was killed yet");
-    assert_eq!(rounds.pause(at(5_000)), Duration::from_millis(2));
-    assert!(!rounds.is_report_due(at(5_999)));
-    assert_eq!(rounds.pause(at(5_999)), Duration::from_millis(2));
-    assert!(rounds.is_report_due(at(6_000)));
-    assert_eq!(rounds.pause(at(6_000)), Duration::from_millis(100));
-    assert!(!rounds.is_report_due(at(15_999)));
-    assert!(rounds.is_report_due(at(16_000)));
+fn a_process_that_survives_sigkill_is_checked_less_often_and_reported_periodically() {
+    let mut backoff = KillBackoff::default();
+    assert!(!backoff.is_report_due(at(5_000)), "nothing was killed yet");
+
+    assert_eq!(backoff.pause(at(5_000)), Duration::from_millis(2));
+    assert!(!backoff.is_report_due(at(5_999)));
+    assert_eq!(backoff.pause(at(5_999)), Duration::from_millis(2));
+
+    // One second after the first attempt, the process counts as hung.
+    assert!(backoff.is_report_due(at(6_000)));
+    assert_eq!(backoff.pause(at(6_000)), Duration::from_millis(100));
+
+    assert!(!backoff.is_report_due(at(15_999)));
+    assert!(backoff.is_report_due(at(16_000)));
 }

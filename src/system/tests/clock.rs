@@ -1,11 +1,11 @@
-//! The clocks, and the texts of the time of day.
+//! Tests of reading the clocks, and of formatting and parsing timestamps.
 
 use std::time::UNIX_EPOCH;
 
 use crate::clock;
 
 #[test]
-fn http_has_a_date_of_its_own() {
+fn timestamps_are_formatted_as_http_dates() {
     for (seconds, text) in [
         (0, "Thu, 01 Jan 1970 00:00:00 GMT"),
         (784_111_777, "Sun, 06 Nov 1994 08:49:37 GMT"),
@@ -33,7 +33,7 @@ fn a_date_after_2038_is_parsed_on_every_processor() {
 }
 
 #[test]
-fn both_clocks_run_and_never_back() {
+fn both_clocks_are_nonzero_and_monotonic() {
     let first = clock::now();
     let second = clock::now();
     assert!(second.boot_ns >= first.boot_ns && second.raw_ns >= first.raw_ns);

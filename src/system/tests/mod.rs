@@ -1,4 +1,4 @@
-//! The wrappers of the operating system.
+//! Unit tests of the wrappers around operating system interfaces.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]

@@ -1,4 +1,4 @@
-//! Starting threads.
+//! Tests of starting and reusing threads.
 
 use std::sync::{Arc, Barrier, mpsc};
 
@@ -6,16 +6,21 @@ use quorate_system::thread::{ThreadCache, spawn_with_stack};
 
 #[test]
 fn a_thread_that_cannot_start_is_named_in_the_error() {
+    // No machine can allocate a stack of this size.
     let error = spawn_with_stack("election", usize::MAX / 8 * 7, Box::new(|| ())).unwrap_err();
     assert!(error.to_string().starts_with("cannot start thread election: "), "{error}");
 }
 
 #[test]
-fn a_cached_thread_takes_a_later_job_and_no_job_waits_for_another() {
+fn cached_threads_are_reused_and_jobs_never_wait_for_each_other() {
     static THREADS: ThreadCache = ThreadCache::new("cached");
     let (sender, receiver) = mpsc::channel();
     let mut seen = Vec::new();
+
+    // Run jobs in rounds, until a job runs on a thread from an earlier round. This may take several
+    // rounds, because a thread may not be idle yet when the next round starts.
     let is_reused = (0..100).any(|_| {
+        // The barrier opens only if all 12 jobs run at the same time.
         let all_running = Arc::new(Barrier::new(12));
         for _ in 0..12 {
             let all_running = all_running.clone();
@@ -26,11 +31,13 @@ fn a_cached_thread_takes_a_later_job_and_no_job_waits_for_another() {
             };
             THREADS.run(job).unwrap();
         }
-        let patience = std::time::Duration::from_secs(60);
-        let round: Vec<_> = (0..12).map(|_| receiver.recv_timeout(patience).unwrap()).collect();
+
+        let timeout = std::time::Duration::from_secs(60);
+        let round: Vec<_> = (0..12).map(|_| receiver.recv_timeout(timeout).unwrap()).collect();
         let is_reused = round.iter().any(|id| seen.contains(id));
         seen.extend(round);
         is_reused
     });
+
     assert!(is_reused);
 }

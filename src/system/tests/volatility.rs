@@ -1,12 +1,14 @@
-//! Which directories are in memory, by the mount table.
+//! Tests of using the mount table to decide whether a directory is stored in memory.
 
 use std::path::Path;
 
 use crate::volatility::{Backing, backing_in};
 
 #[test]
-fn a_directory_is_in_memory_if_the_file_system_that_takes_its_writes_is() {
+fn a_directory_has_the_backing_of_the_file_system_that_receives_its_writes() {
     let overlay = "/ rw - overlay none rw,lowerdir=/ro,upperdir=/rw/upper,workdir=/rw/work";
+    // Each case has two mounts, and the expected backing of /var/lib/quorate. In the first case,
+    // `/var/li` is a prefix of that path as text, but is not one of its parent directories.
     for (mounts, expected) in [
         (["/ rw - ext4 /dev/a rw", "/var/li rw - tmpfs none rw"], Backing::Disk),
         (["/ rw - ext4 /dev/a rw", "/var rw shared:1 - tmpfs none rw"], Backing::Memory),

@@ -1,7 +1,9 @@
-//! Rules that refuse a trivially weak password.
+//! Rules that reject trivially weak passwords.
 //!
-//! A password is split into the fewest pieces that a guesser would try as a whole: common words,
-//! names, years, sequences, rows of keys and repetitions. Any other character is a piece of its own.
+//! A password is split into as few pieces as possible, where a piece is something that an attacker
+//! would guess as a whole: a common word, a name, a year, a sequence, a keyboard row or a
+//! repetition. Any other character is a piece by itself. A password with fewer than `PIECES_MIN`
+//! pieces is rejected.
 //!
 //! ```text
 //! P@ssw0rd-qwerty-2026!  =  password, qwerty, 2026, !       refused
@@ -9,14 +11,17 @@
 
 use std::collections::BTreeSet;
 
-/// OWASP's Authentication Cheat Sheet asks for this length where there is no second factor.
+/// The minimum password length. OWASP's Authentication Cheat Sheet recommends it for logins without
+/// a second factor.
 const CHARS_MIN: usize = 15;
 const CHARS_MAX: usize = 256;
 const PIECES_MIN: usize = 9;
 const DISTINCT_CHARS_MIN: usize = 5;
-/// Shorter patterns are frequent in random text.
+/// The minimum length at which a sequence or repetition, such as `abc` or `aaa`, counts as a single
+/// guessable piece of a password. Shorter patterns often occur by chance in random text.
 const PATTERN_CHARS_MIN: usize = 3;
 
+/// Common words in passwords, separated by spaces.
 const WORDS: &str = "password passwort passwd passphrase pass word secret secure security admin \
     administrator operator root user guest login letmein welcome hello world change changeme default \
     test testing temp temporary example iloveyou love you forever trustno1 monkey dragon shadow \
@@ -36,19 +41,24 @@ const KEY_ROWS: [&str; 10] = [
     "789456123",
     "147258369",
 ];
-/// Letters, and the characters that commonly stand for them.
+/// Letters, and the characters that are commonly substituted for them, as in `p@ssw0rd`.
 const LOOKALIKES: [(char, &str); 7] =
     [('a', "4@"), ('e', "3"), ('i', "1!"), ('l', "1"), ('o', "0"), ('s', "5$"), ('t', "7")];
 
-/// Why `password` is refused, if it is. `names` are those of its operator and of the cluster.
+/// Returns the reason why `password` is too weak, or `None` if it is acceptable. `names` are the
+/// names of the operator and of the cluster, which count as easily guessed words.
 pub(crate) fn weakness(password: &str, names: &[&str]) -> Option<String> {
     let password = super::normalized(password);
     if !(CHARS_MIN..=CHARS_MAX).contains(&password.chars().count()) {
         return Some(format!("a password has {CHARS_MIN} to {CHARS_MAX} characters"));
     }
+
     let text = folded(&password);
+    // Each name counts as a guessable word, and so does each of its parts. For example, the name
+    // `kiwi-orchard` also adds the words `kiwi` and `orchard`.
     let names = names.iter().flat_map(|name| name.split(is_separator).chain([*name]));
     let words: Vec<_> = WORDS.split(' ').chain(names).map(folded).collect();
+
     let why = if BTreeSet::from_iter(&text).len() < DISTINCT_CHARS_MIN {
         "it has too few different characters"
     } else if (1..CHARS_MIN).any(|period| has_period(&text, period)) {
@@ -58,6 +68,7 @@ pub(crate) fn weakness(password: &str, names: &[&str]) -> Option<String> {
     } else {
         return None;
     };
+
     Some(format!("this password is easy to guess: {why}. Choose a few unrelated words"))
 }
 
@@ -65,18 +76,22 @@ fn is_separator(character: char) -> bool {
     character.is_whitespace() || "-_.,".contains(character)
 }
 
-/// `text` in lower case, and without blanks and other separators.
+/// Returns `text` in lower case, without whitespace and other separators.
 fn folded(text: &str) -> Vec<char> {
     text.to_lowercase().chars().filter(|it| !is_separator(*it)).collect()
 }
 
-/// Whether `text` only repeats its first `period` characters, and has them at least twice.
+/// Returns whether `text` consists only of repetitions of its first `period` characters, with at
+/// least two complete copies.
 fn has_period(text: &[char], period: usize) -> bool {
     text.len() >= 2 * period && text.starts_with(&text[period..])
 }
 
+/// Returns the smallest number of pieces into which `text` can be split. A piece is a single
+/// character, or a part that is easy to guess, such as one of `words` or a sequence like `abc`.
 fn fewest_pieces(text: &[char], words: &[Vec<char>]) -> usize {
-    // For each length, the fewest pieces that make up that much of the text.
+    // Dynamic programming: `fewest[n]` is the smallest number of pieces found so far for the first
+    // `n` characters. At the start, each character is its own piece.
     let mut fewest: Vec<usize> = (0..=text.len()).collect();
     for start in 0..text.len() {
         for length in piece_lengths(text, start, words) {
@@ -86,26 +101,36 @@ fn fewest_pieces(text: &[char], words: &[Vec<char>]) -> usize {
     fewest[text.len()]
 }
 
-/// The lengths of all pieces that can begin at `start`.
+/// Returns the possible lengths of a piece that begins at index `start` of `text`. A piece is a
+/// part that an attacker would guess as a whole: a word, a year, a sequence, a repetition or a
+/// single character.
 fn piece_lengths(text: &[char], start: usize, words: &[Vec<char>]) -> Vec<usize> {
     let rest = &text[start..];
+    // A single character always counts as a piece of the password, so the length 1 is always
+    // possible.
     let mut lengths = vec![1];
+
     let longest_pattern = repetition_length(text, start).max(sequence_length(rest, 1));
     lengths.extend(PATTERN_CHARS_MIN..=longest_pattern);
-    // Two sequences in turns, as in `a1b2c3`.
+    // Two interleaved sequences, as in `a1b2c3`, also count as one piece if each has at least
+    // `PATTERN_CHARS_MIN` characters.
     lengths.extend(2 * PATTERN_CHARS_MIN..=sequence_length(rest, 2));
+
     for word in words {
         if starts_with_variant_of(rest, word) {
             lengths.push(word.len());
         }
     }
+
     if starts_with_year(rest) {
         lengths.push(4);
     }
+
     lengths
 }
 
-/// How many characters from `start` on mirror those before them, or repeat an earlier part.
+/// Returns how many characters of `text`, from index `start` on, repeat an earlier part (`abcabc`)
+/// or mirror the preceding characters (`abccba`).
 fn repetition_length(text: &[char], start: usize) -> usize {
     let (before, rest) = text.split_at(start);
     let mut longest = common_prefix_length(before.iter().rev(), rest);
@@ -123,22 +148,30 @@ fn starts_with_year(text: &[char]) -> bool {
     matches!(text, ['1', '9', '0'..='9', '0'..='9', ..] | ['2', '0', '0'..='9', '0'..='9', ..])
 }
 
-/// The length of the sequence with which `text` begins, where each character follows from the one
-/// that is `stride` places before it: in one direction of the alphabet, or of a row of keys.
+/// Returns the length of the longest `Sequence` at the start of `text`, running forwards or
+/// backwards.
+///
+/// Each character is compared with the character `stride` places before it. For example, `abcd` is
+/// a sequence with stride 1, and `a1b2c3` is a sequence with stride 2.
 fn sequence_length(text: &[char], stride: usize) -> usize {
     let mut sequences = vec![Sequence::SameCharacter, Sequence::Alphabet];
     sequences.extend(KEY_ROWS.map(Sequence::KeyRow));
     let pairs = text.windows(stride + 1).map(|window| (window[0], window[stride]));
+
+    // For each sequence, count how many pairs of characters at the start of `text` follow it, and
+    // keep the highest count in `steps`. For example, `abcd` has three such pairs for the alphabet:
+    // `ab`, `bc` and `cd`. Together, the pairs cover `steps + stride` characters.
     let mut steps = 0;
     for sequence in sequences {
         let forwards = pairs.clone().take_while(|&(a, b)| sequence.has_step(a, b)).count();
         let backwards = pairs.clone().take_while(|&(a, b)| sequence.has_step(b, a)).count();
         steps = steps.max(forwards).max(backwards);
     }
+
     (steps + stride).min(text.len())
 }
 
-/// An order of characters that a guesser tries.
+/// An order of characters that an attacker is likely to try.
 #[derive(Clone, Copy)]
 enum Sequence {
     SameCharacter,
@@ -147,7 +180,7 @@ enum Sequence {
 }
 
 impl Sequence {
-    /// Whether `to` comes directly after `from`.
+    /// Returns whether `to` directly follows `from` in this sequence.
     fn has_step(self, from: char, to: char) -> bool {
         match self {
             Self::SameCharacter => from == to,
@@ -157,7 +190,8 @@ impl Sequence {
     }
 }
 
-/// Whether `text` begins with `word`, forwards or backwards.
+/// Returns whether `text` begins with `word`, spelled forwards or backwards, and possibly with
+/// lookalike characters.
 fn starts_with_variant_of(text: &[char], word: &[char]) -> bool {
     if text.len() < word.len() {
         return false;
@@ -166,6 +200,7 @@ fn starts_with_variant_of(text: &[char], word: &[char]) -> bool {
         || text.iter().zip(word.iter().rev()).all(|(typed, letter)| stands_for(*typed, *letter))
 }
 
+/// Returns whether `typed` is `letter` or one of its `LOOKALIKES`.
 fn stands_for(typed: char, letter: char) -> bool {
     typed == letter
         || LOOKALIKES

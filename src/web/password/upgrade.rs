@@ -1,8 +1,12 @@
-//! Replaces a PBKDF2 hash with an Argon2id hash after a sign-in, once every node can verify that.
+//! Upgrades an operator's PBKDF2 password hash to Argon2id after a sign-in, once every node can
+//! verify Argon2id.
 //!
-//! The signature of a cookie covers the hash, so the operator's other sessions need the former one
-//! until they are renewed. The master records it first, for as long as a session may be idle. It
-//! counts only beside its own successor, so a new password or a reset still ends every session.
+//! The signature of a session cookie covers the password hash, so the upgrade would invalidate the
+//! operator's other sessions. To prevent that, the master first saves the former hash in a
+//! replicated record. The hash is kept there for the longest time that a session may stay idle.
+//!
+//! Cookies that were signed with the former hash are accepted only until the operator's hash
+//! changes again. Changing or resetting the password therefore still ends every session.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -30,24 +34,27 @@ use crate::login::SignIn;
 use crate::login::named_operator;
 use crate::session::CookieKind;
 
+/// The name of the replicated record that holds the `FormerHashes`.
 const RECORD: &str = "former-passwords";
 
-/// The hash that an upgrade has replaced.
+/// A password hash that an upgrade has replaced.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct FormerHash {
     hash: PasswordHash,
-    /// The SHA-256 of the hash that has replaced it.
+    /// The SHA-256 of the new password hash that replaced `hash`.
     successor: String,
+    /// The time at which this entry expires, in milliseconds since 1970.
     until_ms: u64,
 }
 
-/// By the name of the operator.
+/// The replaced password hashes, by operator name.
 pub(crate) type FormerHashes = BTreeMap<String, FormerHash>;
 
-/// The descriptions of the work that is running in the background.
+/// The descriptions of the running background tasks. They prevent a task from being started twice.
 pub(crate) type RunningUpkeep = Mutex<BTreeSet<String>>;
 
-/// The hash that the password of `operator` had before its upgrade, while sessions may need it.
+/// Returns the password hash that `operator` had before it was upgraded to Argon2id. Returns `None`
+/// if no former hash is recorded, if it has expired, or if the password has changed since.
 pub(crate) fn former_hash(
     document: &Document,
     operator: &Operator,
@@ -58,6 +65,8 @@ pub(crate) fn former_hash(
     (former.successor == present && now_ms < former.until_ms).then_some(former.hash)
 }
 
+/// Returns the former password hashes from the replicated record. If the record is unreadable, logs
+/// a warning and returns no hashes.
 fn recorded(document: &Document) -> FormerHashes {
     let record = attachment::named(document, RECORD).unwrap_or_else(|why| {
         repeated(Level::Warn, format!("web: cannot read the former password hashes: {why}"));
@@ -67,74 +76,96 @@ fn recorded(document: &Document) -> FormerHashes {
 }
 
 impl WebRouter {
-    /// Starts the upgrade for an operator who has just entered the right `password`.
+    /// Starts upgrading the hash in the background, if `operator` has a PBKDF2 hash. The caller
+    /// must have verified `password`.
     pub(crate) fn upgrade_hash(&self, operator: &Operator, password: &str) {
         let Some(old) = operator.password.clone() else { return };
         let Some((HashScheme::Pbkdf2 { .. }, salt, _)) = old.parts() else { return };
+
         let name = operator.name.to_string();
         let password = password.to_owned();
         let control = Arc::clone(&self.pages.control);
+
         self.in_background(format!("upgrade the password hash of {name}"), move |web, sign_in| {
             web.require_argon2()?;
-            // Two nodes that upgrade at once arrive at the same successor.
+
+            // Derive the new salt from the old salt, so that two nodes that upgrade at the same
+            // time compute the same hash.
             let salt = digest(&SHA256, &salt);
             let new = sign_in.hashed(HashScheme::ARGON2ID, &password, &salt.as_ref()[..SALT_BYTES]);
             web.replace_hash(&control, &name, &old, new.map_err(|error| error.reason)?)
         });
     }
 
-    /// Has the master delete the former hashes that no session can need any more.
+    /// Asks the master to delete the expired former hashes, if there are any.
     pub(crate) fn prune_former_hashes(&self, document: &Document) {
         if recorded(document).values().any(|former| former.until_ms <= self.now_ms()) {
             self.in_background("delete the former password hashes".to_owned(), |web, _| {
+                // Send an empty list of hashes to add. The master deletes the expired hashes
+                // whenever it handles a request of this kind.
                 web.record(&WebRequest::FormerHashes(FormerHashes::new()))
             });
         }
     }
 
-    /// No sign-in waits for a master. If `work` fails, a later request starts it again.
+    /// Runs `work` on a new thread, so that a sign-in never waits for the master. Does nothing if a
+    /// task with the same `description` is already running. If `work` fails, a later request starts
+    /// it again.
     fn in_background(
         &self,
-        what: String,
+        description: String,
         work: impl FnOnce(&WebInterface, &SignIn) -> Result<(), String> + Send + 'static,
     ) {
-        if !lock(&self.sign_in.upkeep).insert(what.clone()) {
+        if !lock(&self.sign_in.upkeep).insert(description.clone()) {
             return;
         }
+
+        // `finish` runs at the end of the new thread, or here if the thread cannot be started.
         let finish = move |sign_in: &SignIn, outcome: Result<(), String>| {
-            lock(&sign_in.upkeep).remove(&what);
+            lock(&sign_in.upkeep).remove(&description);
             if let Err(why) = outcome {
-                repeated(Level::Info, format!("web: cannot {what} yet: {why}"));
+                repeated(Level::Info, format!("web: cannot {description} yet: {why}"));
             }
         };
+
         let web = Arc::clone(&self.web);
         let sign_in = Arc::clone(&self.sign_in);
-        let theirs = finish.clone();
-        if let Err(error) = spawn("password", move || theirs(&sign_in, work(&web, &sign_in))) {
+        let finish_in_thread = finish.clone();
+        if let Err(error) =
+            spawn("password", move || finish_in_thread(&sign_in, work(&web, &sign_in)))
+        {
             finish(&self.sign_in, Err(error.to_string()));
         }
     }
 }
 
 impl WebInterface {
-    /// The best scheme that all nodes are known to verify.
+    /// Returns the strongest hash scheme that all nodes are known to support.
     pub(crate) fn common_scheme(&self) -> HashScheme {
         let Err(why) = self.require_argon2() else { return HashScheme::ARGON2ID };
         log::info!("web: a new password gets a PBKDF2 hash until a later sign-in: {why}");
         HashScheme::PBKDF2
     }
 
-    /// Asks the master, because all members connect to it. A master of 0.9 refuses the question.
+    /// Succeeds if every member can verify Argon2id hashes. Only the master is connected to all
+    /// members, so this function asks the master. A master with release 0.9 does not know the
+    /// request, which counts as a failure.
     fn require_argon2(&self) -> Result<(), String> {
         let answer: PeerAnswer = self.peers.ask_master(&WebRequest::AllReadArgon2)?;
         if matches!(answer, PeerAnswer::Noted) { Ok(()) } else { Err(answer.into_failure()) }
     }
 
-    /// Observers count too. A node that is away may come back with another release.
+    /// Answers `Noted` if every member, including observers, can verify Argon2id hashes. The answer
+    /// is negative if any member is disconnected, because that member may come back with an older
+    /// release.
     pub(crate) fn answer_all_read_argon2(&self) -> WebAnswer {
         let config = self.driver.committed().config;
         let connections = self.driver.connections();
+
         for peer in config.members.all().map(|it| &it.id).filter(|it| *it != self.driver.name()) {
+            // A peer counts as connected if its connection to this node is open (`is_calling`).
+            // Each peer announces a feature level. Argon2id support came in the same release as the
+            // level `UPLINK`, so that level implies it.
             let connection = connections.get(peer).filter(|it| it.is_calling);
             match connection.and_then(|it| it.peer_info.level) {
                 Some(level) if level >= FeatureLevel::UPLINK => {}
@@ -142,9 +173,12 @@ impl WebInterface {
                 None => return WebAnswer::Unavailable(format!("{peer} is not connected")),
             }
         }
+
         WebAnswer::Noted
     }
 
+    /// Handles `WebRequest::FormerHashes` on the master: records `added`, and deletes the expired
+    /// hashes.
     pub(crate) fn answer_former_hashes(&self, added: &FormerHashes) -> WebAnswer {
         let now_ms = self.monitor.now().wall.0;
         self.update_record(RECORD, |record: &mut FormerHashes| {
@@ -153,6 +187,8 @@ impl WebInterface {
         })
     }
 
+    /// Saves `old` in the replicated record of former password hashes. Then replaces the hash of
+    /// the operator `name` in cluster.yaml with `new`, unless the password has changed meanwhile.
     fn replace_hash(
         &self,
         control: &Control,
@@ -160,28 +196,38 @@ impl WebInterface {
         old: &PasswordHash,
         new: PasswordHash,
     ) -> Result<(), String> {
+        // The signature of a session cookie covers the password hash, so existing sessions need the
+        // old hash to stay valid. Keep it for the longest time that a session may stay idle.
+        let (idle_ms, _) = CookieKind::Remembered.limits_ms();
         let former = FormerHash {
             hash: old.clone(),
             successor: hash(new.as_str()).to_string(),
-            until_ms: self.monitor.now().wall.0 + CookieKind::Remembered.limits_ms().0,
+            until_ms: self.monitor.now().wall.0 + idle_ms,
         };
         self.record(&WebRequest::FormerHashes([(name.to_owned(), former)].into()))?;
-        // The master accepts the edit only for this revision, so it undoes no reset.
+
+        // Skip the upgrade if the operator's password has changed in the meantime. A change after
+        // this check is not overwritten either, because the master rejects the edit if `document`
+        // is not the newest revision.
         let document = self.driver.committed();
         let operator =
             named_operator(&document, name).filter(|it| it.password.as_ref() == Some(old));
         let Some(operator) = operator else { return Ok(()) };
+
         let operator = Operator { password: Some(new), ..operator };
         let body = yaml_edit::write(&document.body, &operator.login_edits());
         let body = body.map_err(|it| it.to_string())?;
+
         let response = control.edit_as(&operator.name, document.revision, &body);
         if let Response::Error(error) = response {
             return Err(error.message);
         }
         let Response::Edit(report) = response else { unreachable!("it is the answer to an edit") };
+        // The edit was rejected, or its outcome is unknown.
         if report.revision.is_none() || report.reason.is_some() {
             return Err(report.message);
         }
+
         log::info!("web: the password of operator {name} now has an Argon2id hash");
         Ok(())
     }

@@ -1,6 +1,8 @@
-//! The public incidents and notes as Atom (RFC 4287) and JSON Feed 1.1 (jsonfeed.org). The end of
-//! an incident is an entry of its own, since readers do not announce an entry that has changed.
-//! Ids are the same on all nodes, and links are relative, since a proxy chooses host and path.
+//! Feeds of the public incidents and notes, in Atom (RFC 4287) and JSON Feed 1.1 (jsonfeed.org).
+//!
+//! The end of an incident gets a separate entry, because feed readers do not notify users of a
+//! changed entry. Entry ids are the same on all nodes. Links are relative, because a reverse proxy
+//! may serve the page at any host and path.
 
 use std::time::Duration;
 
@@ -25,10 +27,12 @@ struct Entry {
 pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
     let entries = entries(status);
     let title = escaped(&status.title);
+    // The main page has no name, so its feed id is derived from its title, in hexadecimal.
     let id: String = match status.name.as_str() {
         "" => status.title.bytes().map(|byte| format!("{byte:02x}")).collect(),
         name => format!("page:{name}"),
     };
+
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<feed xmlns=\"http://www.w3.org/2005/Atom\">\n\
          <id>urn:quorate:feed:{id}</id><title>{title}</title><subtitle>{}</subtitle>\
@@ -37,6 +41,7 @@ pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
         escaped(&status.headline()),
         time(entries.first().map_or(status.now, |entry| entry.at))
     );
+
     for Entry { id, at, title, text } in entries {
         let at = time(at);
         let title = escaped(&title);
@@ -46,6 +51,7 @@ pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
              <link href=\"./\"/><content type=\"text\">{text}</content></entry>\n"
         );
     }
+
     HttpResponse { kind: "application/atom+xml", ..HttpResponse::text(&(xml + "</feed>\n")) }
 }
 
@@ -72,6 +78,7 @@ pub(super) fn json(status: &PublicStatus) -> HttpResponse {
         content_text: text,
         date_published: time(at),
     };
+
     let feed = JsonFeed {
         version: "https://jsonfeed.org/version/1.1",
         title: &status.title,
@@ -81,32 +88,38 @@ pub(super) fn json(status: &PublicStatus) -> HttpResponse {
     HttpResponse { kind: "application/feed+json", ..HttpResponse::line(200, &json::of(&feed)) }
 }
 
-/// Newest first.
+/// Returns the feed entries for the page's incidents and notes, newest first.
 fn entries(status: &PublicStatus) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
+    // `add` keeps `entries` sorted newest first. A new entry goes before any existing entries with
+    // the same time.
     let mut add = |kind: &str, number: u64, at, title, text| {
         let entry = Entry { id: format!("urn:quorate:{kind}:{number}"), at, title, text };
         entries.insert(entries.partition_point(|other| other.at > at), entry);
     };
+
     for incident in &status.incidents {
         let check = &incident.check;
         let since = incident.since;
-        let (began, over) = match incident.state == PublicState::Degraded {
+        let (began, recovery) = match incident.state == PublicState::Degraded {
             true => ("became degraded", "is no longer degraded"),
             false => ("went down", "has recovered"),
         };
         let text = format!("{check} {began} at {}.", time(since));
         add("down", incident.number, since, format!("{check} is {}", incident.state.word()), text);
+
         if let Some(ended) = incident.ended {
             let lasted = Duration::from_secs(ended.since(since).as_secs());
             let text = format!("The incident lasted {}.", humantime::format_duration(lasted));
-            let end = if incident.is_withdrawn { "is no longer monitored" } else { over };
+            let end = if incident.is_withdrawn { "is no longer monitored" } else { recovery };
             add("up", incident.number, ended, format!("{check} {end}"), text);
         }
     }
+
     for note in &status.notes {
         let title = note.check.as_ref().map_or("Notice".into(), |it| format!("Update on {it}"));
         add("note", note.number, note.at, title, note.text.to_string());
     }
+
     entries
 }

@@ -1,4 +1,4 @@
-//! The public page with its script and style, which are compiled into the binary.
+//! The HTML, script and style sheet of the public page, which are compiled into the binary.
 
 use std::sync::LazyLock;
 
@@ -7,7 +7,10 @@ use quorate_monitor::settings::PublicPage;
 
 use crate::static_files::{POLICY, PageAssets, file};
 
-/// The path, within the public page, of the script that finds its base URL.
+/// The relative URL of a script that sets the base URL of the public page.
+///
+/// The page is served at both `/public` and `/public/`. A relative path would resolve differently
+/// from these two, so this URL consists only of a query.
 pub(super) const PUBLIC_BASE: &str = "?base";
 
 static ASSETS: LazyLock<PageAssets> = LazyLock::new(|| {
@@ -17,13 +20,15 @@ static ASSETS: LazyLock<PageAssets> = LazyLock::new(|| {
     ])
 });
 
-/// The public page. Its script fetches the states.
+/// Renders the HTML of the public page. The states of the checks are fetched later by the page's
+/// script.
 pub(super) fn public_page(settings: &PublicPage, headline: &str) -> HttpResponse {
     let logo = settings.logo.as_ref().map(|it| format!("<img src=\"{}\" alt=\"\">", escaped(it)));
     let link = settings
         .link
         .as_ref()
         .map(|link| format!("<a href=\"{}\">{}</a>", escaped(&link.url), escaped(&link.host)));
+
     let parts = [
         ("title", &*escaped(settings.title())),
         ("headline", &escaped(headline)),
@@ -31,11 +36,12 @@ pub(super) fn public_page(settings: &PublicPage, headline: &str) -> HttpResponse
         ("link", &link.unwrap_or_default()),
         ("text", &settings.text.lines().map(escaped).collect::<Vec<_>>().join("\n")),
     ];
+
     let lines = format!("{POLICY}; base-uri 'self'\r\n");
     HttpResponse { lines, ..ASSETS.page(include_str!("assets/public.html"), &parts) }
 }
 
-/// The asset at `path` within the public page.
+/// Returns the script or style sheet at `path`, which is relative to the public page.
 pub(super) fn public_asset(path: &str) -> Option<HttpResponse> {
     if path == PUBLIC_BASE {
         return Some(file("public_base.js", include_str!("assets/public_base.js")));
@@ -43,13 +49,14 @@ pub(super) fn public_asset(path: &str) -> Option<HttpResponse> {
     ASSETS.asset(path)
 }
 
-/// `text` as the content of an element or attribute of HTML or XML (N7).
+/// Escapes `text` for use in an element or attribute of HTML or XML (N7).
 pub(super) fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for letter in text.chars() {
         match letter {
             '<' | '>' | '&' | '"' | '\'' => escaped += &format!("&#{};", u32::from(letter)),
-            // XML 1.0, section 2.2, does not allow these in any form.
+            // Replace control characters and noncharacters. XML 1.0 (section 2.2) forbids most of
+            // them, even as character references.
             '\0'..' ' | '\u{fffe}' | '\u{ffff}' => escaped.push(' '),
             _ => escaped.push(letter),
         }

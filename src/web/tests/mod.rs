@@ -1,4 +1,4 @@
-//! Passwords, sessions and forms of the web interface, without a socket.
+//! Unit tests of the web interface's passwords, sessions and forms. They open no sockets.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]

@@ -1,4 +1,5 @@
-//! Password hashes, the rules for new passwords, and the edits that need the password again.
+//! Tests of password hashes, of the rules for new passwords, and of which edits require the
+//! password to be entered again.
 
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::password::{HashScheme, PasswordHash};
@@ -8,14 +9,17 @@ use quorate_web::grants::first_grant;
 use quorate_web::password::strength::weakness;
 use quorate_web::password::{hashed, verify};
 
-/// `password` with the salt `somesalt`, from src/test.c of the reference implementation.
+/// A test vector from src/test.c of the Argon2 reference implementation: the hash of `password`
+/// with the salt `somesalt`.
 const VECTOR: &str =
     "$argon2id$v=19$m=256,t=2,p=2$c29tZXNhbHQ$bQk8UB/VmZZF4Oo79iDXuL5/0ttZwg2f/5U52iv1cDc";
 
+/// Returns a key fingerprint that consists only of `digit`, as a quoted YAML string.
 fn key(digit: &str) -> String {
     format!("\"SHA256:{}\"", digit.repeat(64))
 }
 
+/// Returns a cluster.yaml in which the operator anna has the password hash `hash`.
 fn document(hash: &str) -> String {
     let id = "a".repeat(32);
     let [a, b, c] = ["a", "b", "c"].map(key);
@@ -27,18 +31,24 @@ fn document(hash: &str) -> String {
     )
 }
 
+/// Parses `hash` as part of a committed cluster.yaml, and returns it as anna's stored password
+/// hash.
 fn stored(hash: &str) -> Option<PasswordHash> {
     ClusterDocument::committed(&document(hash)).unwrap().operators.remove(0).password
 }
 
 #[test]
-fn an_argon2id_hash_is_that_of_the_reference_and_waits_for_all_voters() {
+fn argon2id_matches_the_reference_vector_and_needs_support_from_all_voters() {
     let scheme = HashScheme::Argon2id { memory_kib: 256, passes: 2, lanes: 2 };
     assert_eq!(hashed(scheme, "password", b"somesalt").unwrap().as_str(), VECTOR);
     assert!(verify(stored(VECTOR).as_ref(), "password", &[]).unwrap());
     assert!(!verify(stored(VECTOR).as_ref(), "Password", &[]).unwrap());
     let operators = ClusterDocument::committed(&document(VECTOR)).unwrap().operators;
     assert!(!verify(None, "password", &operators).unwrap());
+
+    // An edit that adds an Argon2id hash, here in place of a placeholder, must be refused while
+    // some voter runs a release without Argon2id. The feature level `WARNINGS` stands for such a
+    // release.
     let old = document("REDACTED-1");
     let new = document(VECTOR);
     let [old, new] = [old, new].map(|text| ClusterDocument::committed(&text).unwrap());
@@ -56,12 +66,17 @@ fn a_hash_with_a_cost_beyond_the_limits_is_refused_and_never_computed() {
 }
 
 #[test]
-fn a_password_matches_however_a_keyboard_composes_its_letters() {
+fn a_password_matches_in_composed_and_decomposed_unicode_form() {
     let forms = ["gr\u{fc}n", "gru\u{308}n"];
     let argon2 = HashScheme::Argon2id { memory_kib: 8, passes: 1, lanes: 1 };
+
     for scheme in [argon2, HashScheme::Pbkdf2 { iterations: 1.try_into().unwrap() }] {
         let hashes = forms.map(|form| hashed(scheme, form, b"somesalt").unwrap());
-        assert_eq!(hashes[0] == hashes[1], scheme == argon2, "0.9 verifies what was typed");
+        assert_eq!(
+            hashes[0] == hashes[1],
+            scheme == argon2,
+            "only Argon2id normalizes, because release 0.9 verifies PBKDF2 as typed"
+        );
         for hash in &hashes {
             assert!(forms.iter().all(|form| verify(Some(hash), form, &[]).unwrap()));
             assert!(!verify(Some(hash), "grun", &[]).unwrap());
@@ -72,6 +87,7 @@ fn a_password_matches_however_a_keyboard_composes_its_letters() {
 #[test]
 fn trivially_weak_passwords_are_refused_and_ordinary_ones_are_not() {
     let names = ["annabelle", "kiwi-orchard"];
+
     let weak = "passwordpassword|123456789012345|               |aaaaaaaaaaaaaaab|zyxwvutsrqponml|\
         qwertyuiopasdfgh|1qaz2wsx3edc4rfv|1q2w3e4r5t6y7u8i|aabbccddeeffgghh|a b c d e f g h i j|\
         P@ssw0rd-qwerty-2026!|strawberrystrawberry|Annabelle1234567!|kiwi-orchard-admin|\
@@ -79,12 +95,18 @@ fn trivially_weak_passwords_are_refused_and_ordinary_ones_are_not() {
     for password in weak.split('|') {
         assert!(weakness(password, &names).is_some_and(|it| it.contains("guess")), "{password}");
     }
+
     let fine = "plum anvil north quilt|xK3$vq9TzL0pWm2|804719355028461|the password of a sleepy yak|\
         annabelle digs up turnips|春眠不觉晓处处闻啼鸟夜来风雨声|kuhzid-Wyrne4-fobxap";
     for password in fine.split('|') {
         assert_eq!(weakness(password, &names), None, "{password}");
     }
-    assert_eq!(weakness("Annabelle1234567!", &[]), None, "only her own name counts");
+
+    assert_eq!(
+        weakness("Annabelle1234567!", &[]),
+        None,
+        "a name is weak only if it is the operator's own"
+    );
 }
 
 #[test]
@@ -96,8 +118,11 @@ fn an_edit_is_a_grant_if_it_adds_or_widens_any_access() {
             .unwrap()
             .is_some()
     };
+
     let other = key("d");
     let time = "\"2099-01-01T00:00:00Z\"";
+    // Each pair is a text in cluster.yaml and its replacement. The third pair changes the salt of
+    // anna's password hash.
     for (old, new) in [
         ("operate,", "admin,"),
         ("name: otto", "name: eve"),
@@ -111,6 +136,9 @@ fn an_edit_is_a_grant_if_it_adds_or_widens_any_access() {
     ] {
         assert!(is_grant(old, new), "{new}");
     }
+
+    // None of these edits grants access: they lower a permission, remove an operator, or change an
+    // unrelated setting.
     for (old, new) in
         [("operate,", "read,"), ("- {name: otto", "# "), ("alpha,", "alpha, standby: true,")]
     {

@@ -1,4 +1,4 @@
-//! Commands against real daemons.
+//! Tests that run CLI commands against real daemons.
 
 pub(crate) mod completions;
 pub(crate) mod hook_test;

@@ -1,5 +1,5 @@
-//! `status --watch` in a terminal: what it shows, how little it writes, and the state of the
-//! terminal afterwards.
+//! Tests `status --watch` in a terminal: what it displays, that it redraws only what has changed,
+//! and that it restores the terminal afterwards.
 //!
 //! A small terminal emulator interprets the output.
 
@@ -7,10 +7,27 @@ use crate::lab::support::host::python;
 use crate::support::cluster::Cluster;
 use crate::support::command::{QUORATE, run};
 
-/// A terminal in which the rest of the line runs, by its first word: `WIDTHxHEIGHT` gives it that
-/// size, `<TEXT` waits until TEXT is on the screen, `+TEXT` until TEXT is written after the mark,
-/// `mark` sets the mark, `>TEXT` types TEXT. At the end it prints the screen as it was after the
-/// last act but one, a line of `=`, and what was written after the mark.
+/// A terminal emulator in Python. Its first argument is a comma-separated list of actions, and the
+/// remaining arguments are the program to run. The first action must be a size.
+///
+/// | action | effect |
+/// |---|---|
+/// | `WIDTHxHEIGHT` | sets the size of the terminal |
+/// | `<TEXT` | waits until TEXT is on the screen |
+/// | `mark` | discards the output that was recorded so far |
+/// | `+TEXT` | waits until the recorded output contains TEXT |
+/// | `>TEXT` | types TEXT |
+///
+/// At the end, the emulator prints the screen as it was before the last action, the line `====`,
+/// and the recorded output. It fails if the program has written outside the screen.
+///
+/// The script's variables:
+///
+/// - `rows` is the screen, and `at` is the cursor.
+/// - `came` is the recorded output.
+/// - `held` is an incomplete escape sequence or character.
+/// - `wrong` collects the writes outside the screen.
+/// - `is_new` is set from a resize until the program clears the screen.
 const TERMINAL: &str = r#"
 import fcntl, os, pty, re, select, struct, sys, termios, time
 end = time.monotonic() + 60
@@ -85,77 +102,100 @@ if wrong:
 sys.exit(os.waitstatus_to_exitcode(status) % 256)
 "#;
 
+/// The escape sequences that switch to the alternate screen and hide the cursor.
 const ENTERED: &str = "\u{1b}[?1049h\u{1b}[?25l";
+/// The escape sequences that show the cursor and leave the alternate screen.
 const LEFT: &str = "\u{1b}[?25h\u{1b}[?1049l";
 
-/// Watches alpha in a terminal of that environment while those acts go on: the screen, and what was
-/// written.
-fn watched(cluster: &mut Cluster, environment: &[&str], acts: &str) -> (String, String) {
+/// Runs `status --watch` for alpha in the terminal emulator, and performs `actions` (see
+/// `TERMINAL`). Returns the screen before the last action, and the recorded output.
+fn watched(cluster: &mut Cluster, environment: &[&str], actions: &str) -> (String, String) {
     let socket = cluster.node("alpha").socket();
     let program = [QUORATE, "--socket", socket.to_str().unwrap(), "status", "--watch"];
-    shown(&program, environment, acts)
+    run_in_terminal(&program, environment, actions)
 }
 
-/// The same for any program.
-fn shown(program: &[&str], environment: &[&str], acts: &str) -> (String, String) {
+/// Runs `program` in the terminal emulator, and performs `actions` (see `TERMINAL`). Returns the
+/// screen before the last action, and the recorded output.
+fn run_in_terminal(program: &[&str], environment: &[&str], actions: &str) -> (String, String) {
     let start = ["env", "-u", "LC_ALL", "-u", "LC_CTYPE", "-u", "NO_COLOR", "TERM=xterm"];
     let python: Vec<&str> = python().unwrap().iter().map(String::as_str).collect();
-    let line = [&start, environment, &python, &["-c", TERMINAL, acts], program].concat();
+    let line = [&start, environment, &python, &["-c", TERMINAL, actions], program].concat();
     let printed = run(&[], line).printed();
-    let (screen, came) = printed.split_once("\n====\n").expect("it says both");
-    (screen.to_owned(), came.to_owned())
+    let (screen, output) =
+        printed.split_once("\n====\n").expect("the emulator prints the screen and the output");
+    (screen.to_owned(), output.to_owned())
 }
 
 #[test]
-fn a_status_that_is_watched_is_drawn_calmly_at_any_size_and_leaves_the_terminal_as_it_was() {
+fn status_watch_redraws_only_changes_fits_any_size_and_restores_the_terminal() {
     let Some(_) = python() else { return };
     let mut cluster = Cluster::of(3);
     cluster.make_master("alpha");
     let unicode = ["LANG=C.UTF-8"];
-    // Until all is well, lines come and go and move the others.
-    let (screen, came) = watched(&mut cluster, &unicode, "80x24,<All is well,<charlie,<q or ^C,>q");
-    assert!(came.starts_with(ENTERED) && came.ends_with(LEFT), "{came:?}");
+
+    // Wait for the text "All is well" first. Before it appears, the layout is unstable, because
+    // status lines come and go.
+    let (screen, output) =
+        watched(&mut cluster, &unicode, "80x24,<All is well,<charlie,<q or ^C,>q");
+    assert!(output.starts_with(ENTERED) && output.ends_with(LEFT), "{output:?}");
     assert!(screen.contains("\u{25cf} alpha is master of shop"), "{screen}");
-    assert!(came.contains("\u{1b}[32m"), "it has colours: {came:?}");
-    assert_eq!(came.matches("\u{1b}[2J").count(), 1, "{came:?}");
-    // What did not change is not written again, though other lines are.
-    let acts = "80x24,<charlie,<q or ^C,mark,+up ,>q";
-    let (_, came) = watched(&mut cluster, &unicode, acts);
-    assert!(!came.contains("revision 1, ") && !came.contains("q or ^C"), "{came:?}");
-    // Made smaller, it is drawn anew and fits; the terminal here complains about what does not.
-    let acts = "80x24,<charlie,<q or ^C,40x18,<charlie,<q or ^C,>q";
-    let (screen, _) = watched(&mut cluster, &unicode, acts);
+    // `ESC[32m` selects green, and `ESC[2J` clears the screen.
+    assert!(output.contains("\u{1b}[32m"), "no colours in: {output:?}");
+    assert_eq!(output.matches("\u{1b}[2J").count(), 1, "{output:?}");
+
+    // The action `mark` discards the output so far, and `+up ` waits until the uptime is redrawn.
+    // The lines that have not changed must not be written again.
+    let actions = "80x24,<charlie,<q or ^C,mark,+up ,>q";
+    let (_, output) = watched(&mut cluster, &unicode, actions);
+    assert!(!output.contains("revision 1, ") && !output.contains("q or ^C"), "{output:?}");
+
+    // After the terminal shrinks, the status is redrawn to fit. The emulator fails if it does not.
+    let actions = "80x24,<charlie,<q or ^C,40x18,<charlie,<q or ^C,>q";
+    let (screen, _) = watched(&mut cluster, &unicode, actions);
     assert!(screen.contains("alpha is master") && screen.contains("both ways"), "{screen}");
-    let acts = "80x24,<charlie,40x8,<is master,<q or ^C,>q";
-    let (screen, _) = watched(&mut cluster, &unicode, acts);
+    let actions = "80x24,<charlie,40x8,<is master,<q or ^C,>q";
+    let (screen, _) = watched(&mut cluster, &unicode, actions);
     assert_eq!(screen.lines().count(), 8, "{screen}");
-    // Whatever somebody else wrote onto the screen goes with ^L.
-    let acts = "80x24,<charlie,<q or ^C,mark,>\u{c},+revision 1,>q";
-    watched(&mut cluster, &unicode, acts);
+
+    // Ctrl-L (`\u{c}`) redraws the whole screen, which removes any output of other programs. The
+    // unchanged text `revision 1` must therefore be written again.
+    let actions = "80x24,<charlie,<q or ^C,mark,>\u{c},+revision 1,>q";
+    watched(&mut cluster, &unicode, actions);
+
+    // With the C locale and NO_COLOR, the output is ASCII and has no colour sequences.
     let plain = ["LC_ALL=C", "NO_COLOR=1"];
-    let (screen, came) = watched(&mut cluster, &plain, "80x24,<charlie,<q or ^C,>q");
+    let (screen, output) = watched(&mut cluster, &plain, "80x24,<charlie,<q or ^C,>q");
     assert!(screen.contains("* alpha is master of shop") && screen.is_ascii(), "{screen}");
-    let order = |piece: &str| piece.chars().find(char::is_ascii_alphabetic);
-    assert!(!came.split("\u{1b}[").skip(1).any(|piece| order(piece) == Some('m')), "{came:?}");
+    // A colour sequence has the form `ESC[…m`.
+    let final_letter = |piece: &str| piece.chars().find(char::is_ascii_alphabetic);
+    assert!(
+        !output.split("\u{1b}[").skip(1).any(|piece| final_letter(piece) == Some('m')),
+        "{output:?}"
+    );
 }
 
-/// The terminal here complains about whatever is written beside it.
+/// The terminal emulator fails the test if the demo writes outside the screen.
 #[test]
 fn the_demo_fits_the_smallest_usual_terminal_and_smaller_ones() {
     let Some(_) = python() else { return };
     let unicode = ["LANG=C.UTF-8"];
     for (size, nodes) in [("80x24", "3"), ("80x24", "9"), ("60x20", "3"), ("120x40", "5")] {
-        // A busy machine may never let nine unoptimized nodes elect, and their rows need no master.
+        // Wait for a master only in the demo with three nodes. A larger demo may never elect one in
+        // an unoptimized build on a busy machine, and its layout can be checked without a master.
         let is_small = nodes == "3";
         let master = if is_small { "<is master in term," } else { "" };
-        let acts = format!("{size},{master}<q quit,>q");
+        let actions = format!("{size},{master}<q quit,>q");
         let demo = [QUORATE, "demo", "--nodes", nodes];
-        let (screen, _) = shown(&demo, &unicode, &acts);
+        let (screen, _) = run_in_terminal(&demo, &unicode, &actions);
+
         let rows: usize = size.split('x').nth(1).unwrap().parse().unwrap();
         assert_eq!(screen.lines().count(), rows, "{size}: {screen}");
         assert!(screen.starts_with(" quorate demo  00:"), "{size}: {screen}");
         assert!(screen.contains(&format!("{nodes} nodes, quorum")), "{size}: {screen}");
         if is_small {
+            // With only 60 columns, the screen has no room for the timing settings, such as "dead
+            // after".
             assert_eq!(screen.contains("dead after"), !size.starts_with("60"), "{size}: {screen}");
             assert_eq!(screen.matches(" is master in term ").count(), 1, "{size}: {screen}");
         }

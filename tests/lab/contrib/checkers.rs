@@ -1,5 +1,7 @@
-//! The checkers find overlapping masterships in made-up logs, and agree with the check in Rust
-//! that ends every cluster of these tests.
+//! Tests the Python scripts that search logs for two masters at the same time, using invented logs.
+//!
+//! The overlap script must also agree with the Rust check that runs at the end of every cluster
+//! test.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,7 +9,8 @@ use std::path::Path;
 use crate::lab::support::checkers::{Verdict, check, check_shared};
 use crate::support::acting_logs::{Fault, faults_in};
 
-/// Writes logs into a fresh place and checks them.
+/// Writes `logs` to temporary files, and runs the overlap checker on them. Returns `None` if Python
+/// is not installed.
 fn verdict(logs: &[&str]) -> Option<Verdict> {
     let place = tempfile::tempdir().unwrap();
     let paths: Vec<_> = (0..logs.len()).map(|n| place.path().join(format!("{n}.log"))).collect();
@@ -17,20 +20,22 @@ fn verdict(logs: &[&str]) -> Option<Verdict> {
     check(&paths.iter().map(AsRef::<Path>::as_ref).collect::<Vec<_>>())
 }
 
-/// The logs are fine: nobody acted at one time with another.
-fn is_clean(logs: &[&str]) {
+/// Asserts that the checker accepts `logs`: no two nodes acted as master at the same time.
+fn assert_clean(logs: &[&str]) {
     let Some(verdict) = verdict(logs) else { return };
     assert_eq!(verdict.code, 0, "{}", verdict.words);
     assert!(verdict.words.contains("overlap: 0 ns"), "{}", verdict.words);
 }
 
-/// The checker ends with `code` and says `words`.
-fn is_refused(logs: &[&str], code: i32, words: &str) {
+/// Asserts that the checker exits with `code` and prints `words`.
+fn assert_rejected(logs: &[&str], code: i32, words: &str) {
     let Some(verdict) = verdict(logs) else { return };
     assert_eq!(verdict.code, code, "{}", verdict.words);
     assert!(verdict.words.contains(words), "{}", verdict.words);
 }
 
+/// The log of alpha, which is master from 100 ns to 180 ns. The columns are the time, the event,
+/// the term, the time until which the node may act, the node, and the process id.
 const ALPHA: &str = "\
 10 open 0 0 alpha 7 boot=b
 100 begin 1 200 alpha 7
@@ -39,58 +44,59 @@ const ALPHA: &str = "\
 ";
 
 #[test]
-fn a_successor_that_begins_at_the_end_does_not_overlap() {
-    is_clean(&[ALPHA, "180 begin 2 300 bravo 8\n"]);
+fn a_master_that_begins_exactly_when_its_predecessor_ends_does_not_overlap() {
+    assert_clean(&[ALPHA, "180 begin 2 300 bravo 8\n"]);
 }
 
 #[test]
-fn one_nanosecond_of_two_masters_is_found() {
-    is_refused(&[ALPHA, "179 begin 2 300 bravo 8\n"], 1, "overlap: 1 ns");
+fn an_overlap_of_one_nanosecond_is_detected() {
+    assert_rejected(&[ALPHA, "179 begin 2 300 bravo 8\n"], 1, "overlap: 1 ns");
 }
 
 #[test]
-fn a_killed_master_may_have_acted_until_the_last_end_it_was_given() {
+fn a_killed_master_counts_as_acting_until_its_last_logged_deadline() {
     let killed = ALPHA.lines().take(3).map(|line| format!("{line}\n")).collect::<String>();
-    is_refused(&[&killed, "200 begin 2 300 bravo 8\n"], 1, "overlap: 50 ns");
-    is_clean(&[&killed, "250 begin 2 300 bravo 8\n"]);
+    assert_rejected(&[&killed, "200 begin 2 300 bravo 8\n"], 1, "overlap: 50 ns");
+    assert_clean(&[&killed, "250 begin 2 300 bravo 8\n"]);
 }
 
 #[test]
-fn an_end_that_was_drawn_in_counts_from_then_on() {
+fn a_shortened_deadline_replaces_the_earlier_one() {
     let shorter = "100 begin 1 300 alpha 7\n150 extend 1 200 alpha 7\n";
-    is_clean(&[shorter, "200 begin 2 300 bravo 8\n"]);
-    is_refused(&[shorter, "199 begin 2 300 bravo 8\n"], 1, "overlap: 1 ns");
+    assert_clean(&[shorter, "200 begin 2 300 bravo 8\n"]);
+    assert_rejected(&[shorter, "199 begin 2 300 bravo 8\n"], 1, "overlap: 1 ns");
 }
 
 #[test]
-fn a_restarted_node_continues_its_log_and_does_not_double_itself() {
+fn a_restarted_node_continues_its_log_and_does_not_overlap_with_itself() {
     let twice = "100 begin 1 200 alpha 7\n120 open 0 0 alpha 9 boot=b\n150 begin 2 250 alpha 9\n";
-    is_clean(&[twice, "250 begin 3 300 bravo 8\n"]);
-    is_refused(&[twice, "240 begin 3 300 bravo 8\n"], 1, "overlap: 10 ns");
+    assert_clean(&[twice, "250 begin 3 300 bravo 8\n"]);
+    assert_rejected(&[twice, "240 begin 3 300 bravo 8\n"], 1, "overlap: 10 ns");
 }
 
 #[test]
-fn a_term_that_is_begun_twice_is_found() {
-    is_refused(&[ALPHA, "500 begin 1 600 bravo 8\n"], 1, "TERMS DO NOT RISE");
+fn a_term_that_two_masters_begin_is_detected() {
+    assert_rejected(&[ALPHA, "500 begin 1 600 bravo 8\n"], 1, "TERMS DO NOT RISE");
 }
 
 #[test]
-fn events_and_pairs_of_later_releases_are_passed_over() {
-    is_clean(&[
+fn unknown_events_and_fields_from_later_releases_are_ignored() {
+    assert_clean(&[
         &format!("{ALPHA}190 spawned 1 200 alpha 7 child=12\n"),
         "200 begin 2 300 bravo 8 x=y\n",
     ]);
 }
 
 #[test]
-fn logs_that_cannot_tell_prove_nothing() {
-    is_refused(&[ALPHA, "200 lost 0 0 bravo 8 count=3\n"], 2, "bravo lost 3 lines");
-    is_refused(&[ALPHA, "200 begin 2"], 2, "not a whole line");
-    is_refused(&[ALPHA, "10 open 0 0 bravo 8 boot=c\n"], 2, "more than one boot");
-    is_refused(&["10 open 0 0 alpha 7 boot=b\n"], 2, "masterships: 0");
+fn incomplete_or_incomparable_logs_are_reported_as_inconclusive() {
+    assert_rejected(&[ALPHA, "200 lost 0 0 bravo 8 count=3\n"], 2, "bravo lost 3 lines");
+    assert_rejected(&[ALPHA, "200 begin 2"], 2, "not a whole line");
+    assert_rejected(&[ALPHA, "10 open 0 0 bravo 8 boot=c\n"], 2, "more than one boot");
+    assert_rejected(&["10 open 0 0 alpha 7 boot=b\n"], 2, "masterships: 0");
 }
 
-/// The exit code of `tests/tools/chaos/overlap` that stands for these faults.
+/// Returns the exit code that `tests/tools/chaos/overlap` should have for `faults`: 0 for no fault,
+/// 1 for a violation, and 2 if the logs are inconclusive.
 fn code_of(faults: &[Fault]) -> i32 {
     let is_violation =
         |fault: &Fault| matches!(fault, Fault::TwoMasters { .. } | Fault::TermDoesNotRise { .. });
@@ -104,6 +110,8 @@ fn code_of(faults: &[Fault]) -> i32 {
 
 #[test]
 fn the_overlap_checks_in_rust_and_in_python_reach_the_same_verdicts() {
+    // Each test case combines a log of alpha with a log of bravo. Alpha's log is `killed`, which
+    // lacks the final `end` line, followed by one of `endings`. Bravo's log is one of `bravos`.
     let killed = ALPHA.replace("180 end 1 180 alpha 7\n", "");
     let endings = [
         "",
@@ -123,13 +131,19 @@ fn the_overlap_checks_in_rust_and_in_python_reach_the_same_verdicts() {
         "200 begin 2",
         "10 open 0 0 bravo 8 boot=c\n",
     ];
+
     let mut codes = BTreeSet::new();
-    for (ending, bravo) in endings.into_iter().flat_map(|it| bravos.map(|bravo| (it, bravo))) {
+    let cases = endings.into_iter().flat_map(|ending| bravos.map(|bravo| (ending, bravo)));
+    for (ending, bravo) in cases {
         let logs = [&format!("{killed}{ending}"), bravo];
         let Some(python) = verdict(&logs) else { return };
         let faults = faults_in(&logs);
+
         let context = format!("{logs:?}\n{faults:?}\n{}", python.words);
         assert_eq!(code_of(&faults), python.code, "{context}");
+
+        // The Python script and the Rust check must also agree on how long two masters overlapped,
+        // unless the logs are inconclusive (exit code 2).
         let length = |fault: &Fault| match fault {
             Fault::TwoMasters { for_ns, .. } => *for_ns,
             _ => 0,
@@ -138,40 +152,57 @@ fn the_overlap_checks_in_rust_and_in_python_reach_the_same_verdicts() {
         assert!(python.code == 2 || python.words.contains(&overlap), "{context}");
         codes.insert(python.code);
     }
+
+    // The cases must produce all three exit codes: no fault, a violation, and inconclusive logs.
     assert_eq!(codes, [0, 1, 2].into());
 }
 
-/// What children of one master after the other wrote, and how the checker ends.
-fn is_told(written: &str, code: i32, words: &str) {
+/// Runs the script that checks a file to which successive masters have written. `written` is the
+/// file's content. Asserts that the script exits with `code` and prints `words`.
+///
+/// Each line of the file has four columns: the master's term (its fencing token), the node, the
+/// writing process and the time.
+fn assert_shared_verdict(written: &str, code: i32, words: &str) {
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("shared");
     std::fs::write(&file, written).unwrap();
+
     let Some(verdict) = check_shared(&file) else { return };
     assert_eq!(verdict.code, code, "{}", verdict.words);
     assert!(verdict.words.contains(words), "{}", verdict.words);
 }
 
 #[test]
-fn a_child_that_writes_after_its_successor_is_found() {
-    is_told("1 a first 5\n1 a orphan 6\n2 b first 7\n", 0, "out of order: 0");
-    is_told("1 a first 5\n2 b first 7\n1 a orphan 8\n", 1, "a wrote token 1 after 2");
-    is_told("1 a first 5\n1 b first 7\n", 1, "TWO OWNERS");
-    is_told("", 2, "lines: 0");
+fn a_write_by_a_child_of_a_former_master_after_its_successor_is_detected() {
+    assert_shared_verdict("1 a first 5\n1 a orphan 6\n2 b first 7\n", 0, "out of order: 0");
+    assert_shared_verdict("1 a first 5\n2 b first 7\n1 a orphan 8\n", 1, "a wrote token 1 after 2");
+    assert_shared_verdict("1 a first 5\n1 b first 7\n", 1, "TWO OWNERS");
+    assert_shared_verdict("", 2, "lines: 0");
 }
 
 #[test]
-fn a_hook_that_begins_before_the_last_one_is_undone_is_found() {
+fn a_master_hook_that_runs_before_the_former_master_has_cleaned_up_is_detected() {
     let begun = "1 a hook-master 5\n1 a orphan 6\n";
-    is_told(&format!("{begun}1 a hook-backup 7\n2 b hook-master 8\n"), 0, "out of order: 0");
-    is_told(&format!("{begun}2 b hook-backup 7\n2 b hook-master 8\n"), 1, "NOT UNDONE: b began");
-    // Undone, and yet it acts beside the next one.
+    assert_shared_verdict(
+        &format!("{begun}1 a hook-backup 7\n2 b hook-master 8\n"),
+        0,
+        "out of order: 0",
+    );
+    assert_shared_verdict(
+        &format!("{begun}2 b hook-backup 7\n2 b hook-master 8\n"),
+        1,
+        "NOT UNDONE: b began",
+    );
+
+    // Node a, the former master, has run its `backup` hook. But a process that it left behind
+    // (`orphan`) still writes after node b has become master.
     let outlived = format!("{begun}1 a hook-backup 7\n2 b hook-master 8\n1 a orphan 9\n");
-    is_told(&outlived, 1, "a wrote token 1 after 2");
+    assert_shared_verdict(&outlived, 1, "a wrote token 1 after 2");
 }
 
 #[test]
-fn a_hook_that_begins_again_on_its_node_and_undoes_twice_is_no_failure() {
+fn repeating_the_master_and_backup_hooks_on_one_node_is_not_a_violation() {
     let again = "1 a hook-master 5\n1 a hook-master 6\n1 a hook-backup 7\n0 a hook-backup 8\n";
-    is_told(&format!("{again}2 b hook-master 9\n"), 0, "out of order: 0");
-    is_told(&format!("{again}1 b hook-master 9\n"), 1, "TWO OWNERS of token 1");
+    assert_shared_verdict(&format!("{again}2 b hook-master 9\n"), 0, "out of order: 0");
+    assert_shared_verdict(&format!("{again}1 b hook-master 9\n"), 1, "TWO OWNERS of token 1");
 }

@@ -1,4 +1,4 @@
-//! What is shipped beside the binary: installer, hooks, service files and the manual.
+//! Tests the files that ship with the binary: the installer, hooks, service files and the manual.
 
 pub(crate) mod checkers;
 pub(crate) mod install;

@@ -1,4 +1,5 @@
-//! Real faults of one node, as that node, the others and the contacts learn of them.
+//! Tests that a real fault of one node produces a finding (a diagnosed problem in the status
+//! report) that reaches the node itself, the other nodes and the alert contacts.
 
 use std::fs;
 use std::net::TcpListener;
@@ -10,32 +11,36 @@ use crate::lab::support::network::Network;
 use crate::support::cluster::{Cluster, unused_address};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{make_executable, must};
-use crate::support::fault_injection::Frail;
+use crate::support::fault_injection::FaultyCluster;
 use crate::support::polling::eventually;
 use crate::support::shop::Shop;
 
 /// M25
 #[test]
-fn the_dead_disk_of_an_idle_follower_is_named_by_the_others_and_is_a_lost_voter() {
-    let Some((mut frail, master, _)) = Frail::settled(3) else { return };
-    let follower = frail.others(&master).remove(0);
-    let shop = Shop::told_by(frail.cluster.node(&master), |_| "watch: {nodes: 5s}\n".to_owned());
-    await_all_is_well(frail.cluster.node(&master));
-    // The two minutes until its next probe pass at once.
-    frail.order_disk(&follower, "disk fsync 1+ fail 5\nclock boot 0 120000");
-    await_cause(frail.cluster.node(&master), &format!("disk-bad on {follower}"));
+fn a_failed_disk_on_an_idle_follower_is_reported_by_the_master_and_raises_an_alert() {
+    let Some((mut faulty, master, _)) = FaultyCluster::settled(3) else { return };
+    let follower = faulty.others(&master).remove(0);
+    let shop =
+        Shop::with_webhook(faulty.cluster.node(&master), |_| "watch: {nodes: 5s}\n".to_owned());
+    await_all_is_well(faulty.cluster.node(&master));
+
+    // Make every fsync on the follower fail with EIO (error 5). Also advance its clock by two
+    // minutes (120000 ms), so that its next periodic disk probe is due immediately.
+    faulty.order_disk(&follower, "disk fsync 1+ fail 5\nclock boot 0 120000");
+    await_cause(faulty.cluster.node(&master), &format!("disk-bad on {follower}"));
     shop.await_message(&format!("node {follower}"), "down");
-    frail.restart_sound(&follower);
+
+    faulty.restart_without_faults(&follower);
     shop.await_message(&format!("node {follower}"), "up");
-    await_all_is_well(frail.cluster.node(&master));
+    await_all_is_well(faulty.cluster.node(&master));
 }
 
 #[test]
-fn a_former_master_that_its_disk_has_silenced_still_says_why() {
-    let Some((mut frail, master, _)) = Frail::settled(3) else { return };
-    frail.order_disk(&master, "disk fsync 1+ fail 5");
-    let other = frail.others(&master).remove(0);
-    await_cause(frail.cluster.node(&other), &format!("disk-bad on {master}"));
+fn a_master_whose_disk_fails_still_reports_the_cause_to_the_other_nodes() {
+    let Some((mut faulty, master, _)) = FaultyCluster::settled(3) else { return };
+    faulty.order_disk(&master, "disk fsync 1+ fail 5");
+    let other = faulty.others(&master).remove(0);
+    await_cause(faulty.cluster.node(&other), &format!("disk-bad on {master}"));
 }
 
 #[test]
@@ -44,40 +49,50 @@ fn an_unplugged_node_has_one_finding() {
     let mut cluster =
         ClusterBuilder::at(&network.addresses()).prefixes(&network.prefixes()).start();
     await_all_is_well(cluster.node("charlie"));
+
     network.unplug(2);
     cluster.until("charlie has lost its quorum", |view| {
         view["charlie"].as_ref().filter(|it| !it.quorum.ok && it.master.is_none()).map(drop)
     });
     await_cause(cluster.node("charlie"), "no-carrier on charlie");
+
     network.plug_in(2);
     await_all_is_well(cluster.node("charlie"));
 }
 
 #[test]
-fn a_voter_at_a_second_address_of_another_voters_machine_is_found() {
+fn two_voters_on_one_machine_are_detected_despite_different_addresses() {
     let Some(network) = Network::of(2) else { return };
-    let (mut addresses, mut prefixes) = (network.addresses(), network.prefixes());
+
+    // Put charlie on alpha's machine, at a second address.
+    let mut addresses = network.addresses();
+    let mut prefixes = network.prefixes();
     must(&prefixes[0], "ip address add 10.99.0.77/24 dev wire");
     addresses.push("10.99.0.77:9911".to_owned());
     prefixes.push(prefixes[0].clone());
     let mut cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).start();
+
     let finding = await_cause(cluster.node("bravo"), "shared-machine");
     assert!(finding.message.starts_with("alpha and charlie "), "{finding:?}");
 }
 
 #[test]
-fn a_hook_that_has_failed_counts_after_mastership_has_moved_on() {
+fn a_failed_master_hook_is_still_reported_after_another_node_takes_over() {
     let mut cluster = Cluster::founded(3);
-    let (hook, mark) = (cluster.place().join("hook"), cluster.place().join("broken"));
-    fs::write(&hook, format!("#!/bin/sh\n[ ! -e {} ]\n", mark.display())).unwrap();
+
+    // Give charlie a `master` hook that fails while the marker file exists.
+    let hook = cluster.place().join("hook");
+    let marker = cluster.place().join("broken");
+    fs::write(&hook, format!("#!/bin/sh\n[ ! -e {} ]\n", marker.display())).unwrap();
     make_executable(&hook);
-    fs::write(&mark, "").unwrap();
+    fs::write(&marker, "").unwrap();
     let file = cluster.node("charlie").home.join("node.yaml");
     let hooks =
         format!("hooks: {{master: [{}], backup: [/bin/true], retries: 0}}\n", hook.display());
     fs::write(&file, fs::read_to_string(&file).unwrap() + &hooks).unwrap();
     cluster.start();
-    cluster.settles();
+    cluster.await_settled();
+
     eventually("the hook has run on charlie", || {
         cluster.node("alpha").ask(&["transfer", "charlie"]);
         cluster.node("charlie").log().contains("hook master failed").then_some(())
@@ -87,26 +102,33 @@ fn a_hook_that_has_failed_counts_after_mastership_has_moved_on() {
         let has_failed = status.findings.iter().any(|it| it.id == "hook-broken/master on charlie");
         (has_failed && status.master.as_ref()?.id != "charlie").then_some(())
     });
+
     await_cause(cluster.node("alpha"), "hook-broken/master on charlie");
-    fs::remove_file(&mark).unwrap();
-    // A reload is no evidence of a repair, and neither is a restart.
+    fs::remove_file(&marker).unwrap();
+
+    // The hook is repaired, but the daemon cannot know that until the hook has run successfully. So
+    // the status must still report a problem on charlie, even after a reload and after a restart.
     cluster.node("charlie").signal(Signal::HUP);
     await_cause(cluster.node("alpha"), "held-back/gave-up on charlie");
     cluster.crash("charlie");
     cluster.node("charlie").start();
     await_cause(cluster.node("charlie"), "held-back/gave-up on charlie");
+
+    // A successful run of the hook clears the finding.
     cluster.hand_to("charlie");
     await_all_is_well(cluster.node("alpha"));
 }
 
 #[test]
-fn a_contact_whose_server_is_gone_is_found_before_there_is_an_alert() {
+fn an_unreachable_contact_is_detected_before_any_alert_is_sent() {
     let mut cluster = Cluster::of(1);
-    cluster.settles();
-    let (address, node) = (unused_address(), cluster.node("alpha"));
+    cluster.await_settled();
+    let address = unused_address();
+    let node = cluster.node("alpha");
     node.ask(&["contact", "add", "ops", &format!("webhook=http://{address}/"), "--default"])
         .printed();
     await_cause(node, "contact-unreachable on alpha");
+
     let _server = TcpListener::bind(&address).unwrap();
     cluster.until("the contact is reached again", |view| {
         view["alpha"].as_ref()?.findings.iter().all(|it| !it.needs_action()).then_some(())
@@ -114,37 +136,43 @@ fn a_contact_whose_server_is_gone_is_found_before_there_is_an_alert() {
 }
 
 #[test]
-fn a_test_message_that_has_failed_is_a_finding() {
+fn a_failed_test_notification_produces_a_finding() {
     let mut cluster = Cluster::of(1);
-    cluster.settles();
+    cluster.await_settled();
     let node = cluster.node("alpha");
     node.ask(&["contact", "add", "ops", &format!("webhook=http://{}/", unused_address())])
         .printed();
+
     assert_eq!(node.ask(&["notify", "test", "ops"]).code, 1);
     await_cause(node, "contact-broken on alpha");
 }
 
 #[test]
-fn a_voter_whose_gateway_is_another_voter_is_found() {
+fn a_voter_that_is_routed_through_another_voter_is_detected() {
     let Some(network) = Network::of(3) else { return };
     let prefixes = network.prefixes();
-    let quiet = "net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.wire.send_redirects=0";
-    must(&prefixes[0], &format!("sysctl -qw net.ipv4.ip_forward=1 {quiet}"));
+    // Route bravo's packets for charlie through alpha. Disable ICMP redirects on alpha, because
+    // they would tell bravo to use the direct route again.
+    let no_redirects = "net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.wire.send_redirects=0";
+    must(&prefixes[0], &format!("sysctl -qw net.ipv4.ip_forward=1 {no_redirects}"));
     must(&prefixes[1], "ip route add 10.99.0.3 via 10.99.0.1");
+
     let mut cluster = ClusterBuilder::at(&network.addresses()).prefixes(&prefixes).start();
     let finding = await_cause(cluster.node("charlie"), "vote-relayed");
     assert!(finding.message.ends_with("bravo reaches the voter charlie only through alpha"));
+
     must(&prefixes[1], "ip route del 10.99.0.3");
     await_all_is_well(cluster.node("charlie"));
 }
 
 #[test]
-fn a_silence_of_everything_or_of_a_node_is_a_notice() {
+fn status_mentions_a_silence_of_all_alerts_or_of_one_node() {
     let mut cluster = Cluster::founded(3);
     cluster.start();
-    cluster.settles();
+    cluster.await_settled();
     let node = cluster.node("alpha");
-    let _shop = Shop::told_by(node, |_| String::new());
+    let _shop = Shop::with_webhook(node, |_| String::new());
+
     for (subject, text) in [("--all", "no alerts are sent"), ("bravo", "no alerts about bravo")] {
         await_all_is_well(node);
         node.ask(&["silence", subject, "--for", "30d"]).printed();

@@ -1,4 +1,5 @@
-//! The HTTP server with real load balancers, scrapers and a browser, and the web interface.
+//! Tests of the HTTP server and the web interface, some of which use real load balancers,
+//! Prometheus or a browser.
 
 mod balancers;
 mod beats;
@@ -17,8 +18,8 @@ use serde_json::Value;
 use crate::support::http::*;
 use crate::support::polling::eventually;
 
-/// The JSON at `path`, once it has that value at `pointer`.
-fn shows(address: &str, path: &str, pointer: &str, value: &str) -> Value {
+/// Polls `path` until its JSON has `value` at the JSON pointer `pointer`, and returns that JSON.
+fn await_json_value(address: &str, path: &str, pointer: &str, value: &str) -> Value {
     eventually(&format!("{path} has {value} at {pointer}"), || {
         let found: Value = serde_json::from_str(&get(address, path).body).ok()?;
         (found.pointer(pointer)? == value).then_some(found)

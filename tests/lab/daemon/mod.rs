@@ -1,4 +1,4 @@
-//! The parts of the daemon, as in `src/node`.
+//! Lab tests of the daemon, grouped like the modules in `src/node`.
 
 pub(crate) mod findings;
 pub(crate) mod health;

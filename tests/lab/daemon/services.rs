@@ -1,4 +1,5 @@
-//! Services with addresses and routes, after crashes, and under their commands.
+//! Tests of services: their addresses and routes, cleanup after crashes, and the commands that
+//! manage them.
 
 mod addresses;
 mod cleanup;

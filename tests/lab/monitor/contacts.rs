@@ -1,4 +1,4 @@
-//! Messages to real receivers.
+//! Tests of the messages to contacts, using real receivers and other external programs.
 
 mod import;
 mod mail;

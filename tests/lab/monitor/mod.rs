@@ -1,4 +1,4 @@
-//! Checks and alerts with real targets and receivers.
+//! Tests of checks and alerts with real targets and receivers.
 
 pub(crate) mod alerting;
 pub(crate) mod contacts;

@@ -1,4 +1,4 @@
-//! Elections, leases and handovers among real daemons.
+//! Tests of elections, leases and handovers among real daemons.
 
 pub(crate) mod auto_timing;
 pub(crate) mod clocks;

@@ -1,4 +1,19 @@
-//! Planned ends with real daemons, in which programs and hooks are slow or fail (R83 to R88).
+//! Tests of planned ends of a mastership (shutdown, transfer, maintenance) with real daemons, in
+//! which programs and hooks are slow or fail (R83 to R88).
+//!
+//! A former master cleans up by running its `backup` hook. Until that hook has succeeded, the
+//! cluster reports that the node may still be running its workload.
+//!
+//! The hooks log their start and end to a shared file. The tests use these methods of
+//! `HookedCluster`:
+//!
+//! - `hook_log` returns the lines of that file.
+//! - `await_hook` skips a given number of lines, waits for a matching line, and returns its index.
+//! - `await_successor` does the same for the start of a `master` hook on any node but the given
+//!   one.
+//! - `set_hook_mode` sets how a hook behaves on one node.
+//!
+//! Exit code 75 is `EX_TEMPFAIL`.
 
 use std::fs;
 
@@ -12,80 +27,103 @@ use crate::support::hooked_cluster::HookedCluster;
 use crate::support::polling::eventually;
 use test_common::documents::parse_config;
 
-const STOP: [&str; 5] = ["maintenance", "on", "--stop", "--wait", "60s"];
+/// The command that stops the workload in the whole cluster, and waits until it has stopped.
+const STOP_EVERYTHING: [&str; 5] = ["maintenance", "on", "--stop", "--wait", "60s"];
 
-/// A cluster whose master has run its hook and could hand over; that master, and its term.
-fn with_master(more: &str) -> (HookedCluster, String, u64) {
-    let hooked = HookedCluster::of(3, more);
-    let (master, term) = hooked.cluster.settles();
-    hooked.waits_for(0, &master, "master", "end");
+/// Starts three nodes and waits until the `master` hook has finished. Returns the cluster, the
+/// master's name and its term. `hook_settings` is added under `hooks` in each node.yaml.
+fn with_master(hook_settings: &str) -> (HookedCluster, String, u64) {
+    let hooked = HookedCluster::of(3, hook_settings);
+    let (master, term) = hooked.cluster.await_settled();
+    hooked.await_hook(0, &master, "master", "end");
     (hooked, master, term)
 }
 
 /// F123
 #[test]
-fn a_daemon_that_is_told_to_stop_waits_for_a_backup_that_outlasts_the_stop_time() {
+fn a_daemon_that_gets_sigterm_waits_for_a_backup_hook_that_outlasts_the_stop_time() {
     let (mut hooked, master, term) = with_master("");
-    hooked.let_it(&master, "backup", "slower");
-    let seen = hooked.deeds().len();
+    // In the mode `slower`, the `backup` hook takes 5 s, whereas the cluster's timing allows only 4
+    // s for a stop.
+    hooked.set_hook_mode(&master, "backup", "slower");
+    let seen = hooked.hook_log().len();
+
     assert_eq!(hooked.cluster.node(&master).end(Signal::TERM), 0);
-    let next = hooked.succeeds(seen, &master);
-    let undone = hooked.waits_for(seen, &master, "backup", "end");
-    assert!(undone < next);
-    assert_eq!(hooked.deeds()[undone].term, term);
+
+    let successor_began = hooked.await_successor(seen, &master);
+    let cleaned_up = hooked.await_hook(seen, &master, "backup", "end");
+    assert!(cleaned_up < successor_began);
+    assert_eq!(hooked.hook_log()[cleaned_up].term, term);
 }
 
 /// F124, R224
 #[test]
-fn a_transfer_whose_backup_fails_is_called_off_unless_it_is_forced() {
+fn a_transfer_whose_backup_hook_fails_is_cancelled_unless_it_is_forced() {
     let (mut hooked, master, term) = with_master("  retries: 1");
     let other = if master == "alpha" { "bravo" } else { "alpha" };
-    hooked.let_it(&master, "backup", "fails");
-    let seen = hooked.deeds().len();
-    let refused = eventually("the transfer begins", || {
+    hooked.set_hook_mode(&master, "backup", "fails");
+    let seen = hooked.hook_log().len();
+
+    let refused = eventually("the transfer is cancelled", || {
         let answer = hooked.cluster.node(other).ask(&["transfer", other]);
         answer.stderr.contains("called off").then_some(answer)
     });
     assert!(refused.stderr.contains("--force"), "{}", refused.stderr);
-    let again = hooked.waits_for(seen, &master, "master", "end");
-    let deeds = hooked.deeds();
-    assert!(deeds[again].term > term);
+
+    // The old master runs its `master` hook again, in a new term. No other node runs a hook.
+    let master_again = hooked.await_hook(seen, &master, "master", "end");
+    let deeds = hooked.hook_log();
+    assert!(deeds[master_again].term > term);
     assert!(deeds[seen..].iter().all(|deed| deed.node == master), "{deeds:?}");
 
-    hooked.gives_up(&master, &["transfer", other, "--force"]);
-    let next = hooked.waits_for(again, other, "master", "begin");
-    let late = hooked.waits_for(next, &master, "backup", "begin");
-    assert_eq!(hooked.deeds()[late].term, deeds[again].term, "not the next master's token");
+    // With `--force`, the transfer goes ahead even though the `backup` hook fails. The old master
+    // retries that hook afterwards.
+    hooked.give_up_mastership(&master, &["transfer", other, "--force"]);
+    let successor_began = hooked.await_hook(master_again, other, "master", "begin");
+    let backup_retried = hooked.await_hook(successor_began, &master, "backup", "begin");
+    assert_eq!(
+        hooked.hook_log()[backup_retried].term,
+        deeds[master_again].term,
+        "`backup` must get the old term"
+    );
 }
 
 /// F124
 #[test]
-fn a_daemon_whose_backup_fails_hands_over_with_an_alarm_everywhere_and_does_not_exit_with_0() {
+fn a_stopping_daemon_whose_backup_fails_hands_over_raises_an_alarm_and_exits_with_75() {
     let (mut hooked, master, _) = with_master("  retries: 0");
-    hooked.let_it(&master, "backup", "fails");
-    let seen = hooked.deeds().len();
+    hooked.set_hook_mode(&master, "backup", "fails");
+    let seen = hooked.hook_log().len();
+
     assert_eq!(hooked.cluster.node(&master).end(Signal::TERM), 75);
-    hooked.succeeds(seen, &master);
+    hooked.await_successor(seen, &master);
+
     for node in hooked.cluster.nodes.iter().filter(|node| node.name != master) {
-        eventually("the alarm", || {
+        eventually("the node raises the alarm", || {
             node.ask(&["events", "--json"]).stdout.contains("alarm-not-undone").then_some(())
         });
     }
 }
 
-/// F125. A FIFO that nobody reads stands for the disk.
+/// F125: the test simulates a hanging disk with a FIFO. Opening a FIFO for writing blocks while it
+/// has no reader.
 #[test]
-fn a_write_of_hooks_json_that_hangs_does_not_delay_backup() {
+fn a_hanging_write_of_hooks_json_does_not_delay_the_backup_hook() {
     let (mut hooked, master, _) = with_master("");
     let state = hooked.cluster.node(&master).state();
-    eventually("the master's record is written", || {
+    eventually("hooks.json records the `master` hook", || {
         fs::read_to_string(state.join("hooks.json")).ok()?.contains("\"master\"").then_some(())
     });
+
+    // The daemon writes hooks.json through a temporary file. Create a FIFO under that file's name,
+    // so that the next write hangs. Then kill the hook supervisor, which makes the daemon give up
+    // mastership.
     mkfifoat(CWD, state.join("hooks.json.unfinished"), Mode::RWXU).unwrap();
-    let seen = hooked.deeds().len();
-    kill_process(hooked.guard_of(&master), Signal::KILL).unwrap();
-    hooked.succeeds(seen, &master);
-    hooked.never_interleaved();
+    let seen = hooked.hook_log().len();
+    kill_process(hooked.hook_supervisor_of(&master), Signal::KILL).unwrap();
+
+    hooked.await_successor(seen, &master);
+    hooked.assert_no_overlap();
 }
 
 /// R77
@@ -93,41 +131,57 @@ fn a_write_of_hooks_json_that_hangs_does_not_delay_backup() {
 fn maintenance_with_stop_fails_while_backup_fails() {
     let (mut hooked, master, _) = with_master("  retries: 0");
     let other = if master == "alpha" { "bravo" } else { "alpha" };
-    hooked.let_it(&master, "backup", "fails");
+    hooked.set_hook_mode(&master, "backup", "fails");
+
     let stop = ["maintenance", "on", "--stop"];
     let answer = hooked.cluster.node(other).ask(&stop);
     let is_named = answer.stderr.contains(&format!("but {master} may still be running"));
     assert!(answer.code == 75 && is_named, "{answer:?}");
-    hooked.let_it(&master, "backup", "plain");
-    eventually("it is undone", || (hooked.cluster.node(other).ask(&stop).code == 0).then_some(()));
+
+    hooked.set_hook_mode(&master, "backup", "plain");
+    eventually("the master has cleaned up", || {
+        (hooked.cluster.node(other).ask(&stop).code == 0).then_some(())
+    });
 }
 
-/// The committed record on the disk of `node`.
-fn stored(hooked: &mut HookedCluster, node: &str) -> Option<HolderRecord> {
+/// Reads the committed record of former masters from the state file of `node`. Returns `None` if
+/// the file cannot be decoded.
+fn stored_holders(hooked: &mut HookedCluster, node: &str) -> Option<HolderRecord> {
     let bytes = fs::read(hooked.cluster.node(node).state().join("state")).unwrap();
-    // The daemon may overwrite the file while it is read.
-    let state = record::decode_marked(&bytes, &parse_config).ok();
-    let named = |(durable, _): (Durable, _)| holder_record::read(&durable.committed).unwrap();
-    state.map(named)
+    // Decoding can fail, because the daemon may overwrite the file while it is being read.
+    let (durable, _): (Durable, _) = record::decode_marked(&bytes, &parse_config).ok()?;
+    Some(holder_record::read(&durable.committed).unwrap())
 }
 
-/// Loses the master as soon as its hook begins, and restarts the other nodes so that they forget
-/// its reports. Returns the master and those nodes.
+/// Simulates the loss of a master that has only just started:
+///
+/// 1. Crashes the master as soon as its `master` hook begins.
+/// 2. Restarts the other nodes, so that they forget the master's reports.
+/// 3. Asserts that `maintenance on --stop` fails, because the crashed master may still be running
+///    its workload.
+///
+/// Returns the cluster, the name of the crashed master, and the names of the other nodes.
 fn after_an_early_loss() -> (HookedCluster, String, Vec<&'static str>) {
     let mut hooked = HookedCluster::of(3, "  retries: 0");
-    let begun = hooked.succeeds(0, "");
-    let lost = hooked.deeds()[begun].node.clone();
-    hooked.let_it(&lost, "backup", "fails");
+    // Wait for the first `master` hook on any node. The empty name means that no node is excluded.
+    let begun = hooked.await_successor(0, "");
+    let lost = hooked.hook_log()[begun].node.clone();
+    hooked.set_hook_mode(&lost, "backup", "fails");
     let names = ["alpha", "bravo", "charlie"].into_iter().filter(|name| *name != lost);
     let others: Vec<&str> = names.collect();
+
     hooked.cluster.crash(&lost);
     others.iter().for_each(|node| hooked.cluster.crash(node));
-    let seen = hooked.deeds().len();
+    let seen = hooked.hook_log().len();
     others.iter().for_each(|node| hooked.cluster.node(node).start());
-    let next = hooked.succeeds(seen, &lost);
-    hooked.gives_up(&hooked.deeds()[next].node, &["transfer"]);
+
+    // Wait for the next master, and then transfer mastership to yet another node. After both
+    // changes, the cluster must still remember that the crashed master `lost` has not cleaned up.
+    let next = hooked.await_successor(seen, &lost);
+    hooked.give_up_mastership(&hooked.hook_log()[next].node, &["transfer"]);
+
     for node in &others {
-        let answer = hooked.cluster.node(node).ask(&STOP);
+        let answer = hooked.cluster.node(node).ask(&STOP_EVERYTHING);
         let is_named = answer.stderr.contains(&format!("but {lost} may still be running"));
         assert!(answer.code == 75 && is_named, "{answer:?}");
     }
@@ -136,54 +190,71 @@ fn after_an_early_loss() -> (HookedCluster, String, Vec<&'static str>) {
 
 /// R77
 #[test]
-fn a_master_that_is_lost_at_once_delays_a_stop_until_an_operator_confirms_it() {
+fn a_master_lost_right_after_its_election_blocks_a_stop_until_fence_confirm() {
     let (mut hooked, lost, others) = after_an_early_loss();
+    // Only the master accepts the confirmation, so try both nodes.
     let confirms = |node: &&str| hooked.cluster.node(node).ask(&["fence-confirm", &lost]).code == 0;
     assert!(others.iter().any(confirms));
-    assert_eq!(hooked.cluster.node(others[0]).ask(&STOP).code, 0);
+    assert_eq!(hooked.cluster.node(others[0]).ask(&STOP_EVERYTHING).code, 0);
 }
 
 /// R77
 #[test]
-fn a_master_that_is_lost_at_once_delays_a_stop_until_it_is_back_and_undone() {
+fn a_master_lost_right_after_its_election_blocks_a_stop_until_it_has_cleaned_up() {
     let (mut hooked, lost, others) = after_an_early_loss();
-    hooked.let_it(&lost, "backup", "plain");
+
+    hooked.set_hook_mode(&lost, "backup", "plain");
     hooked.cluster.node(&lost).start();
-    let stops = |hooked: &mut HookedCluster| hooked.cluster.node(others[0]).ask(&STOP).code == 0;
-    eventually("it is undone", || stops(&mut hooked).then_some(()));
-    eventually("no holder is left", || {
-        stored(&mut hooked, others[0]).filter(|record| record.holders.is_empty())
+
+    let stops =
+        |hooked: &mut HookedCluster| hooked.cluster.node(others[0]).ask(&STOP_EVERYTHING).code == 0;
+    eventually("the former master has cleaned up", || stops(&mut hooked).then_some(()));
+    eventually("the record lists no former master", || {
+        stored_holders(&mut hooked, others[0]).filter(|record| record.holders.is_empty())
     });
+
+    // The node `lost` has cleaned up since it was master. So `maintenance on --stop` must succeed
+    // even if that node crashes again.
     hooked.cluster.crash(&lost);
-    eventually("it stays undone", || stops(&mut hooked).then_some(()));
+    eventually("the stop still succeeds", || stops(&mut hooked).then_some(()));
 }
 
 /// R77
 #[test]
-fn a_master_that_is_lost_at_once_delays_a_stop_until_it_is_removed() {
+fn a_master_lost_right_after_its_election_blocks_a_stop_until_it_is_removed() {
     let (mut hooked, lost, others) = after_an_early_loss();
     hooked.cluster.node(others[0]).ask(&["node", "remove", &lost, "--wait", "60s"]).printed();
-    assert_eq!(hooked.cluster.node(others[0]).ask(&STOP).code, 0);
+    assert_eq!(hooked.cluster.node(others[0]).ask(&STOP_EVERYTHING).code, 0);
 }
 
 /// R84
 #[test]
-fn a_node_that_is_not_undone_is_named_after_restarts_until_an_operator_confirms_it() {
-    let (mut hooked, first, _) = with_master("  retries: 0");
-    let names = ["alpha", "bravo", "charlie"].into_iter().filter(|name| *name != first);
+fn doctor_reports_a_failed_cleanup_across_restarts_until_an_operator_confirms_it() {
+    let (mut hooked, former_master, _) = with_master("  retries: 0");
+    let names = ["alpha", "bravo", "charlie"].into_iter().filter(|name| *name != former_master);
     let others: Vec<&str> = names.collect();
-    hooked.let_it(&first, "backup", "fails");
-    let moved = eventually("the transfer", || {
-        let answer = hooked.cluster.node(&first).ask(&["transfer", others[0], "--force"]);
+
+    hooked.set_hook_mode(&former_master, "backup", "fails");
+    let moved = eventually("the forced transfer succeeds", || {
+        let answer = hooked.cluster.node(&former_master).ask(&["transfer", others[0], "--force"]);
         (answer.code == 0).then_some(answer)
     });
-    assert!(moved.stdout.contains(&format!("warning: {first} may still be running")), "{moved:?}");
-    hooked.cluster.crash(&first);
-    let is_named = |hooked: &mut HookedCluster, node: &str| {
+    assert!(
+        moved.stdout.contains(&format!("warning: {former_master} may still be running")),
+        "{moved:?}"
+    );
+
+    hooked.cluster.crash(&former_master);
+    let doctor_reports_it = |hooked: &mut HookedCluster, node: &str| {
         hooked.cluster.node(node).ask(&["doctor", "--json"]).stdout.contains("\"not-undone\"")
     };
-    let is_recorded = |record: &HolderRecord| record.former().any(|it| it.as_str() == first);
-    eventually("it is on disk", || stored(&mut hooked, others[1]).filter(is_recorded));
+    let is_recorded =
+        |record: &HolderRecord| record.former().any(|it| it.as_str() == former_master);
+    eventually("the former master is recorded on disk", || {
+        stored_holders(&mut hooked, others[1]).filter(is_recorded)
+    });
+
+    // `doctor` still reports the failed cleanup after both remaining nodes have restarted.
     for node in &others {
         hooked.cluster.crash(node);
     }
@@ -191,61 +262,79 @@ fn a_node_that_is_not_undone_is_named_after_restarts_until_an_operator_confirms_
         hooked.cluster.node(node).start();
     }
     for node in &others {
-        eventually("it is named", || is_named(&mut hooked, node).then_some(()));
+        eventually("`doctor` reports the failed cleanup", || {
+            doctor_reports_it(&mut hooked, node).then_some(())
+        });
     }
-    eventually("the master takes the confirmation", || {
-        let confirms =
-            |node: &&str| hooked.cluster.node(node).ask(&["fence-confirm", &first]).code == 0;
+
+    eventually("the master accepts the confirmation", || {
+        let confirms = |node: &&str| {
+            hooked.cluster.node(node).ask(&["fence-confirm", &former_master]).code == 0
+        };
         others.iter().any(confirms).then_some(())
     });
     for node in &others {
-        eventually("it is not named", || (!is_named(&mut hooked, node)).then_some(()));
+        eventually("the finding has disappeared", || {
+            (!doctor_reports_it(&mut hooked, node)).then_some(())
+        });
     }
 }
 
 /// R165
 #[test]
-fn a_master_that_is_lost_with_hooks_raises_the_alarm_on_every_node_until_it_is_back() {
+fn losing_a_master_that_has_hooks_raises_an_alarm_on_every_node_until_it_returns() {
     let (mut hooked, lost, _) = with_master("");
+
     hooked.cluster.crash(&lost);
     for node in hooked.cluster.nodes.iter().filter(|node| node.name != lost) {
-        eventually("the alarm", || {
+        eventually("the node raises the alarm", || {
             node.ask(&["events", "--json"]).stdout.contains("alarm-not-undone").then_some(())
         });
     }
+
     hooked.cluster.node(&lost).start();
-    hooked.cluster.until("no node is named", |view| {
-        view.values().all(|it| it.as_ref().is_some_and(|it| it.not_undone.is_empty())).then_some(())
+    hooked.cluster.until("no node reports a pending cleanup", |view| {
+        view.values()
+            .all(|report| report.as_ref().is_some_and(|report| report.not_undone.is_empty()))
+            .then_some(())
     });
 }
 
 /// R167
 #[test]
-fn a_confirmation_lets_an_only_voter_give_up_a_backup_that_fails() {
+fn fence_confirm_lets_a_single_voter_give_up_on_a_failing_backup_hook() {
     let mut hooked = HookedCluster::founded(1, "  retries: 0");
-    hooked.let_it("alpha", "backup", "fails");
+    hooked.set_hook_mode("alpha", "backup", "fails");
     hooked.cluster.start();
     let is_confirmed = || hooked.cluster.nodes[0].ask(&["fence-confirm", "alpha"]).code == 0;
-    hooked.waits_for(1, "alpha", "backup", "begin");
-    assert!(hooked.deeds().iter().all(|deed| deed.what != "master"));
-    eventually("it leads, and takes the confirmation", || is_confirmed().then_some(()));
-    hooked.waits_for(0, "alpha", "master", "end");
+
+    // Before its first mastership, the node runs its `backup` hook to clean up. That hook fails, so
+    // the `master` hook must not run.
+    hooked.await_hook(1, "alpha", "backup", "begin");
+    assert!(hooked.hook_log().iter().all(|deed| deed.what != "master"));
+
+    eventually("alpha is elected and accepts the confirmation", || is_confirmed().then_some(()));
+    hooked.await_hook(0, "alpha", "master", "end");
+    // Nothing is left to confirm, so a second confirmation is rejected.
     assert!(!is_confirmed());
 }
 
 /// R221
 #[test]
-fn a_crashed_master_whose_backup_fails_is_the_only_one_to_run_master_again() {
+fn a_crashed_master_whose_backup_hook_fails_becomes_master_again_after_its_restart() {
     let (mut hooked, master, term) = with_master("  retries: 0");
     let state = hooked.cluster.node(&master).state();
-    eventually("the master's record is written", || {
+    eventually("hooks.json records the `master` hook", || {
         fs::read_to_string(state.join("hooks.json")).ok()?.contains("\"master\"").then_some(())
     });
-    hooked.let_it(&master, "backup", "fails");
-    let seen = hooked.deeds().len();
+
+    hooked.set_hook_mode(&master, "backup", "fails");
+    let seen = hooked.hook_log().len();
     hooked.cluster.crash(&master);
     hooked.cluster.node(&master).start();
-    let next = hooked.succeeds(seen, "");
-    let deed = &hooked.deeds()[next];
-    assert!(deed.node == master && deed.term > term, "{:?}", hooked.deeds());
+
+    // Wait for the next `master` hook on any node. The empty name means that no node is excluded.
+    let next = hooked.await_successor(seen, "");
+    let deed = &hooked.hook_log()[next];
+    assert!(deed.node == master && deed.term > term, "{:?}", hooked.hook_log());
 }

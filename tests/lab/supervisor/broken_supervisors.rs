@@ -1,9 +1,11 @@
-//! `quorate run` while its own processes hang or are killed, together and repeatedly.
+//! Tests of `quorate run` when its own processes hang or are killed, together and repeatedly.
 //!
-//! What they ran is dead before their node votes, and their node does vote.
+//! The *client* is the `quorate run` process. The *supervisor* is the client's child, and starts
+//! the program. The program must be dead before its node votes again, and the node must eventually
+//! vote.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_system::cgroup::Own;
@@ -15,13 +17,15 @@ use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::skipping::skip;
 use crate::support::time_scale::now;
 
-/// A control group whose processes stand still whatever they are sent, until dropped.
+/// A frozen control group. No signal resumes its processes. Dropping the value kills them and
+/// removes the group.
 struct Freezer {
     group: PathBuf,
 }
 
 impl Freezer {
-    /// None where no such group can be made.
+    /// Moves `processes` into a new control group and freezes the group. Returns `None` if this
+    /// machine does not allow that.
     fn over(processes: &[Pid]) -> Option<Self> {
         let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
         let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
@@ -29,6 +33,7 @@ impl Freezer {
         let group = quorate_system::cgroup::place_in(&groups, &mounts)?.join(name);
         fs::create_dir(&group).ok()?;
         let freezer = Self { group };
+
         for pid in processes {
             fs::write(freezer.group.join("cgroup.procs"), pid.as_raw_nonzero().to_string()).ok()?;
         }
@@ -39,39 +44,54 @@ impl Freezer {
 
 impl Drop for Freezer {
     fn drop(&mut self) {
-        // Processes that went on and ended leave it to be removed.
+        // Thaw and kill the processes, because only an empty group can be removed.
         fs::write(self.group.join("cgroup.freeze"), "0").unwrap_or(());
         fs::write(self.group.join("cgroup.kill"), "1").unwrap_or(());
         eventually("the group is empty", || fs::remove_dir(&self.group).ok());
     }
 }
 
-/// Another node than that one.
+/// Returns the name of a node other than `name`.
 fn other(name: &str) -> &'static str {
     if name == "alpha" { "bravo" } else { "alpha" }
 }
 
-/// A master with a stubborn program, whose processes are frozen as `freeze` says, hands over.
+/// Tests a handover while quorate's own processes are frozen:
+///
+/// 1. Starts a program on the master. The program ignores SIGTERM.
+/// 2. Calls `freeze` with the PID of the `quorate run` process. If `freeze` returns a `Freezer`, it
+///    is kept until after step 4.
+/// 3. Transfers mastership.
+/// 4. Asserts that another node takes over and that the program is dead.
+///
+/// Returns the cluster and the log of the former master.
 fn hands_over_with(freeze: impl FnOnce(Pid) -> Option<Freezer>) -> (RunCluster, String) {
     let mut stage = RunCluster::of(3);
-    let (master, term) = stage.cluster.settles();
-    let front = stage.start(&master, &[], "stubborn");
-    stage.acts_after(0);
-    let _freezer = freeze(front.pid());
-    // Whether it is handed over in time is not asked: that another acts, and this one follows it.
+    let (master, term) = stage.cluster.await_settled();
+    let client = stage.start(&master, &[], "stubborn");
+    stage.await_term_after(0);
+
+    let _freezer = freeze(client.pid());
+    // The handover may time out, so ignore the result of `transfer`. All that matters is that
+    // another node becomes master, and that the old master follows it.
     stage.cluster.node(&master).ask(&["transfer", other(&master)]);
-    let (next, later) = stage.cluster.settles();
+
+    let (next, later) = stage.cluster.await_settled();
     assert!(next != master && later > term, "{next} in {later} after {master} in {term}");
-    assert!(stage.living().is_empty(), "something outlived its term: {:?}", stage.living());
+    assert!(
+        stage.running_pids().is_empty(),
+        "a process outlived its term: {:?}",
+        stage.running_pids()
+    );
     let log = stage.cluster.node(&master).log();
     (stage, log)
 }
 
 /// F35
 #[test]
-fn a_client_that_stands_still_is_woken_and_its_node_votes_again() {
-    let (_, log) = hands_over_with(|front| {
-        kill_process(front, Signal::STOP).unwrap();
+fn a_stopped_client_gets_sigcont_and_its_node_votes_again() {
+    let (_, log) = hands_over_with(|client| {
+        kill_process(client, Signal::STOP).unwrap();
         None
     });
     assert!(log.contains("sent SIGCONT"), "{log}");
@@ -79,9 +99,9 @@ fn a_client_that_stands_still_is_woken_and_its_node_votes_again() {
 
 /// F36
 #[test]
-fn a_client_and_a_supervisor_that_stand_still_are_woken_and_their_node_votes_again() {
-    let (_, log) = hands_over_with(|front| {
-        freeze_run(front);
+fn a_stopped_client_and_supervisor_get_sigcont_and_their_node_votes_again() {
+    let (_, log) = hands_over_with(|client| {
+        freeze_run(client);
         None
     });
     assert!(log.contains("sent SIGCONT"), "{log}");
@@ -89,128 +109,160 @@ fn a_client_and_a_supervisor_that_stand_still_are_woken_and_their_node_votes_aga
 
 /// F36
 #[test]
-fn a_stopped_supervisor_ends_its_program_without_daemon_or_client() {
+fn a_stopped_supervisor_kills_its_program_without_help_from_daemon_or_client() {
     let mut stage = RunCluster::of(1);
-    let front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
-    freeze_run(front.pid());
+    let client = stage.start("alpha", &[], "stubborn");
+    stage.await_term_after(0);
+
+    freeze_run(client.pid());
     stage.cluster.crash("alpha");
-    stage.all_die();
+    stage.await_all_exited();
 }
 
 /// F36
 #[test]
-fn what_runs_below_those_that_never_wake_is_killed_by_the_daemon() {
+fn the_daemon_kills_a_program_whose_client_and_supervisor_stay_frozen() {
     let mut is_frozen = false;
-    let (_, log) = hands_over_with(|front| {
-        let freezer = Freezer::over(&[front, keeper_of(front)]);
+    let (_, log) = hands_over_with(|client| {
+        let freezer = Freezer::over(&[client, keeper_of(client)]);
         is_frozen = freezer.is_some();
         if !is_frozen {
             skip("no control group can be made here");
         }
         freezer
     });
+
     assert!(!is_frozen || log.contains("killing the remaining"), "{log}");
 }
 
 /// F61
 #[test]
-fn a_client_and_a_supervisor_that_get_neither_files_nor_memory_still_kill_what_they_run() {
+fn a_client_and_supervisor_without_descriptors_or_memory_still_kill_their_program() {
     if Own::check().is_err() {
         return skip("no control group can be made here");
     }
+
     let mut stage = RunCluster::of(3);
-    let (master, _) = stage.cluster.settles();
+    let (master, _) = stage.cluster.await_settled();
     let names: Vec<_> = stage.cluster.nodes.iter().map(|node| node.name.clone()).collect();
-    let fronts: Vec<_> = names.iter().map(|name| stage.start(name, &[], "stubborn")).collect();
-    let term = stage.acts_after(0);
-    let front = &fronts[names.iter().position(|name| *name == master).unwrap()];
+    let clients: Vec<_> = names.iter().map(|name| stage.start(name, &[], "stubborn")).collect();
+    let term = stage.await_term_after(0);
+    let client = &clients[names.iter().position(|name| *name == master).unwrap()];
+
+    // The supervisor enters the program's control group to start the program, and then leaves it
+    // again. Wait until it has left, before lowering its resource limits below.
     let group = |pid: Pid| fs::read(format!("/proc/{}/cgroup", pid.as_raw_nonzero())).unwrap();
     eventually("the supervisor has left the group of its program", || {
-        (group(front.pid()) == group(keeper_of(front.pid()))).then_some(())
+        (group(client.pid()) == group(keeper_of(client.pid()))).then_some(())
     });
+
     let none = Rlimit { current: Some(0), maximum: Some(0) };
-    for pid in [front.pid(), keeper_of(front.pid())] {
+    for pid in [client.pid(), keeper_of(client.pid())] {
         for resource in [Resource::Nofile, Resource::Data, Resource::Memlock] {
             prlimit(Some(pid), resource, none).unwrap();
         }
     }
+
     stage.cluster.crash(&master);
-    assert!(stage.acts_after(term) > term);
-    let is_old = |pid: &i32| mentions(*pid, "environ", &format!("QUORATE_NODE={master}"));
-    assert_eq!(stage.living().into_iter().find(is_old), None);
-    stage.never_overlapped();
+
+    assert!(stage.await_term_after(term) > term);
+    let is_of_old_master = |pid: &i32| mentions(*pid, "environ", &format!("QUORATE_NODE={master}"));
+    assert_eq!(stage.running_pids().into_iter().find(is_of_old_master), None);
+    stage.assert_no_overlap();
 }
 
-/// A front that waits and stands still has nothing to be killed.
+/// When a node becomes master, its daemon sends `quorate run` a *grant*, the permission to start
+/// the program. Here `quorate run` is suspended and never reads the grant, so no program starts.
+/// When the node loses mastership, it has nothing to kill and must be able to vote again.
 #[test]
-fn a_client_that_never_read_its_grant_does_not_keep_its_node_mute() {
+fn a_client_that_never_read_its_grant_does_not_keep_its_node_from_voting() {
     let mut stage = RunCluster::of(3);
-    let (master, term) = stage.cluster.settles();
+    let (master, term) = stage.cluster.await_settled();
     let next = other(&master);
-    let mut front = stage.start(next, &["--restart"], "plain");
-    // Its prepared supervisor shows that it waits, but would make the daemon wake it.
-    let supervisor = keeper_of(front.pid());
+    let mut client = stage.start(next, &["--restart"], "plain");
+
+    // Suspend the client with SIGSTOP, and make sure that it stays suspended. The daemon resumes a
+    // client that has a supervisor process, and this client has started one in advance. So kill
+    // that supervisor first.
+    let supervisor = keeper_of(client.pid());
     kill_process(supervisor, Signal::KILL).unwrap();
     let entry = PathBuf::from(format!("/proc/{}", supervisor.as_raw_nonzero()));
     eventually("the supervisor is reaped", || (!entry.exists()).then_some(()));
-    front.signal(Signal::STOP);
+    client.signal(Signal::STOP);
+
+    // Move mastership to the node of the stopped client, and back.
     let before_grant = now();
     stage.cluster.node(&master).ask(&["transfer", next]).printed();
-    stage.cluster.settles_on(next, &[&master]);
+    stage.cluster.await_settled_on(next, &[&master]);
     stage.cluster.node(next).ask(&["transfer", &master]).printed();
-    let (again, later) = stage.cluster.settles();
+    let (again, later) = stage.cluster.await_settled();
     assert!(again == master && later > term);
-    // With a `dead_after` of 2 s, a grant lasts for longer than this.
+
+    // The suspended client was sent a grant (the permission to start its program), but has not read
+    // it. The client might resume and use the grant at any time. So the second transfer has to wait
+    // until the grant expires, which takes more than 1 s with a `dead_after` of 2 s.
     assert!(now() - before_grant > Duration::from_secs(1), "the unread grant is still valid");
     assert!(stage.terms().is_empty());
-    // It goes on as if nothing had been.
-    front.signal(Signal::CONT);
+
+    // Once resumed, the client works normally and starts the program when its node becomes master
+    // again.
+    client.signal(Signal::CONT);
     stage.cluster.node(&master).ask(&["transfer", next]).printed();
-    assert!(stage.acts_after(0) > later);
-    front.signal(Signal::TERM);
-    assert!([0, 143].contains(&front.wait()));
+    assert!(stage.await_term_after(0) > later);
+    client.signal(Signal::TERM);
+    // 143 is the exit code of a process that SIGTERM has ended.
+    assert!([0, 143].contains(&client.wait()));
 }
 
-/// Where control groups can be made, one that escaped from both is found there. F99
+/// A process can escape from both the `quorate run` client and its supervisor. The daemon then
+/// finds it through the program's control group, if control groups are available.
 /// F99
 #[test]
-fn what_escaped_from_a_client_and_a_supervisor_that_were_killed_dies_in_its_control_group() {
+fn a_process_that_survives_its_client_and_supervisor_is_killed_via_its_control_group() {
     let stage = RunCluster::of(1);
-    let front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
+    let client = stage.start("alpha", &[], "stubborn");
+    stage.await_term_after(0);
     let Some(group) = group_of(&stage) else {
         return skip("no control group can be made here");
     };
-    let both = freeze_run(front.pid());
+
+    let both = freeze_run(client.pid());
     both.iter().for_each(|pid| kill_process(*pid, Signal::KILL).unwrap());
-    stage.all_die();
-    eventually("its group is gone", || (!group.exists()).then_some(()));
+
+    stage.await_all_exited();
+    eventually("the control group is removed", || (!group.exists()).then_some(()));
 }
 
-/// The control group of what runs, if it has one of its own.
+/// Returns the control group of the running program, if `quorate run` has created one for it.
 fn group_of(stage: &RunCluster) -> Option<PathBuf> {
-    let pid = *stage.living().first()?;
+    let pid = *stage.running_pids().first()?;
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
     let group = quorate_system::cgroup::place_in(&groups, &mounts)?;
-    let is_own = |group: &Path| {
-        group.file_name().is_some_and(|name| name.to_str().unwrap().starts_with("quorate-run-"))
-    };
-    Some(group).filter(|group| is_own(group))
+
+    let is_own =
+        group.file_name().is_some_and(|name| name.to_str().unwrap().starts_with("quorate-run-"));
+    is_own.then_some(group)
 }
 
 #[test]
-fn a_control_group_goes_with_what_was_in_it() {
+fn a_control_group_is_removed_when_its_program_has_ended() {
     let stage = RunCluster::of(1);
-    let mut front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
+    let mut client = stage.start("alpha", &[], "stubborn");
+    stage.await_term_after(0);
     let group = group_of(&stage);
-    front.signal(Signal::TERM);
-    let (front_pid, term) = (front.pid(), Signal::TERM);
-    eventually("it ended", || kill_process(front_pid, term).is_err().then_some(()));
-    assert_eq!(front.wait(), 137);
-    assert!(stage.living().is_empty());
+
+    // The first SIGTERM makes the client ask the program to stop, but the program ignores that.
+    // Keep sending SIGTERM until the client has killed the program and exited.
+    client.signal(Signal::TERM);
+    let client_pid = client.pid();
+    eventually("the client has exited", || {
+        kill_process(client_pid, Signal::TERM).is_err().then_some(())
+    });
+
+    // 137 is the exit code of a program that SIGKILL has ended.
+    assert_eq!(client.wait(), 137);
+    assert!(stage.running_pids().is_empty());
     match group {
         Some(group) => assert!(!group.exists()),
         None => skip("no control group can be made here"),

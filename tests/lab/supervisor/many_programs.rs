@@ -1,4 +1,4 @@
-//! Many `quorate run` processes at once, and what their programs inherit.
+//! Tests with many `quorate run` processes at once, and of what their programs inherit.
 
 use std::fs;
 
@@ -10,76 +10,103 @@ use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::skipping::{NO_OOM_SCORE, skip};
 
 #[test]
-fn twenty_programs_run_at_once_and_are_dead_when_their_node_gives_mastership_up() {
+fn twenty_concurrent_programs_are_all_dead_when_their_node_gives_up_mastership() {
     let mut stage = RunCluster::of(1);
-    let mut fronts: Vec<Running> = (0..20).map(|_| stage.start("alpha", &[], "loop")).collect();
-    eventually("twenty act", || (stage.living().len() >= 20).then_some(()));
+    let mut clients: Vec<Running> = (0..20).map(|_| stage.start("alpha", &[], "loop")).collect();
+    eventually("twenty programs are running", || (stage.running_pids().len() >= 20).then_some(()));
+
     stage.cluster.stop("alpha");
-    for front in &mut fronts {
-        assert_eq!(front.wait(), 75);
+    for client in &mut clients {
+        assert_eq!(client.wait(), 75);
     }
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+    assert!(
+        stage.running_pids().is_empty(),
+        "a process outlived the client: {:?}",
+        stage.running_pids()
+    );
 }
 
-/// A busy machine needs longer to start them than one extension of mastership lasts.
+/// On a busy machine, the master's lease can run out before all programs have started. The daemon
+/// must therefore pass each extension of the lease even to `quorate run` clients that are still
+/// starting their program.
 #[test]
-fn sixty_programs_that_are_started_at_once_all_begin_while_mastership_lasts() {
+fn sixty_programs_launched_at_once_all_start_within_one_mastership() {
     let mut cluster = Cluster::timed(1, "lan");
     cluster.start();
     let stage = RunCluster::over(cluster);
+
     for _ in 0..TRIES {
-        let (_, term) = stage.cluster.settles();
+        let (_, term) = stage.cluster.await_settled();
         if all_begin(&stage, term) {
             return;
         }
-        stage.all_die();
+
+        // Clean up for the next attempt. The shared log is missing if no program has started.
+        stage.await_all_exited();
         fs::remove_file(stage.shared()).unwrap_or(());
     }
+
     panic!("in none of {TRIES} tries did all {MANY} programs begin");
 }
 
-/// How often mastership may end meanwhile.
+/// The maximum number of attempts of the test. An attempt is repeated if the machine is too busy or
+/// the node loses mastership.
 const TRIES: usize = 10;
+/// How many programs are started at once.
 const MANY: usize = 60;
 
-/// False if the machine was too busy, or mastership ended meanwhile.
+/// Starts `MANY` programs at once, and returns whether all of them began to run. The result is
+/// `false` if the machine was too busy, or if alpha's mastership in `term` ended meanwhile.
 fn all_begin(stage: &RunCluster, term: u64) -> bool {
     let shared = stage.shared();
     let script = format!("echo $QUORATE_TERM >> {}; exec sleep 600", shared.display());
     let (prefix, line) = stage.line("alpha", &["--no-wait"], &["sh", "-c", &script]);
     let log = fs::File::create(stage.cluster.place().join("many")).unwrap();
     let start = |_| Running::start(&prefix, line.clone(), log.try_clone().unwrap());
-    let _fronts: Vec<Running> = (0..MANY).map(start).collect();
-    let lasts = || {
-        let acts_in = |view: &crate::support::master_poller::View| {
-            Some(acting(view, "alpha").map(|now| now.term))
-        };
-        stage.cluster.until("it answers", acts_in) == Some(term)
+    let _clients: Vec<Running> = (0..MANY).map(start).collect();
+
+    let is_still_master = || {
+        // Read alpha's current state once, without waiting for a condition. The closure always
+        // returns `Some`, so `until` returns at once.
+        let acting_term = stage.cluster.until("alpha's state is known", |view| {
+            Some(acting(view, "alpha").map(|report| report.term))
+        });
+        acting_term == Some(term)
     };
-    // What could not go on must say so.
-    let given_up = || whole_lines(stage.cluster.place().join("many")).unwrap();
-    eventually("all have begun, or mastership is over", || {
-        let told = given_up().matches("too busy").count();
-        (stage.terms().len() + told >= MANY || !lasts()).then_some(())
+
+    // A client that gives up on starting or running its program writes "too busy" to this log.
+    let client_log = || whole_lines(stage.cluster.place().join("many")).unwrap();
+    eventually("all programs have started or given up, or mastership has ended", || {
+        let given_up = client_log().matches("too busy").count();
+        (stage.terms().len() + given_up >= MANY || !is_still_master()).then_some(())
     });
+
     stage.terms().len() == MANY
 }
 
 /// F96, F100
 #[test]
-fn two_hundred_sessions_that_were_left_behind_die_with_their_mastership() {
+fn two_hundred_processes_in_separate_sessions_die_when_mastership_ends() {
     let mut stage = RunCluster::of(1);
-    let mut front = stage.start("alpha", &[], "scattered");
-    eventually("two hundred live", || (stage.living().len() > 200).then_some(()));
+    let mut client = stage.start("alpha", &[], "scattered");
+    eventually("two hundred processes are running", || {
+        (stage.running_pids().len() > 200).then_some(())
+    });
+
     stage.cluster.stop("alpha");
-    assert_eq!(front.wait(), 75);
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+    assert_eq!(client.wait(), 75);
+    assert!(
+        stage.running_pids().is_empty(),
+        "a process outlived the client: {:?}",
+        stage.running_pids()
+    );
 }
 
-/// What the caller hands on reaches it, as by exec(2), and nothing of ours.
+/// The program receives the caller's descriptors, as it would through exec(2), but none that
+/// quorate has opened.
 /// F110
 #[test]
-fn a_program_inherits_no_descriptor_of_those_that_run_it() {
+fn a_program_inherits_no_descriptor_that_quorate_opened() {
     let stage = RunCluster::of(1);
     let ask = ["sh", "-c", "ls /proc/$$/fd"];
     assert_eq!(stage.run("alpha", &[], &ask).printed(), run(&[], ask).printed());
@@ -87,21 +114,27 @@ fn a_program_inherits_no_descriptor_of_those_that_run_it() {
 
 /// F101
 #[test]
-fn a_program_is_killed_for_memory_as_before_and_its_supervisor_is_not() {
+fn a_program_keeps_its_oom_score_and_its_supervisor_is_protected_from_the_oom_killer() {
     let stage = RunCluster::of(1);
     let ours = fs::read_to_string("/proc/self/oom_score_adj").unwrap();
     let printed = stage.run("alpha", &[], &["cat", "/proc/self/oom_score_adj"]).printed();
     assert_eq!(printed, ours);
-    let front = stage.start("alpha", &[], "plain");
-    let keeper = keeper_of(front.pid()).as_raw_nonzero();
-    stage.acts_after(0);
-    let status = fs::read_to_string(format!("/proc/{keeper}/status")).unwrap();
+
+    // The supervisor locks its memory.
+    let client = stage.start("alpha", &[], "plain");
+    let supervisor = keeper_of(client.pid()).as_raw_nonzero();
+    stage.await_term_after(0);
+    let status = fs::read_to_string(format!("/proc/{supervisor}/status")).unwrap();
     let locked = status.lines().find_map(|line| line.strip_prefix("VmLck:")).unwrap();
     assert_ne!(locked.split_whitespace().next(), Some("0"));
-    // Only a process that may do so itself can say what the keeper has to have done.
+
+    // The rest checks that the supervisor has lowered its OOM score, which needs a privilege. The
+    // supervisor inherits its privileges from this test, so skip the check if the test cannot lower
+    // a score either.
     if !run(&[], ["sh", "-c", "echo -1000 > /proc/self/oom_score_adj"]).stderr.is_empty() {
         return skip(NO_OOM_SCORE);
     }
-    let score = fs::read_to_string(format!("/proc/{keeper}/oom_score_adj")).unwrap();
+
+    let score = fs::read_to_string(format!("/proc/{supervisor}/oom_score_adj")).unwrap();
     assert_eq!(score, "-1000\n");
 }

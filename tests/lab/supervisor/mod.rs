@@ -1,4 +1,4 @@
-//! `quorate run` and the containment of its programs.
+//! Tests of `quorate run` and of the containment of its programs.
 
 pub(crate) mod broken_supervisors;
 pub(crate) mod containment;

@@ -1,4 +1,5 @@
-//! The command of hooks.md that gives a program a PID namespace, as root and as a user.
+//! Tests the command from hooks.md that runs a program in a PID namespace, both as root and as an
+//! ordinary user.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -14,30 +15,40 @@ use crate::support::pages::page;
 use crate::support::run_cluster::RunCluster;
 use crate::support::skipping::skip;
 
-/// `stop` is long enough for a shell on a busy machine.
+/// A timing whose `stop` is long enough for a shell to exit on a busy machine.
 const TIMING: &str = "{heartbeat: 500ms, dead_after: 6s, stop: 2s}";
 
-/// Calls `check` with a cluster of one node, and with the words before CMD: as the user of the
-/// tests, and as nobody if that is root.
+/// Calls `check` with a one-node cluster and the `unshare` wrapper from hooks.md, which goes in
+/// front of the program.
+///
+/// This is done first as the user who runs the tests. If that user is root, it is repeated as
+/// `nobody`.
 fn for_each_user(check: impl Fn(RunCluster, &[&str])) {
     let text = page("contrib/doc/hooks.md").text;
     let line = text.lines().find_map(|line| line.strip_prefix("quorate run -- unshare "));
     let recipe = line.and_then(|line| line.strip_suffix(" CMD")).expect("the page has the command");
+
     let is_root = geteuid().is_root();
     for is_nobody in [false, true] {
         if is_nobody && !is_root {
             return skip("only root can start a program as another user");
         }
+
+        // Only root can create a PID namespace without a user namespace.
         let flag = if is_root && !is_nobody { "" } else { "--map-current-user" };
         let script = format!("exec unshare {flag} {recipe} \"$@\"");
         let wrapper = ["sh", "-c", &script, "sh"];
-        let user = AS_NOBODY.split(' ').filter(|_| is_nobody).map(str::to_owned).collect();
+        let user =
+            if is_nobody { AS_NOBODY.split(' ').map(str::to_owned).collect() } else { Vec::new() };
         let prefixes: [Vec<String>; 1] = [user];
-        let tried = run(&prefixes[0], wrapper.into_iter().chain(["true"]));
-        if tried.code != 0 {
-            skip(&format!("this machine forbids process namespaces ({})", tried.stderr.trim()));
+
+        // Check that this user may create the namespace.
+        let trial = run(&prefixes[0], wrapper.into_iter().chain(["true"]));
+        if trial.code != 0 {
+            skip(&format!("this machine forbids process namespaces ({})", trial.stderr.trim()));
             continue;
         }
+
         let addresses = loopback_addresses(1);
         let mut cluster = ClusterBuilder::at(&addresses)
             .prefixes(&prefixes)
@@ -48,7 +59,8 @@ fn for_each_user(check: impl Fn(RunCluster, &[&str])) {
                 }
             });
         cluster.start();
-        cluster.settles();
+        cluster.await_settled();
+
         let stage = RunCluster::over(cluster);
         fs::write(stage.shared(), "").unwrap();
         fs::set_permissions(stage.shared(), Permissions::from_mode(0o666)).unwrap();
@@ -56,32 +68,37 @@ fn for_each_user(check: impl Fn(RunCluster, &[&str])) {
     }
 }
 
-/// Starts `script`, whose `$0` is the shared log, and waits for its first line there.
+/// Runs `script` under `quorate run` and waits until it has written to the shared log. The script
+/// gets the path of the log as `$0`.
 fn start_script(stage: &RunCluster, wrapper: &[&str], script: &str) -> Running {
     let shared = stage.shared();
     let cmd = [wrapper, &["sh", "-c", script, shared.to_str().unwrap()]].concat();
     let client = start(stage, &[], "alpha", &[], &cmd);
-    stage.acts_after(0);
+    stage.await_term_after(0);
     client
 }
 
-/// F99: no daemon is started again.
+/// F99: the test kills all of quorate's processes and restarts none. The program must die all the
+/// same, because the kernel kills every process of a PID namespace when that namespace ends.
 #[test]
 fn a_program_in_a_pid_namespace_dies_with_the_last_process_of_quorate() {
     for_each_user(|mut stage, wrapper| {
         let script = "setsid sh -c 'echo 1 >> $0; exec sleep 600' $0 & wait";
         let client = start_script(&stage, wrapper, script);
-        assert!(!stage.living().is_empty());
+        assert!(!stage.running_pids().is_empty());
+
         kill_all(&mut stage, &client);
-        stage.all_die();
+        stage.await_all_exited();
     });
 }
 
 #[test]
-fn a_program_in_a_pid_namespace_is_asked_to_exit_and_keeps_its_exit_code() {
+fn a_program_in_a_pid_namespace_receives_sigterm_and_its_exit_code_is_passed_on() {
     for_each_user(|mut stage, wrapper| {
         let exits = [wrapper, &["sh", "-c", "exit 7"]].concat();
         assert_eq!(stage.run("alpha", &[], &exits).code, 7);
+
+        // The script logs 1 when it starts, and 2 when it receives SIGTERM.
         let script = "trap 'echo 2 >> $0; exit' TERM; echo 1 >> $0; while :; do sleep 0.1; done";
         let mut client = start_script(&stage, wrapper, script);
         stage.cluster.stop("alpha");

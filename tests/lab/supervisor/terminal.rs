@@ -1,4 +1,8 @@
-//! `quorate run` and its terminal: keys, hang-up, and nohup(1).
+//! Tests of `quorate run` in a terminal: control keys, hang-up, and nohup(1).
+//!
+//! The *client* is the `quorate run` process. It exits with 75 when mastership ends, and with 128
+//! plus the signal's number when a signal ends the program: 129 for SIGHUP, 131 for SIGQUIT, and
+//! 143 for SIGTERM.
 
 use std::fs::{self, File};
 
@@ -10,9 +14,15 @@ use crate::support::command::{Outcome, Running, run};
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
-/// Runs the rest of the line in a terminal of its own, by its first word: `<TEXT` waits for TEXT,
-/// `>TEXT` types it, `^` and a number types that key, `close` closes the terminal. At the
-/// end it prints all it saw and ends as the line did.
+/// A Python script that runs a command in a new pseudo-terminal. The first argument is a
+/// comma-separated list of actions, and the other arguments are the command.
+///
+/// - `<TEXT` waits until the command has printed `TEXT`.
+/// - `>TEXT` types `TEXT` and a newline.
+/// - `^N` types the control character with the code `N`.
+/// - `close` closes the terminal.
+///
+/// At the end, the script prints the output that it has read, and exits with the command's status.
 const TERMINAL: &str = r#"
 import os, pty, sys
 pid, tty = pty.fork()
@@ -39,118 +49,170 @@ sys.stdout.write(all.decode())
 sys.exit(os.waitstatus_to_exitcode(status) % 256)
 "#;
 
-/// The line that runs `talk` under mastership at a terminal, where that is done.
-fn at_a_terminal(stage: &RunCluster, flags: &[&str], acts: &str, talk: &str) -> Vec<String> {
-    let (prefix, line) = stage.line("alpha", flags, &["sh", "-c", talk]);
+/// Returns the command line that runs `shell_script` under `quorate run` in a pseudo-terminal, and
+/// performs `actions` on that terminal (see `TERMINAL`).
+fn at_a_terminal(
+    stage: &RunCluster,
+    flags: &[&str],
+    actions: &str,
+    shell_script: &str,
+) -> Vec<String> {
+    let (prefix, line) = stage.line("alpha", flags, &["sh", "-c", shell_script]);
     let script = stage.cluster.place().join("acts.py");
     fs::write(&script, TERMINAL).unwrap();
-    let words = [script.to_str().unwrap(), acts].map(str::to_owned);
+
+    let words = [script.to_str().unwrap(), actions].map(str::to_owned);
     python().unwrap().iter().cloned().chain(words).chain(prefix).chain(line).collect()
 }
 
-fn done(stage: &RunCluster, flags: &[&str], acts: &str, talk: &str) -> Outcome {
-    let outcome = run(&[], at_a_terminal(stage, flags, acts, talk));
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+/// Runs `shell_script` under `quorate run` in a pseudo-terminal, performs `actions` on that
+/// terminal, and waits for the exit. Asserts that no process is left.
+fn run_at_a_terminal(
+    stage: &RunCluster,
+    flags: &[&str],
+    actions: &str,
+    shell_script: &str,
+) -> Outcome {
+    let outcome = run(&[], at_a_terminal(stage, flags, actions, shell_script));
+    assert!(
+        stage.running_pids().is_empty(),
+        "a process outlived the client: {:?}",
+        stage.running_pids()
+    );
     outcome
 }
 
-/// In a terminal the keys reach the program itself: it is in the foreground. ^C is 3.
+/// The program is in the terminal's foreground, so it receives the keys directly. The action `^3`
+/// types Ctrl-C.
 #[test]
-fn a_program_at_a_terminal_reads_it_and_gets_its_interrupt() {
+fn a_program_in_a_terminal_reads_input_and_receives_ctrl_c() {
     let Some(_) = python() else { return };
     let stage = RunCluster::of(1);
-    let talk = "trap 'echo interrupted; exit 5' INT; read word; echo got $word; \
+    let shell_script = "trap 'echo interrupted; exit 5' INT; read word; echo got $word; \
                 while :; do sleep 0.1; done";
-    is_interrupted(&stage, ">milk,<got milk,^3,<interrupted", talk);
+    assert_interrupted(&stage, ">milk,<got milk,^3,<interrupted", shell_script);
 }
 
 #[test]
-fn a_program_whose_terminal_is_of_another_process_namespace_gets_its_interrupt() {
+fn a_program_whose_terminal_belongs_to_another_pid_namespace_receives_ctrl_c() {
     let Some(_) = python() else { return };
     let Some(prefix) = apart() else { return };
     let mut stage = RunCluster::of(1);
     stage.cluster.node("alpha").prefix = prefix;
-    // It cannot join the group that may read there.
-    let talk = "trap 'echo interrupted; exit 5' INT; echo got milk; while :; do sleep 0.1; done";
-    is_interrupted(&stage, "<got milk,^3,<interrupted", talk);
+
+    // Only a terminal's foreground process group may read from it. The script cannot join that
+    // group from inside its PID namespace, so it does not read any input.
+    let shell_script =
+        "trap 'echo interrupted; exit 5' INT; echo got milk; while :; do sleep 0.1; done";
+    assert_interrupted(&stage, "<got milk,^3,<interrupted", shell_script);
 }
 
-fn is_interrupted(stage: &RunCluster, acts: &str, talk: &str) {
-    let outcome = done(stage, &[], acts, talk);
+/// Runs `shell_script` in a terminal, and asserts that its trap for SIGINT has run.
+fn assert_interrupted(stage: &RunCluster, actions: &str, shell_script: &str) {
+    let outcome = run_at_a_terminal(stage, &[], actions, shell_script);
     assert_eq!(outcome.code, 5, "{}{}", outcome.stdout, outcome.stderr);
     assert!(outcome.stdout.contains("interrupted"), "{}", outcome.stdout);
 }
 
-/// The key for SIGQUIT is 28; as a shell counts it, that is 131.
+/// The action `^28` types the quit key, which sends SIGQUIT.
 #[test]
-fn the_quit_key_ends_a_program_and_its_run_also_where_it_would_be_started_again() {
+fn the_quit_key_ends_the_program_and_the_client_even_with_restart() {
     let Some(_) = python() else { return };
     let stage = RunCluster::of(1);
     for flags in [&[][..], &["--restart"]] {
-        let outcome = done(&stage, flags, "<ready,^28", "ulimit -c 0; echo ready; sleep 600");
+        let outcome =
+            run_at_a_terminal(&stage, flags, "<ready,^28", "ulimit -c 0; echo ready; sleep 600");
         assert_eq!(outcome.code, 131, "{flags:?}: {}{}", outcome.stdout, outcome.stderr);
     }
 }
 
-/// Who sleeps hears neither its daemon nor its clocks. The key for SIGTSTP is 26.
+/// The client must ignore Ctrl-Z, because a suspended client could neither receive messages from
+/// the daemon nor react to its timers. The action `^26` types Ctrl-Z, which sends SIGTSTP.
 #[test]
-fn the_stop_key_puts_neither_a_program_nor_its_run_to_sleep() {
+fn ctrl_z_suspends_neither_the_program_nor_the_client() {
     let Some(_) = python() else { return };
     let stage = RunCluster::of(1);
-    let talk = "echo ready; read one; echo first $one; read two; echo then $two; exit 5";
-    let outcome = done(&stage, &[], "<ready,^26,>milk,<first milk,^26,>tea,<then tea", talk);
+    let shell_script = "echo ready; read one; echo first $one; read two; echo then $two; exit 5";
+    let outcome = run_at_a_terminal(
+        &stage,
+        &[],
+        "<ready,^26,>milk,<first milk,^26,>tea,<then tea",
+        shell_script,
+    );
     assert_eq!(outcome.code, 5, "{}{}", outcome.stdout, outcome.stderr);
 }
 
 #[test]
-fn a_terminal_that_closes_ends_a_program_and_its_run_also_where_it_would_be_started_again() {
+fn closing_the_terminal_ends_the_program_and_the_client_even_with_restart() {
     let Some(_) = python() else { return };
     let stage = RunCluster::of(1);
     for flags in [&[][..], &["--restart"]] {
-        let outcome = done(&stage, flags, "<ready,close", "echo ready; sleep 600");
+        let outcome = run_at_a_terminal(&stage, flags, "<ready,close", "echo ready; sleep 600");
         assert_eq!(outcome.code, 129, "{flags:?}: {}{}", outcome.stdout, outcome.stderr);
     }
 }
 
-/// F96: it may outlive its terminal, and not its mastership.
+/// F96: a program may outlive its terminal, but not its node's mastership.
 #[test]
-fn a_program_that_ignores_the_end_of_its_terminal_dies_with_its_mastership() {
+fn a_program_that_ignores_sighup_dies_when_mastership_ends() {
     let Some(_) = python() else { return };
     let mut stage = RunCluster::of(1);
     let shared = stage.shared();
-    let talk = format!(
+    let shell_script = format!(
         "trap '' HUP TERM; echo ready; while :; do echo $QUORATE_TERM >> {}; sleep 0.1; done",
         shared.display()
     );
-    let line = at_a_terminal(&stage, &[], "<ready,close", &talk);
+
+    let line = at_a_terminal(&stage, &[], "<ready,close", &shell_script);
     let log = File::create(stage.cluster.place().join("terminal")).unwrap();
     let mut terminal = Running::start(&[], line, log);
-    stage.acts_after(0);
+
+    stage.await_term_after(0);
     let seen = stage.terms().len();
-    eventually("it acts on", || (stage.terms().len() > seen + 20).then_some(()));
+    eventually("the program keeps writing", || (stage.terms().len() > seen + 20).then_some(()));
+
     stage.cluster.crash("alpha");
     assert_eq!(terminal.wait(), 75);
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+    assert!(
+        stage.running_pids().is_empty(),
+        "a process outlived the client: {:?}",
+        stage.running_pids()
+    );
 }
 
 #[test]
-fn the_client_passes_a_quit_on_and_is_not_put_to_sleep_without_a_terminal() {
+fn without_a_terminal_the_client_forwards_sigquit_and_is_not_suspended_by_sigtstp() {
     let mut stage = RunCluster::of(1);
-    let mut front = stage.start("alpha", &[], "plain");
-    stage.acts_after(0);
-    front.signal(Signal::TSTP);
-    front.signal(Signal::QUIT);
-    assert_eq!(front.wait(), 131);
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
-    let mut front = stage.start("alpha", &[], "stubborn");
-    eventually("it acts", || (stage.living().len() >= 2).then_some(()));
-    front.signal(Signal::TSTP);
+    let mut client = stage.start("alpha", &[], "plain");
+    stage.await_term_after(0);
+
+    client.signal(Signal::TSTP);
+    client.signal(Signal::QUIT);
+    assert_eq!(client.wait(), 131);
+    assert!(
+        stage.running_pids().is_empty(),
+        "a process outlived the client: {:?}",
+        stage.running_pids()
+    );
+
+    // Second case: a client that has received SIGTSTP must still end its program when mastership
+    // ends.
+    let mut client = stage.start("alpha", &[], "stubborn");
+    eventually("the program and its child are running", || {
+        (stage.running_pids().len() >= 2).then_some(())
+    });
+
+    client.signal(Signal::TSTP);
     stage.cluster.stop("alpha");
-    assert_eq!(front.wait(), 75);
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+    assert_eq!(client.wait(), 75);
+    assert!(
+        stage.running_pids().is_empty(),
+        "a process outlived the client: {:?}",
+        stage.running_pids()
+    );
 }
 
-/// As with env(1): neither the front nor the program hears of it.
+/// As with env(1), a SIGHUP that the caller ignores affects neither the client nor the program.
 #[test]
 fn a_hangup_that_is_ignored_at_the_start_stays_ignored() {
     let stage = RunCluster::of(1);
@@ -158,11 +220,15 @@ fn a_hangup_that_is_ignored_at_the_start_stays_ignored() {
     let outcome = run(&["nohup".to_owned()], line.clone());
     assert_eq!(outcome.printed(), "lives\n");
     assert_eq!(run(&[], line).code, 129);
+
+    // Under `nohup`, the client ignores SIGHUP too. So when it gets SIGHUP and then SIGTERM, its
+    // exit code must be that of SIGTERM.
     let (_, line) = stage.line("alpha", &[], &["sleep", "600"]);
     let log = File::create(stage.cluster.place().join("front")).unwrap();
-    let mut front = Running::start(&["nohup".to_owned()], line, log);
-    eventually("it runs", || (!stage.living().is_empty()).then_some(()));
-    front.signal(Signal::HUP);
-    front.signal(Signal::TERM);
-    assert_eq!(front.wait(), 143);
+    let mut client = Running::start(&["nohup".to_owned()], line, log);
+    eventually("the program is running", || (!stage.running_pids().is_empty()).then_some(()));
+
+    client.signal(Signal::HUP);
+    client.signal(Signal::TERM);
+    assert_eq!(client.wait(), 143);
 }

@@ -14,60 +14,73 @@ use crate::support::command::{Running, must, run};
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
-/// Large enough for any file system.
+/// The size of the file system image: 16 MiB, which is enough for `mkfs`.
 const BYTES: u64 = 16 << 20;
 
-/// The file system, mounted where only programs started through `prefix` see it.
+/// A freezable file system. Only programs that are started through `prefix` see the mount.
 pub(crate) struct FreezableMount {
-    /// What starts a program that sees it.
+    /// The command prefix that starts a program in the mount namespace of the file system.
     pub(crate) prefix: Vec<String>,
     mount: PathBuf,
-    /// Thaws it when this process is killed; before the holder, so that it ends before it.
-    _warden: Running,
+    /// A process that thaws the file system if the test process is killed. It runs in the mount
+    /// namespace of `_holder`, and is declared first so that it is dropped before `_holder`.
+    _thawer: Running,
+    /// The process that keeps the mount namespace alive.
     _holder: Holder,
-    /// Of its own: the system takes a mount away whose directory is removed elsewhere, and then
-    /// nobody could thaw it any more.
+    /// The temporary directory that holds the image and the mount point. It is separate from the
+    /// test's other directories, so that their cleanup cannot delete the mount point. A frozen file
+    /// system can no longer be thawed once its mount point is gone.
     _home: TempDir,
 }
 
 impl FreezableMount {
-    /// One that `place` has as `frost`, if this machine lets us make one.
+    /// Creates the file system, and a symbolic link `frost` in `place` that points to it. Skips the
+    /// test and returns `None` if this machine does not allow that.
     pub(crate) fn in_place(place: &Path) -> Option<Self> {
         let holder = Holder::try_new(&["--mount"])?;
         let home = tempfile::tempdir().unwrap();
-        let (image, mount) = (home.path().join("image"), home.path().join("mount"));
+        let image = home.path().join("image");
+        let mount = home.path().join("mount");
         symlink(&mount, place.join("frost")).unwrap();
         fs::create_dir(&mount).unwrap();
         fs::File::create(&image).unwrap().set_len(BYTES).unwrap();
-        let [image, place] = [image, mount.clone()].map(|path| path.to_str().unwrap().to_owned());
+
+        // Create and mount the file system, and check that it can be frozen.
+        let image = image.to_str().unwrap();
+        let mount_point = mount.to_str().unwrap().to_owned();
         let make = format!(
-            "mkfs.ext4 -q -F {image} && mount -o loop {image} {place} && chmod 777 {place} && \
-             fsfreeze --freeze {place} && fsfreeze --unfreeze {place}"
+            "mkfs.ext4 -q -F {image} && mount -o loop {image} {mount_point} && \
+             chmod 777 {mount_point} && \
+             fsfreeze --freeze {mount_point} && fsfreeze --unfreeze {mount_point}"
         );
         let made = run(&holder.prefix, ["sh", "-c", &make]);
         if made.code != 0 {
             skip(&format!("no file system can be frozen here ({})", made.stderr.trim()));
             return None;
         }
-        let us = std::process::id();
-        let watch = format!("while kill -0 {us}; do sleep 1; done; fsfreeze --unfreeze {place}");
+
+        let test_pid = std::process::id();
+        let watch = format!(
+            "while kill -0 {test_pid}; do sleep 1; done; fsfreeze --unfreeze {mount_point}"
+        );
         let nowhere = fs::File::create("/dev/null").unwrap();
-        let warden = Running::start(&holder.prefix, ["sh", "-c", &watch], nowhere);
+        let thawer = Running::start(&holder.prefix, ["sh", "-c", &watch], nowhere);
+
         let prefix = holder.prefix.clone();
-        Some(Self { prefix, mount, _warden: warden, _holder: holder, _home: home })
+        Some(Self { prefix, mount, _thawer: thawer, _holder: holder, _home: home })
     }
 
-    /// A file in it.
+    /// Returns the path of the file `name` in this file system.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.mount.join(name)
     }
 
-    /// What is in that file, if it is there.
+    /// Returns the contents of the file `name`, or an empty string if it does not exist.
     pub(crate) fn text(&self, name: &str) -> String {
         run(&self.prefix, ["cat", self.file(name).to_str().unwrap()]).stdout
     }
 
-    /// From now on whoever writes waits, until `thaw`.
+    /// Freezes the file system. Every write blocks until `thaw` is called.
     pub(crate) fn freeze(&self) {
         must(&self.prefix, &format!("fsfreeze --freeze {}", self.mount.display()));
     }
@@ -79,22 +92,25 @@ impl FreezableMount {
 
 impl Drop for FreezableMount {
     fn drop(&mut self) {
-        // It fails where nothing is frozen.
+        // The result is ignored, because `fsfreeze` fails if the file system is not frozen.
         let _ = run(&self.prefix, ["fsfreeze", "--unfreeze", self.mount.to_str().unwrap()]);
         let _ = run(&self.prefix, ["umount", "--lazy", self.mount.to_str().unwrap()]);
     }
 }
 
-/// Waits until that many of the found ones wait inside the kernel.
-pub(crate) fn hanging(count: usize, found: impl Fn() -> Vec<i32>) -> Vec<i32> {
-    eventually("they hang in the kernel", || {
-        let found: Vec<i32> = found().into_iter().filter(|pid| hangs(*pid)).collect();
+/// Waits until exactly `count` of the processes that `candidates` returns are blocked in the
+/// kernel. Returns their PIDs.
+pub(crate) fn hanging(count: usize, candidates: impl Fn() -> Vec<i32>) -> Vec<i32> {
+    eventually("the processes are blocked in the kernel", || {
+        let found: Vec<i32> = candidates().into_iter().filter(|pid| hangs(*pid)).collect();
         (found.len() == count).then_some(found)
     })
 }
 
-/// Whether the system shows it in the state that no signal ends.
+/// Returns whether the process is in uninterruptible sleep (state `D`), which no signal ends.
 pub(crate) fn hangs(pid: i32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    // The state follows the parenthesized process name. Split at the last parenthesis, because the
+    // name may contain parentheses too.
     stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('D'))
 }

@@ -1,5 +1,6 @@
-//! Exim on loopback, with TLS and a login. It needs root, and runs in a PID namespace, so that all
-//! its processes end with the test.
+//! A real mail server for tests: Exim on the loopback interface, with TLS and a login.
+//!
+//! It needs root. It runs in a PID namespace, so that all of its processes end with the test.
 
 use std::fs::{self, File};
 use std::net::TcpStream;
@@ -14,7 +15,10 @@ use crate::support::skipping::skip;
 pub(crate) const USER: &str = "quorate";
 pub(crate) const PASSWORD: &str = "postage";
 
-/// With this configuration it looks up no names.
+/// The script that configures and starts Exim. The configuration avoids all DNS lookups.
+///
+/// The arguments are a directory, the STARTTLS address, the implicit TLS address, the user and the
+/// password.
 const SCRIPT: &str = r#"set -e
 cd "$1"; chmod 755 .; mkdir -m 777 mail spool
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mail.test \
@@ -57,40 +61,47 @@ wait
 pub(crate) struct MailServer {
     /// The address that offers STARTTLS.
     pub(crate) starttls: String,
-    /// The address that begins with TLS.
+    /// The address on which connections use TLS from the first byte.
     pub(crate) implicit: String,
-    /// The hash of its self-signed certificate.
+    /// The SHA-256 fingerprint of the server's self-signed certificate.
     pub(crate) pin: String,
     _running: Running,
     home: TempDir,
 }
 
 impl MailServer {
-    /// None if it cannot run here.
+    /// Starts the server and waits until it listens. Skips the test and returns `None` without root
+    /// or Exim.
     pub(crate) fn start() -> Option<Self> {
         let unshare = ["unshare", "--pid", "--kill-child"].map(str::to_owned);
         if run(&unshare, ["test", "-x", "/usr/sbin/exim4"]).code != 0 {
             skip("the mail server needs root and Exim");
             return None;
         }
+
         let home = TempDir::new().unwrap();
-        // Exim tells them apart by their ports.
-        let [starttls, implicit] = [(); 2].map(|()| unused_address());
+        // Exim needs two ports, because the port decides whether a connection uses STARTTLS or
+        // implicit TLS.
+        let starttls = unused_address();
+        let implicit = unused_address();
         let path = home.path().to_str().unwrap();
         let line = ["sh", "-c", SCRIPT, "sh", path, &starttls, &implicit, USER, PASSWORD];
         let _running =
             Running::start(&unshare, line, File::create(home.path().join("log")).unwrap());
         let mut server = Self { starttls, implicit, pin: String::new(), _running, home };
+
         for address in [&server.starttls, &server.implicit] {
             eventually("the mail server listens", || TcpStream::connect(address).ok());
         }
+
         let path = server.home.path().display();
         let hash = must(&[], &format!("openssl x509 -noout -fingerprint -sha256 -in {path}/cert"));
+        // The output has the form `sha256 Fingerprint=AB:CD:…`.
         server.pin = hash.trim().split_once('=').unwrap().1.to_owned();
         Some(server)
     }
 
-    /// Waits for a delivered mail, and removes it.
+    /// Waits until a mail has been delivered, removes it from the mailbox, and returns its text.
     pub(crate) fn next_mail(&self) -> String {
         let first = || fs::read_dir(self.home.path().join("mail/new")).ok()?.next()?.ok();
         let path = eventually("a mail is delivered", first).path();

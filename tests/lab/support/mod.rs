@@ -1,4 +1,4 @@
-//! What only the lab uses: namespaces, other programs and their stand-ins.
+//! Support code that only the lab tests use: namespaces, external programs, and stubs for them.
 
 pub(crate) mod checkers;
 pub(crate) mod extensions;

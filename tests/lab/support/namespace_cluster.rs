@@ -1,73 +1,79 @@
-//! A cluster in network namespaces with alpha as master, which only failures may change.
+//! A cluster whose nodes run in separate network namespaces. alpha is the master, and only an
+//! injected failure may change that.
 //!
-//! A machine without namespaces skips these tests and says so in one line.
+//! On a machine without namespaces, the tests that use it are skipped with a one-line message.
 
 use super::network::Network;
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::cluster_builder::ClusterBuilder;
 
-/// Nodes each on a machine of its own; alpha is made the master.
+/// A running cluster with one network namespace per node, in which alpha starts as master.
 pub(crate) struct NamespaceCluster {
     pub(crate) cluster: Cluster,
     pub(crate) network: Network,
-    /// The term in which alpha acts.
+    /// The term of alpha's initial mastership.
     pub(crate) term: u64,
 }
 
 impl NamespaceCluster {
-    /// That many nodes, if this machine allows them.
+    /// Starts `count` nodes and makes alpha the master. Returns `None` if this machine does not
+    /// allow namespaces.
     pub(crate) fn of(count: usize) -> Option<Self> {
         let network = Network::of(count)?;
         let cluster =
             ClusterBuilder::at(&network.addresses()).prefixes(&network.prefixes()).start();
-        cluster.settles();
+
+        cluster.await_settled();
         cluster.hand_to("alpha");
-        let (master, term) = cluster.settles();
-        assert_eq!(master, "alpha", "nothing failed");
+        let (master, term) = cluster.await_settled();
+        assert_eq!(master, "alpha", "mastership moved without a failure");
         Some(Self { cluster, network, term })
     }
 
-    /// Waits until `one` no longer hears `other`.
-    pub(crate) fn notices_silence(&self, one: &str, other: &str) {
-        let what = format!("{one} no longer hears {other}");
+    /// Waits until the node `one` reports the node `other` as unreachable.
+    pub(crate) fn await_unreachable(&self, one: &str, other: &str) {
+        let what = format!("{one} reports {other} as unreachable");
         self.cluster.until(&what, |view| {
             let peers = &report(view, one)?.peers;
             peers.iter().any(|peer| peer.id == other && !peer.heard).then_some(())
         });
     }
 
-    /// Waits for two more heartbeats' worth of promises, then sees the same master and term, and
-    /// that all know it, by whatever way.
-    pub(crate) fn stays_with_alpha(&self) {
-        self.acts_on("alpha", self.term);
-        assert_eq!(self.cluster.agrees(), ("alpha".to_owned(), self.term));
+    /// Asserts that alpha stays master in its initial term for three more seconds, and that all
+    /// nodes know this, directly or through another node.
+    pub(crate) fn assert_alpha_stays_master(&self) {
+        self.assert_stays_master("alpha", self.term);
+        assert_eq!(self.cluster.await_agreed_master(), ("alpha".to_owned(), self.term));
     }
 
-    /// Sees `master` act in `term`, without a break, for three seconds more.
-    pub(crate) fn acts_on(&self, master: &str, term: u64) {
-        let seen = self.cluster.until("it acts", |view| Some(acting(view, master)?.uptime_ms));
-        self.cluster.until("it acts three seconds later", |view| {
+    /// Asserts that `master` stays master in `term`, without interruption, for three more seconds.
+    pub(crate) fn assert_stays_master(&self, master: &str, term: u64) {
+        let began_ms =
+            self.cluster.until("the node is master", |view| Some(acting(view, master)?.uptime_ms));
+        self.cluster.until("the node is still master three seconds later", |view| {
             let report = report(view, master)?;
-            assert_eq!((report.role.as_str(), report.term), ("master", term), "it moved");
-            (report.uptime_ms > seen + 3_000).then_some(())
+            assert_eq!((report.role.as_str(), report.term), ("master", term), "mastership moved");
+            (report.uptime_ms > began_ms + 3_000).then_some(())
         });
     }
 
-    /// Waits until one of `heirs` acts; gives its name and its term.
-    pub(crate) fn is_succeeded_by(&self, heirs: &[&str]) -> (String, u64) {
-        let (heir, term) = self.cluster.until("an heir acts", |view| {
-            let acting = heirs.iter().find_map(|heir| acting(view, heir))?;
+    /// Waits until one of `candidates` is master, and returns its name and term. Asserts that the
+    /// term is later than alpha's initial term.
+    pub(crate) fn await_successor(&self, candidates: &[&str]) -> (String, u64) {
+        let (successor, term) = self.cluster.until("a successor is master", |view| {
+            let acting = candidates.iter().find_map(|successor| acting(view, successor))?;
             Some((acting.node.clone(), acting.term))
         });
         assert!(term > self.term, "term {term} is not above {}", self.term);
-        (heir, term)
+        (successor, term)
     }
 
-    /// Waits until none of `names` acts or hears a quorum.
-    pub(crate) fn are_idle(&self, names: &[&str]) {
-        self.cluster.until("they neither act nor hear a quorum", |view| {
+    /// Waits until none of the nodes in `names` is master or can reach a quorum.
+    pub(crate) fn await_no_quorum(&self, names: &[&str]) {
+        self.cluster.until("the nodes have neither mastership nor a quorum", |view| {
             let idle = |name: &&str| {
-                report(view, name).is_some_and(|r| r.role.as_str() != "master" && !r.quorum.ok)
+                report(view, name)
+                    .is_some_and(|status| status.role.as_str() != "master" && !status.quorum.ok)
             };
             names.iter().all(idle).then_some(())
         });

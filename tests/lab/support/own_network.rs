@@ -1,8 +1,10 @@
-//! A machine with a network configuration that addresses are apt to disturb, and its comparison.
+//! Sets up a network configuration that is easily disturbed by adding or removing addresses, and
+//! compares snapshots of that configuration.
 
 use crate::support::command::{must, run};
 
-/// `lan` has addresses, and routes with and without lifetimes. `wan` has routes but no address.
+/// The script that creates two interfaces. `lan` has addresses, and routes with and without
+/// lifetimes. `wan` has routes but no address.
 const SET_UP: &str = "
     for name in lan wan; do
         ip link add $name type veth peer name $name-peer
@@ -26,6 +28,7 @@ const SET_UP: &str = "
     for name in lan wan; do until ip link show $name | grep -q 'state UP'; do sleep 0.05; done; done
 ";
 
+/// The script that prints the network configuration. The function `configuration` runs it.
 const SHOW: &str = "
     ip -o address show | grep -v ' inet6 fe80:.* scope link'
     ip -o -4 route show table all
@@ -38,7 +41,9 @@ const SHOW: &str = "
     done
 ";
 
-/// In, around, inside and outside the machine's networks, and on an interface without an address.
+/// Service addresses that are likely to disturb the machine's network configuration. Some are in
+/// the machine's own networks, some overlap with them, and some lie outside. Some are on `wan`, an
+/// interface without an address of its own.
 pub(crate) const AWKWARD_ADDRESSES: [&str; 12] = [
     "10.1.0.100/16 dev lan",
     "10.1.0.101/32 dev lan",
@@ -54,41 +59,56 @@ pub(crate) const AWKWARD_ADDRESSES: [&str; 12] = [
     "2001:db8:6::100/64 dev wan",
 ];
 
+/// Applies `SET_UP` to a machine. Here and below, `machine` is the command prefix that starts a
+/// program on that machine.
 pub(crate) fn set_up(machine: &[String]) {
     let outcome = run(machine, ["sh", "-ec", SET_UP]);
     assert_eq!(outcome.code, 0, "{}", outcome.stderr);
 }
 
-/// Addresses in their order, routes, rules, settings and the sources of connections. Of a lifetime,
-/// only the number of digits counts. Automatic link-local addresses are left out: they take a
-/// second to become valid.
+/// Returns a snapshot of the machine's network configuration: its addresses in order, routes,
+/// rules, sysctls, and the source addresses that it chooses for some destinations.
+///
+/// Lifetimes count down, so only their number of digits is kept. Automatic link-local addresses are
+/// omitted, because they take a second to become valid.
 pub(crate) fn configuration(machine: &[String]) -> Vec<String> {
-    let word = |word: &str| {
-        word.strip_suffix("sec").map_or_else(|| word.to_owned(), |number| "N".repeat(number.len()))
+    // For example, the lifetime `8997sec` becomes `NNNN`.
+    let mask_lifetime = |word: &str| match word.strip_suffix("sec") {
+        Some(number) => "N".repeat(number.len()),
+        None => word.to_owned(),
     };
-    let line = |line: &str| line.split_whitespace().map(word).collect::<Vec<_>>().join(" ");
-    run(machine, ["sh", "-c", SHOW]).printed().lines().map(line).collect()
+    let normalize =
+        |line: &str| line.split_whitespace().map(mask_lifetime).collect::<Vec<_>>().join(" ");
+    run(machine, ["sh", "-c", SHOW]).printed().lines().map(normalize).collect()
 }
 
+/// Asserts that two snapshots from `configuration` are equal, and prints the lines that differ.
 #[track_caller]
 pub(crate) fn assert_same(found: &[String], expected: &[String]) {
-    let (lost, new) = (lacking(found, expected), lacking(expected, found));
+    let lost = lacking(found, expected);
+    let new = lacking(expected, found);
     assert!(found == expected, "lost: {lost:#?}\nnew: {new:#?}");
 }
 
-/// While the machine has `AWKWARD_ADDRESSES`, it has all that it had, and reaches their networks.
+/// Asserts that the machine still has everything in the configuration snapshot `before`. Also
+/// asserts that it has direct routes to the new networks of the `AWKWARD_ADDRESSES`. Call this
+/// while those addresses are assigned.
 #[track_caller]
 pub(crate) fn assert_undisturbed(machine: &[String], before: &[String]) {
     let now = configuration(machine);
     let mut lost = lacking(&now, before);
+    // Ignore the sysctl `promote_secondaries`. quorate turns it on deliberately while one of
+    // quorate's addresses is on the interface.
     lost.retain(|line| !line.contains("promote_secondaries"));
     assert!(lost.is_empty(), "{lost:#?}");
+
     for neighbour in ["10.6.0.9", "203.0.113.1", "2001:db8:6::9"] {
-        let way = must(machine, &format!("ip route get {neighbour}"));
-        assert!(!way.contains("via"), "{way}");
+        let route = must(machine, &format!("ip route get {neighbour}"));
+        assert!(!route.contains("via"), "{route}");
     }
 }
 
+/// Returns the lines of `wanted` that are missing from `lines`.
 fn lacking<'a>(lines: &[String], wanted: &'a [String]) -> Vec<&'a String> {
     wanted.iter().filter(|line| !lines.contains(line)).collect()
 }

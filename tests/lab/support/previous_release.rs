@@ -1,4 +1,5 @@
-//! The programs of earlier releases, built from their commits by `tests/tools/lab/previous-release`.
+//! Provides the binaries of earlier releases. `tests/tools/lab/previous-release` builds them from
+//! their commits.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -13,22 +14,26 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/previ
 /// The script's exit code if git does not have the commit.
 const UNAVAILABLE: i32 = 69;
 
-/// The path of the full build of that release. Skips the test if the commit is not available.
+/// Returns the path of the full build of release `version`, and builds it if necessary. Skips the
+/// test and returns `None` if the commit is not available.
 #[expect(clippy::disallowed_methods, reason = "cargo needs the whole environment")]
 pub(crate) fn program(version: &str) -> Option<PathBuf> {
+    // Only one test at a time may run the script, so that a release is not built twice.
     static BUILDING: Mutex<()> = Mutex::new(());
     let _turn = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
+
     let output = Command::new(SCRIPT).arg(version).output().expect("the script can be started");
     let errors = String::from_utf8_lossy(&output.stderr);
     if output.status.code() == Some(UNAVAILABLE) {
         skip(&format!("release {version} is missing: {errors}"));
         return None;
     }
+
     assert!(output.status.success(), "cannot build release {version}: {errors}");
     Some(String::from_utf8(output.stdout).unwrap().trim_end().into())
 }
 
-/// The same for the small build, which exists since 0.10.0.
+/// Returns the path of the small build of release `version`. The small build exists since 0.10.0.
 pub(crate) fn small_program(version: &str) -> Option<PathBuf> {
     Some(program(version)?.with_file_name("quorate-small"))
 }

@@ -1,10 +1,12 @@
-//! A relay between nodes on the loopback network that delays their traffic, link by link.
+//! A TCP relay that delays the traffic between nodes on the loopback network, separately for each
+//! link.
 //!
-//! It simulates latency where the kernel cannot. It never loses, repeats or reorders a byte of a
-//! connection.
+//! It simulates latency on machines whose kernel cannot. It never loses, repeats or reorders a byte
+//! of a connection. The relay has one listening address per node, called its *proxy*. The other
+//! nodes connect to the proxy instead of the node.
 //!
 //! ```text
-//! alpha 127.1.1.1 --> door of bravo --(delay alpha to bravo)--> bravo 127.1.1.2
+//! alpha 127.1.1.1 --> proxy of bravo --(delay alpha to bravo)--> bravo 127.1.1.2
 //! ```
 
 use std::collections::BTreeMap;
@@ -23,83 +25,99 @@ use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::time_scale::now;
 
-/// Chunks under way on one connection in one direction.
+/// The maximum number of chunks in transit on one connection in one direction.
 const CHUNKS_MAX: usize = 1024;
 
-/// Who sends, who is to receive: places in the list of nodes.
-type Way = (usize, usize);
+/// One direction of a link: the indices of the sending node and of the receiving node.
+type Direction = (usize, usize);
 
-/// A door for each node, through which the others reach it.
+/// A relay that forwards and delays the connections between nodes.
 #[derive(Debug)]
 pub(crate) struct Relay {
-    doors: Vec<SocketAddr>,
+    /// For each node, the relay's address that the other nodes connect to in order to reach it.
+    proxy_addresses: Vec<SocketAddr>,
     shared: Arc<Shared>,
 }
 
+/// The state that the relay shares with its threads.
 #[derive(Debug)]
 struct Shared {
+    /// The addresses on which the nodes themselves listen.
     nodes: Vec<SocketAddr>,
-    delays: Mutex<BTreeMap<Way, Range<Duration>>>,
-    is_over: AtomicBool,
+    /// The range of delays for each direction. A direction without an entry is not delayed.
+    delays: Mutex<BTreeMap<Direction, Range<Duration>>>,
+    /// Set when the relay is dropped, to end the threads that accept connections.
+    is_stopped: AtomicBool,
 }
 
 impl Relay {
-    /// A relay to the nodes that listen at these addresses, each of a host of its own. Nothing is
-    /// delayed yet.
+    /// Starts a relay, initially without delays, to the nodes that listen on `addresses`. Each node
+    /// needs its own IP address, because the relay identifies a sender by its source address.
     pub(crate) fn to(addresses: &[String]) -> Self {
-        let nodes = addresses.iter().map(|one| one.parse().expect("an address")).collect();
-        let (delays, is_over) = (Mutex::default(), AtomicBool::new(false));
-        let shared = Arc::new(Shared { nodes, delays, is_over });
-        let doors = (0..addresses.len()).map(|to| open(&shared, to)).collect();
-        Self { doors, shared }
+        let nodes = addresses.iter().map(|address| address.parse().expect("an address")).collect();
+        let shared = Arc::new(Shared {
+            nodes,
+            delays: Mutex::default(),
+            is_stopped: AtomicBool::new(false),
+        });
+        let proxy_addresses = (0..addresses.len()).map(|to| start_proxy(&shared, to)).collect();
+        Self { proxy_addresses, shared }
     }
 
-    /// Where the others reach each node.
-    pub(crate) fn doors(&self) -> Vec<String> {
-        self.doors.iter().map(SocketAddr::to_string).collect()
+    /// Returns, for each node, the relay's address through which the other nodes reach it.
+    pub(crate) fn proxy_addresses(&self) -> Vec<String> {
+        self.proxy_addresses.iter().map(SocketAddr::to_string).collect()
     }
 
-    /// From now on each chunk that `from` sends `to` takes a time out of `span`, but overtakes
-    /// none before it.
+    /// Delays each chunk from node `from` to node `to` by a time within `span`. A chunk never
+    /// overtakes an earlier chunk.
     pub(crate) fn delay(&self, from: usize, to: usize, span: Range<Duration>) {
         self.shared.delays.lock().expect("no thread panics").insert((from, to), span);
     }
 
-    /// Delays every link by a time out of `span`.
+    /// Delays the traffic on every link by a time within `span`.
     pub(crate) fn delay_all(&self, span: &Range<Duration>) {
-        let count = self.doors.len();
-        for (from, to) in (0..count).flat_map(|from| (0..count).map(move |to| (from, to))) {
-            self.delay(from, to, span.clone());
+        let count = self.proxy_addresses.len();
+        for from in 0..count {
+            for to in 0..count {
+                self.delay(from, to, span.clone());
+            }
         }
     }
 }
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.shared.is_over.store(true, SeqCst);
-        for door in &self.doors {
-            // Wakes the thread behind it, which sees that it is over; nobody there is as well.
-            drop(TcpStream::connect(door));
+        self.shared.is_stopped.store(true, SeqCst);
+        for proxy_address in &self.proxy_addresses {
+            // Connect once to wake the accepting thread, which then sees the flag and exits. A
+            // failure is harmless.
+            drop(TcpStream::connect(proxy_address));
         }
     }
 }
 
 impl Shared {
-    /// How long a chunk takes; `share` of what chance may add, in thousandths.
-    fn delay(&self, way: Way, share: u32) -> Duration {
+    /// Returns the delay for one chunk. `share` selects a point in the configured range of delays,
+    /// from 0 for its start to 1000 for its end.
+    fn delay(&self, direction: Direction, share: u32) -> Duration {
         let delays = self.delays.lock().expect("no thread panics");
-        let Some(span) = delays.get(&way) else { return Duration::ZERO };
+        let Some(span) = delays.get(&direction) else { return Duration::ZERO };
         span.start + (span.end - span.start) * share / 1_000
     }
 
+    /// Returns the index of the node that has the IP address `host`.
     fn node_at(&self, host: IpAddr) -> usize {
         let found = self.nodes.iter().position(|node| node.ip() == host);
-        found.expect("only nodes of this relay call")
+        found.expect("only nodes of this relay connect")
     }
 }
 
-fn start(body: impl FnOnce() + Send + 'static) {
-    // At the priority of the daemons whose network it is. Linux keeps one for each thread.
+/// Runs `body` in a new thread of the relay.
+fn spawn_thread(body: impl FnOnce() + Send + 'static) {
+    // Daemons raise their CPU priority, so that their messages stay on time on a busy machine. The
+    // relay carries those messages, so `run_ahead` raises its priority too. Linux keeps one
+    // priority per thread, so every thread makes this call.
     let body = || {
         run_ahead();
         body();
@@ -107,48 +125,60 @@ fn start(body: impl FnOnce() + Send + 'static) {
     Builder::new().name("relays".to_owned()).spawn(body).expect("a thread can be started");
 }
 
-/// Opens the door of the node at `to`.
-fn open(shared: &Arc<Shared>, to: usize) -> SocketAddr {
+/// Starts a thread that accepts the connections meant for node `to`. Returns the address on which
+/// the thread listens.
+fn start_proxy(shared: &Arc<Shared>, to: usize) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let door = listener.local_addr().expect("it is bound");
+    let proxy_address = listener.local_addr().expect("it is bound");
+
     let shared = Arc::clone(shared);
-    start(move || {
+    spawn_thread(move || {
         for caller in listener.incoming().flatten() {
-            if shared.is_over.load(SeqCst) {
+            if shared.is_stopped.load(SeqCst) {
                 return;
             }
-            meet(&shared, caller, to);
+            connect_to_node(&shared, caller, to);
         }
     });
-    door
+    proxy_address
 }
 
-/// Joins a caller with the node behind the door, if that one is up.
-fn meet(shared: &Arc<Shared>, caller: TcpStream, to: usize) {
+/// Relays the accepted connection `caller` to node `to`. Closes the connection if the node is down.
+fn connect_to_node(shared: &Arc<Shared>, caller: TcpStream, to: usize) {
     let Ok(host) = caller.peer_addr().map(|address| address.ip()) else { return };
     let from = shared.node_at(host);
     let Ok(called) = TcpStream::connect(shared.nodes[to]) else { return };
     for end in [&caller, &called] {
         end.set_nodelay(true).expect("it is a TCP socket");
     }
+
     let copy = |end: &TcpStream| end.try_clone().expect("there are descriptors left");
-    carry(shared, (from, to), copy(&caller), copy(&called));
-    carry(shared, (to, from), called, caller);
+    forward(shared, (from, to), copy(&caller), copy(&called));
+    forward(shared, (to, from), called, caller);
 }
 
-/// Carries one direction of a connection on two threads, until its source ends.
-fn carry(shared: &Arc<Shared>, way: Way, mut source: TcpStream, sink: TcpStream) {
+/// Forwards one direction of a connection until `source` is closed. One thread reads chunks and
+/// computes when each is due, and a second thread writes them to `sink`.
+fn forward(shared: &Arc<Shared>, direction: Direction, mut source: TcpStream, sink: TcpStream) {
     let (sender, chunks) = sync_channel(CHUNKS_MAX);
-    start(move || deliver(&chunks, sink));
+    spawn_thread(move || deliver(&chunks, sink));
+
     let shared = Arc::clone(shared);
-    start(move || {
+    spawn_thread(move || {
         let mut buffer = [0; 16 * 1024];
-        let (mut due, mut rng) = (Duration::ZERO, way.0 + 7 * way.1 + 1);
+        let mut due = Duration::ZERO;
+        // Each direction gets its own seed.
+        let (from, to) = direction;
+        let mut rng = from + 7 * to + 1;
         while let Ok(count @ 1..) = source.read(&mut buffer) {
-            // The high bits of a small generator: uneven is enough, random is not needed.
+            // Take the high bits of a linear congruential generator. The delays only need to vary,
+            // not to be truly random.
             rng = rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_041);
             let share = u32::try_from((rng >> 33) % 1_000).expect("below a thousand");
-            due = due.max(now() + shared.delay(way, share));
+
+            // Make the chunk due no earlier than the previous chunk, so that the chunks stay in
+            // order.
+            due = due.max(now() + shared.delay(direction, share));
             if sender.send((due, buffer[..count].to_vec())).is_err() {
                 return;
             }
@@ -156,30 +186,35 @@ fn carry(shared: &Arc<Shared>, way: Way, mut source: TcpStream, sink: TcpStream)
     });
 }
 
-/// Writes each chunk when it is due; then ends that direction.
+/// Writes each chunk to `sink` when it is due. Shuts the connection down after the last chunk.
 fn deliver(chunks: &Receiver<(Duration, Vec<u8>)>, mut sink: TcpStream) {
-    // Nobody ever speaks on this line: waiting for it is waiting for time to pass.
-    let (_line, nobody) = channel::<()>();
+    // Nothing is ever sent on this channel, so `recv_timeout` on it acts as a sleep.
+    let (_sender, timer) = channel::<()>();
     for (due, chunk) in chunks {
-        let waited = nobody.recv_timeout(due.saturating_sub(now()));
-        assert_eq!(waited, Err(RecvTimeoutError::Timeout), "the line is open");
+        let waited = timer.recv_timeout(due.saturating_sub(now()));
+        assert_eq!(waited, Err(RecvTimeoutError::Timeout), "the channel stays open");
         if sink.write_all(&chunk).is_err() {
             break;
         }
     }
-    // Both directions: nobody here half-closes. It may be closed already, which is what is wanted.
+
+    // Shut down both directions, because nodes never half-close a connection. The call fails
+    // harmlessly if the connection is already closed.
     drop(sink.shutdown(Shutdown::Both));
 }
 
-/// Three nodes that reach each other through a relay.
+/// Starts three nodes that reach each other through a relay.
 pub(crate) fn behind_a_relay() -> (Cluster, Relay) {
     let listens = loopback_addresses(3);
     let relay = Relay::to(&listens);
-    let mut cluster = ClusterBuilder::at(&relay.doors()).found_after(|nodes| {
+    // cluster.yaml lists the relay's addresses, so that all traffic passes through the
+    // relay. Each node listens on its real address from `listens`.
+    let mut cluster = ClusterBuilder::at(&relay.proxy_addresses()).found_after(|nodes| {
         for (node, listen) in nodes.iter_mut().zip(&listens) {
             node.listen.clone_from(listen);
         }
     });
+
     cluster.start();
     (cluster, relay)
 }

@@ -1,4 +1,7 @@
-//! `quorate import` on keepalived.conf.
+//! Tests of `quorate import`, which converts a keepalived.conf into quorate's service files and
+//! settings.
+//!
+//! The command prints the converted configuration to stdout, and notes and warnings to stderr.
 
 use std::fs;
 
@@ -7,7 +10,7 @@ use quorate_config::settings::service;
 use crate::support::command::{Outcome, QUORATE, make_executable, run};
 use crate::support::generated::assert_snapshot;
 
-/// Imports the first of `files`, which are written to one directory.
+/// Writes `files` (name and content) into a temporary directory, and imports the first of them.
 fn import_files(files: &[(&str, &[u8])]) -> Outcome {
     let dir = tempfile::tempdir().unwrap();
     for (name, content) in files {
@@ -15,23 +18,26 @@ fn import_files(files: &[(&str, &[u8])]) -> Outcome {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();
     }
+
     let folder = dir.path().to_str().unwrap();
-    run(&[], ["env", "-C", folder, QUORATE, "import", files[0].0])
+    let (main_file, _) = files[0];
+    run(&[], ["env", "-C", folder, QUORATE, "import", main_file])
 }
 
+/// Imports a keepalived.conf with the content `text`.
 fn import(text: &str) -> Outcome {
     import_files(&[("keepalived.conf", text.as_bytes())])
 }
 
-/// An instance with one address, and further lines.
+/// Returns a `vrrp_instance` block with one virtual address and the additional `lines`.
 fn instance(lines: &str) -> String {
     format!(
         "vrrp_instance VI_1 {{\ninterface eth0\nvirtual_ipaddress {{ 192.0.2.10 }}\n{lines}\n}}\n"
     )
 }
 
-/// Checks that the import succeeded with valid service files, and that it printed these texts,
-/// apart from quotes.
+/// Asserts that the import succeeded and produced valid service files. stdout must contain each of
+/// `lines`, ignoring double quotes. stderr must contain each of `notes`.
 #[track_caller]
 fn assert_imported(outcome: &Outcome, lines: &[&str], notes: &[&str]) {
     let Outcome { code, stdout, stderr } = outcome;
@@ -39,11 +45,13 @@ fn assert_imported(outcome: &Outcome, lines: &[&str], notes: &[&str]) {
     for file in stdout.split("---\n").filter(|file| file.starts_with("# services/")) {
         service::parse("web", file, "").unwrap();
     }
+
     let stdout = stdout.replace('"', "");
     lines.iter().for_each(|line| assert!(stdout.contains(line), "no `{line}` in:\n{stdout}"));
     notes.iter().for_each(|note| assert!(stderr.contains(note), "no `{note}` in:\n{stderr}"));
 }
 
+/// A typical keepalived.conf for a pair of HAProxy machines.
 const HAPROXY: &str = "! The usual pair
 vrrp_script chk_haproxy {
     script \"killall -0 haproxy\"   # cheap
@@ -68,7 +76,7 @@ vrrp_instance VI_1
 ";
 
 #[test]
-fn an_address_in_front_of_a_process_becomes_a_service_without_a_script() {
+fn an_address_with_a_process_check_becomes_a_service_without_a_script() {
     let outcome = import(HAPROXY);
     let lines = [
         "# services/vi_1.yaml",
@@ -78,23 +86,25 @@ fn an_address_in_front_of_a_process_becomes_a_service_without_a_script() {
         "election: {policy: priority, failback: 2m}",
         "priority=101",
     ];
+    // A note such as `:20:` refers to that line of `HAPROXY`.
     let notes = [":20: the weight 2", ":18: not converted: `nodad`", "2 minutes", "witness"];
+
     assert_imported(&outcome, &lines, &notes);
     assert!(!(outcome.stdout + &outcome.stderr).contains("s3cret"));
 }
 
 #[test]
-fn the_way_a_file_was_saved_changes_nothing() {
+fn encoding_line_endings_and_indentation_do_not_affect_the_import() {
     let windows = format!("\u{feff}{}", HAPROXY.replace('\n', "\r\n").replace("    ", "\t"));
-    let wide: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let latin = [HAPROXY.as_bytes(), b"# caf\xe9"].concat();
-    for bytes in [windows.into_bytes(), wide, latin] {
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let latin1 = [HAPROXY.as_bytes(), b"# caf\xe9"].concat();
+    for bytes in [windows.into_bytes(), utf16, latin1] {
         assert_eq!(import_files(&[("k.conf", &bytes)]).printed(), import(HAPROXY).printed());
     }
 }
 
 #[test]
-fn common_checks_become_probes_that_judge_the_same_and_others_stay_commands() {
+fn common_check_commands_become_equivalent_probes_and_others_stay_commands() {
     for (script, probe) in [
         ("/usr/bin/pidof nginx >/dev/null", "{process: nginx,"),
         ("pgrep -x nginx", "{process: nginx,"),
@@ -115,7 +125,7 @@ fn common_checks_become_probes_that_judge_the_same_and_others_stay_commands() {
 }
 
 #[test]
-fn a_unit_that_follows_the_master_is_a_step_and_is_checked_there_only() {
+fn a_unit_started_by_notify_master_becomes_a_step_that_is_checked_only_on_the_master() {
     let text = "vrrp_script a {\nscript \"pidof nginx\"\n}\n".to_owned()
         + &instance(
             "notify_master \"systemctl start nginx\"\nnotify_backup \"systemctl stop nginx\"\n\
@@ -151,19 +161,25 @@ fn the_files_of_master_and_backup_give_the_same_service() {
 
 #[test]
 fn a_sync_group_is_one_service_and_crossed_priorities_are_reported() {
+    // Returns an instance called `name` with the priority `number`. Its address is `192.0.2.2N`,
+    // and the caller replaces `N` by a digit.
     let other = |name: &str, number: u8| {
         instance(&format!("priority {number}")).replace("VI_1", name).replace("10 }", "2N }")
     };
+    // `VI_1` and `b` form a group. The instance `c` is separate, and has another priority.
     let text = "vrrp_sync_group G {\ngroup {\nVI_1\nb\n}\n}\n".to_owned()
         + &instance("")
         + &other("b", 100).replace('N', "0")
         + &other("c", 50).replace('N', "1");
+
     let lines = ["g.yaml", "192.0.2.10 dev eth0", "192.0.2.20 dev eth0\n---\n# services/c.yaml"];
     assert_imported(&import(&text), &lines, &["the priority and preemption of c"]);
 }
 
 #[test]
 fn includes_parameters_and_conditions_are_followed() {
+    // In keepalived.conf, a line with `@NAME` applies only on the host `NAME`, and a line with
+    // `@^NAME` on all other hosts.
     let main = "$NET=192.0.2\n@no-such-host $NET=198.51.100\ninclude conf.d/*.conf\ninclude none\n";
     let first = instance("include ../more").replace("192.0.2", "${NET}");
     let files: [(&str, &[u8]); 3] = [
@@ -171,12 +187,13 @@ fn includes_parameters_and_conditions_are_followed() {
         ("conf.d/a.conf", first.as_bytes()),
         ("more", b"@^no-such-host preempt_delay 300"),
     ];
+
     let notes = ["keepalived.conf:2: skipped", "keepalived.conf:4: include none"];
     assert_imported(&import_files(&files), &["192.0.2.10 dev", "failback: 5m"], &notes);
 }
 
 #[test]
-fn every_line_that_is_not_converted_is_named_with_its_place() {
+fn every_unconverted_line_is_reported_with_its_line_number() {
     let text = instance("use_vmac\nnew_keyword 1\ntrack_script { a }\nvirtual_routes {\nx\n}")
         + "virtual_server 192.0.2.10 80 {\nlb_algo rr\n}\nglobal_defs {\nsmtp_server a\n}";
     let outcome = import(&text);
@@ -201,13 +218,14 @@ fn virtual_routes_become_routes_and_a_link_local_address_may_be_on_two_interface
         ":7: not converted: `mtu 1400`",
         ":8: not converted: the route `blackhole",
     ];
+
     let outcome = import(&instance(lines));
     assert_imported(&outcome, &routes, &notes);
     assert!(!outcome.stderr.contains("an earlier service"), "{}", outcome.stderr);
 }
 
 #[test]
-fn what_cannot_be_converted_is_refused_with_its_place() {
+fn a_file_that_cannot_be_converted_is_rejected_with_the_location_of_the_problem() {
     import(&instance("").replace("192.0.2.10", "${VIP}")).refused(65, &["conf:3", "template"]);
     import("include keepalived.conf").refused(65, &["conf:1", "refer to itself"]);
     import(&format!("$A=${{A}}${{A}}\n{}", instance("$A"))).refused(65, &["refer to itself"]);
@@ -216,7 +234,7 @@ fn what_cannot_be_converted_is_refused_with_its_place() {
 }
 
 #[test]
-fn a_repeated_keyword_and_an_address_of_two_instances_are_named() {
+fn a_repeated_keyword_and_an_address_shared_by_two_instances_are_reported() {
     let first = instance("notify_master /bin/one\nnotify_master /bin/two\npriority 1\npriority 2");
     let outcome = import(&(first + &instance("").replace("VI_1", "VI_2")));
     let notes = [
@@ -228,13 +246,17 @@ fn a_repeated_keyword_and_an_address_of_two_instances_are_named() {
     assert_imported(&outcome, &["start: [/bin/one]", "priority=2"], &notes);
 }
 
-/// An instance that tracks a script with the lines `definition`.
+/// Returns a `vrrp_script` block with the body `definition`, followed by an instance that tracks
+/// the script and has the additional `lines`.
 fn tracking(definition: &str, lines: &str) -> String {
     format!("vrrp_script a {{\n{definition}\n}}\n")
         + &instance(&format!("track_script {{ a }}\n{lines}"))
 }
 
-/// The warnings about `text`. `DIR` stands for a directory with the executable `scripts`.
+/// Imports the configuration `text` and returns only the warnings.
+///
+/// Each of `scripts` (name and content) is first written to a temporary directory as an executable
+/// file. `DIR` is a placeholder for that directory, in the inputs and in the result.
 fn warnings(text: &str, scripts: &[(&str, &str)]) -> String {
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().to_str().unwrap();
@@ -242,12 +264,17 @@ fn warnings(text: &str, scripts: &[(&str, &str)]) -> String {
         fs::write(dir.path().join(name), text.replace("DIR", folder)).unwrap();
         make_executable(dir.path().join(name));
     }
+
     let outcome = import(&text.replace("DIR", folder));
     assert_imported(&outcome, &[], &[]);
+
     let lines: Vec<_> = outcome.stderr.lines().filter(|it| it.contains(": warning: ")).collect();
     lines.join("\n").replace(folder, "DIR")
 }
 
+/// Returns the warnings from importing a keepalived track script that consists of the shell command
+/// `line`. `line` can refer to two other scripts: `DIR/lib` kills keepalived, and `DIR/loop`
+/// sources the track script again.
 fn warnings_about_line(line: &str) -> String {
     let script = format!("#!/bin/sh\n{line}\n");
     let scripts = [("check", &*script), ("lib", "\n\npkill keepalived"), ("loop", ". DIR/check")];
@@ -255,7 +282,7 @@ fn warnings_about_line(line: &str) -> String {
 }
 
 #[test]
-fn a_script_that_refers_to_keepalived_in_any_way_gets_a_warning_that_quotes_nothing() {
+fn a_script_that_refers_to_keepalived_gets_a_warning_that_does_not_quote_the_script() {
     for line in [
         "mysql -ps3cret || systemctl stop keepalived.service",
         "/etc/init.d/keepalived stop",
@@ -277,7 +304,7 @@ fn a_script_that_refers_to_keepalived_in_any_way_gets_a_warning_that_quotes_noth
 }
 
 #[test]
-fn comments_messages_and_own_files_are_no_reference_to_keepalived() {
+fn comments_log_messages_and_user_files_do_not_count_as_references_to_keepalived() {
     for line in [
         "true # systemctl stop keepalived",
         "echo \"$(date) keepalived: down; stopping\" >>/var/log/keepalived.log 2>&1",
@@ -319,13 +346,14 @@ fn inline_commands_interpreters_and_the_scripts_of_all_keywords_are_read() {
 }
 
 #[test]
-fn a_script_that_cannot_be_read_or_executed_is_named() {
+fn a_script_that_cannot_be_read_or_executed_gets_a_warning() {
     let large = "#!/bin/sh\n".repeat(30_000);
     let scripts = [("binary", "\x7fELF\0"), ("large", &*large), ("bare", "true")];
     for path in ["DIR/missing", "DIR/binary", "DIR/large", "DIR", "/dev/null", "no-such-program"] {
         let found = warnings(&instance(&format!("notify {path}")), &scripts);
         assert!(found.contains(&format!("cannot read {path}:")), "{found}");
     }
+
     assert!(warnings(&instance("notify DIR/bare"), &scripts).contains("#!/bin/sh"));
     assert!(warnings_about_line(". DIR/missing").contains("cannot read DIR/missing"));
     assert!(warnings_about_line(". $UNKNOWN/file").contains("DIR/check:2"));
@@ -341,7 +369,10 @@ fn a_link_that_keepalived_ran_under_the_name_of_its_target_gets_a_warning() {
 }
 
 #[test]
-fn priority_and_preemption_are_those_that_keepalived_puts_into_effect() {
+fn the_import_uses_the_priority_and_preemption_that_keepalived_actually_applied() {
+    // keepalived ignores `nopreempt` and `preempt_delay` in some combinations. Each row has the
+    // lines of a `vrrp_instance`, and the quorate setting that matches what keepalived really does
+    // with them.
     for (lines, setting) in [
         ("state BACKUP\nnopreempt", "failback: never"),
         ("state MASTER\npriority 150\nnopreempt", "failback: 2m"),
@@ -384,12 +415,13 @@ fn a_probe_has_the_shortest_time_limit_that_applied_under_keepalived() {
     ] {
         assert_imported(&import(&tracking(definition, "")), &[timeout], &[]);
     }
+
     let rare = import(&tracking("script /bin/true\ninterval 300", ""));
     assert_imported(&rare, &["every: 5m, timeout: 2m"], &["`timeout` becomes 120"]);
 }
 
 #[test]
-fn the_recipients_are_named_only_if_keepalived_mailed_them() {
+fn email_recipients_are_mentioned_only_if_smtp_alert_was_enabled() {
     let globals = "global_defs {\nnotification_email {\nops@example.org\n}\n}\n";
     for (line, is_named) in [("smtp_alert", true), ("smtp_alert off", false), ("", false)] {
         let outcome = import(&(instance(line) + globals));

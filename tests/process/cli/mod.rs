@@ -1,4 +1,4 @@
-//! Commands against real daemons.
+//! Tests of the command line, most of them against real daemons.
 
 pub(crate) mod demo;
 pub(crate) mod doctor;

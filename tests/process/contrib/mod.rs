@@ -1,3 +1,3 @@
-//! What is shipped beside the binary and needs no init: the installer.
+//! Tests of the installer that is shipped with the binary. They need no init system.
 
 pub(crate) mod install;

@@ -1,4 +1,5 @@
-//! The HTTP server, with requests of load balancers, browsers and attackers, written byte by byte.
+//! Tests of the HTTP server. They send raw requests as load balancers, browsers and attackers
+//! would.
 
 mod hostile;
 mod json_schema;

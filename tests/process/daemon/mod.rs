@@ -1,4 +1,4 @@
-//! The parts of the daemon, as in `src/node`.
+//! Tests of the daemon. The modules mirror those of `src/node`.
 
 pub(crate) mod documents;
 pub(crate) mod hooks;

@@ -1,4 +1,4 @@
-//! Services on real daemons, each of which starts its own runner.
+//! Tests of services with real daemons. Each daemon starts its own service runner.
 
 mod deploys;
 mod order;

@@ -1,4 +1,5 @@
-//! Messages to contacts, against mocks that follow the providers' documentation.
+//! Tests of the messages that contacts receive, using mock servers that follow each provider's
+//! documentation. The tests of `quorate import` are here too.
 
 mod chat;
 mod dependence;

@@ -1,4 +1,12 @@
-//! `quorate run --once` on real daemons: one start for each slot, and a report of everything else.
+//! Tests of jobs (`quorate run --once`) with real daemons.
+//!
+//! Cron starts the same command on every node. The job must start once in each *slot*, which is the
+//! period given by `--per`. Every other outcome, such as an interrupted, skipped or missed run,
+//! must be reported.
+//!
+//! `fire` starts the test job on one node as cron would, and the job runs until `let_finish` is
+//! called. `starts(N)` waits for N starts of the job, and returns their nodes. `mail` returns what
+//! cron would send by mail. The `Shop` is a stub server that receives the alerts.
 
 use std::fs::File;
 
@@ -7,217 +15,272 @@ use rustix::process::Signal;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
-use crate::support::rejoining::told;
+use crate::support::rejoining::try_status;
 use crate::support::run_cluster::RunCluster;
 use crate::support::shop::Shop;
 
+/// The exit code of `quorate run` for a run that was interrupted, skipped or missed.
+const TRY_AGAIN: i32 = 75;
+
+/// Returns the flags for a job that is started again if its run is interrupted.
 fn again() -> Vec<&'static str> {
     [&ONE_SLOT[..], &["--again"]].concat()
 }
 
 /// R125, F165
 #[test]
-fn a_slot_starts_once_also_if_cron_fires_late_on_the_next_master() {
-    let stage = RunCluster::of(3);
-    let [master, early, late] = stage.roles();
-    let (mut waiting, mut running) =
-        (stage.fire(&early, &ONE_SLOT), stage.fire(&master, &ONE_SLOT));
+fn a_slot_starts_once_even_if_cron_fires_late_on_the_next_master() {
+    let fixture = RunCluster::of(3);
+    let [master, early, late] = fixture.roles();
+
+    let mut waiting = fixture.fire(&early, &ONE_SLOT);
+    let mut running = fixture.fire(&master, &ONE_SLOT);
     assert_eq!(waiting.wait(), 0);
-    stage.let_finish();
+    fixture.let_finish();
     assert_eq!(running.wait(), 0);
-    stage.cluster.hand_to(&late);
-    assert_eq!(stage.fire(&late, &ONE_SLOT).wait(), 0);
-    assert_eq!(stage.starts(1), [&*master]);
-    assert_eq!([&master, &early, &late].map(|node| stage.mail(node)), [""; 3]);
-    let listed = stage.lists(&late, &["succeeded"]);
+
+    // On the node `late`, cron starts the job only after that node has become master. The job must
+    // not run again.
+    fixture.cluster.hand_to(&late);
+    assert_eq!(fixture.fire(&late, &ONE_SLOT).wait(), 0);
+    assert_eq!(fixture.starts(1), [&*master]);
+
+    assert_eq!([&master, &early, &late].map(|node| fixture.mail(node)), [""; 3]);
+    let listed = fixture.await_job_results(&late, &["succeeded"]);
     assert_eq!((&listed[0].node, listed[0].exit_code), (&master, Some(0)));
-    let table = stage.ask(&late, &["jobs"]).printed();
+    let table = fixture.ask(&late, &["jobs"]).printed();
+    // After `succeeded` comes the date of the run's time slot. The `2` is the first digit of its
+    // year.
     assert!(table.starts_with("job ") && table.contains("\ninvoices  succeeded  2"), "{table}");
 }
 
 /// F166
 #[test]
-fn the_successor_runs_a_slot_whose_master_was_lost_before_it() {
-    let mut stage = RunCluster::of(3);
-    let [master, second, third] = stage.roles();
-    stage.let_finish();
-    let waiting = [&second, &third].map(|node| stage.fire(node, &ONE_SLOT));
-    stage.cluster.crash(&master);
+fn the_next_master_runs_a_slot_if_the_old_master_crashed_before_starting_it() {
+    let mut fixture = RunCluster::of(3);
+    let [master, second, third] = fixture.roles();
+    fixture.let_finish();
+
+    let waiting = [&second, &third].map(|node| fixture.fire(node, &ONE_SLOT));
+    fixture.cluster.crash(&master);
+
     assert_eq!(waiting.map(|mut run| run.wait()), [0, 0]);
-    assert_eq!(stage.starts(1).len(), 1);
-    assert_ne!(stage.lists(&second, &["succeeded"])[0].node, master);
+    assert_eq!(fixture.starts(1).len(), 1);
+    assert_ne!(fixture.await_job_results(&second, &["succeeded"])[0].node, master);
 }
 
 /// R128, R130, F167
 #[test]
 fn a_run_that_loses_its_master_is_an_incident_and_does_not_start_again() {
-    let mut stage = RunCluster::of(3);
-    let shop = Shop::told_by(&stage.cluster.nodes[0], |_| "watch: {nodes: 1h}\n".to_owned());
-    let [master, second, third] = stage.roles();
-    let mut running = stage.fire(&master, &ONE_SLOT);
-    stage.starts(1);
-    stage.cluster.crash(&master);
-    assert_eq!(running.wait(), 75);
-    assert!(stage.mail(&master).contains("was interrupted"), "{}", stage.mail(&master));
-    let (_, alert) = shop.is_told(&["down"]).remove(0);
+    let mut fixture = RunCluster::of(3);
+    // Delay the alerts about nodes by an hour, so that the node that this test crashes causes no
+    // alert of its own.
+    let shop = Shop::with_webhook(&fixture.cluster.nodes[0], |_| "watch: {nodes: 1h}\n".to_owned());
+    let [master, second, third] = fixture.roles();
+    let mut running = fixture.fire(&master, &ONE_SLOT);
+    fixture.starts(1);
+
+    fixture.cluster.crash(&master);
+    assert_eq!(running.wait(), TRY_AGAIN);
+    assert!(fixture.mail(&master).contains("was interrupted"), "{}", fixture.mail(&master));
+    let (_, alert) = shop.await_alerts(&["down"]).remove(0);
     assert_eq!(alert["check"], "job invoices");
     assert!(alert["reason"].as_str().unwrap().contains(&format!("interrupted on {master}")));
-    assert_eq!([&second, &third].map(|node| stage.fire(node, &ONE_SLOT).wait()), [0, 0]);
-    assert_eq!(stage.starts(1), [master]);
-    stage.ask(&second, &["jobs", "forget", "invoices"]).printed();
-    shop.is_told(&["down", "up"]);
-    stage.ask(&second, &["jobs", "invoices"]).refused(1, &["no job"]);
+
+    // Cron fires on the other nodes in the same slot, but the job does not start again.
+    assert_eq!([&second, &third].map(|node| fixture.fire(node, &ONE_SLOT).wait()), [0, 0]);
+    assert_eq!(fixture.starts(1), [master]);
+
+    // Forgetting the job ends the incident.
+    fixture.ask(&second, &["jobs", "forget", "invoices"]).printed();
+    shop.await_alerts(&["down", "up"]);
+    fixture.ask(&second, &["jobs", "invoices"]).refused(1, &["no job"]);
 }
 
 /// R128
 #[test]
-fn with_again_the_next_master_repeats_an_interrupted_run() {
-    let mut stage = RunCluster::of(3);
-    let [master, second, third] = stage.roles();
-    let runs = [&master, &second, &third].map(|node| stage.fire(node, &again()));
-    stage.starts(1);
-    stage.cluster.crash(&master);
-    assert_ne!(stage.starts(2)[1], master);
-    stage.let_finish();
-    stage.cluster.node(&master).start();
+fn with_the_again_flag_the_next_master_repeats_an_interrupted_run() {
+    let mut fixture = RunCluster::of(3);
+    let [master, second, third] = fixture.roles();
+    let runs = [&master, &second, &third].map(|node| fixture.fire(node, &again()));
+    fixture.starts(1);
+
+    fixture.cluster.crash(&master);
+    assert_ne!(fixture.starts(2)[1], master);
+
+    fixture.let_finish();
+    fixture.cluster.node(&master).start();
     assert_eq!(runs.map(|mut run| run.wait()), [0, 0, 0]);
-    assert_eq!(stage.lists(&master, &["succeeded", "interrupted"])[0].attempt, 2);
-    assert_eq!(stage.starts(2).len(), 2);
+    assert_eq!(fixture.await_job_results(&master, &["succeeded", "interrupted"])[0].attempt, 2);
+    assert_eq!(fixture.starts(2).len(), 2);
 }
 
 /// R128
 #[test]
 fn a_run_whose_client_is_killed_is_recorded_as_interrupted() {
-    let stage = RunCluster::of(1);
-    let running = stage.fire("alpha", &ONE_SLOT);
-    stage.starts(1);
+    let fixture = RunCluster::of(1);
+    let running = fixture.fire("alpha", &ONE_SLOT);
+    fixture.starts(1);
+
     running.signal(Signal::KILL);
-    assert_eq!(stage.lists("alpha", &["interrupted"])[0].took_ms, None);
-    stage.all_die();
-    let has_event = || stage.ask("alpha", &["events"]).printed().contains("job-interrupted");
-    eventually("there is an event", || has_event().then_some(()));
+    assert_eq!(fixture.await_job_results("alpha", &["interrupted"])[0].took_ms, None);
+    fixture.await_all_exited();
+    let has_event = || fixture.ask("alpha", &["events"]).printed().contains("job-interrupted");
+    eventually("the interruption is logged as an event", || has_event().then_some(()));
 }
 
 /// F168
 #[test]
 fn a_transfer_waits_for_a_running_job_and_records_its_result() {
-    let mut stage = RunCluster::of(3);
-    let [master, second, _] = stage.roles();
-    let mut running = stage.fire(&master, &ONE_SLOT);
-    stage.starts(1);
-    let log = File::create(stage.cluster.place().join("transfer.log")).unwrap();
-    let _transfer = stage.cluster.node(&master).start_words(&["transfer", &second], log);
-    stage.cluster.until("the master waits", |view| view[&master].as_ref()?.stopping.clone());
-    // Longer than any lease, and than `timing.stop`.
+    let mut fixture = RunCluster::of(3);
+    let [master, second, _] = fixture.roles();
+    let mut running = fixture.fire(&master, &ONE_SLOT);
+    fixture.starts(1);
+
+    let log = File::create(fixture.cluster.place().join("transfer.log")).unwrap();
+    let _transfer = fixture.cluster.node(&master).start_words(&["transfer", &second], log);
+    fixture
+        .cluster
+        .until("the master waits for the job", |view| view[&master].as_ref()?.stopping.clone());
+
+    // Let the job run for twice `dead_after`, which is longer than both a lease and the usual time
+    // for stopping (`timing.stop`). The transfer must not have interrupted the job by then.
     let uptime_ms =
-        stage.cluster.until("it answers", |view| Some(view[&master].as_ref()?.uptime_ms));
-    stage.cluster.until("its lease was renewed meanwhile", |view| {
+        fixture.cluster.until("the master answers", |view| Some(view[&master].as_ref()?.uptime_ms));
+    fixture.cluster.until("the master has waited for longer than a lease", |view| {
         let report = view[&master].as_ref()?;
         (report.uptime_ms > uptime_ms + 2 * report.dead_after_ms).then_some(())
     });
-    assert!(!running.has_ended(), "{}", stage.mail(&master));
-    stage.let_finish();
+    assert!(!running.has_ended(), "{}", fixture.mail(&master));
+
+    fixture.let_finish();
     assert_eq!(running.wait(), 0);
-    stage.cluster.settles_on(&second, &[&master]);
-    stage.lists(&second, &["succeeded"]);
+    fixture.cluster.await_settled_on(&second, &[&master]);
+    fixture.await_job_results(&second, &["succeeded"]);
 }
 
 #[test]
-fn a_transfer_stops_a_job_after_its_grace() {
-    let stage = RunCluster::of(3);
-    let [master, second, _] = stage.roles();
-    let mut running = stage.fire(&master, &[&ONE_SLOT[..], &["--grace", "3s"]].concat());
-    stage.starts(1);
-    stage.cluster.hand_to(&second);
-    assert_eq!(running.wait(), 75);
-    stage.lists(&second, &["interrupted"]);
-    stage.all_die();
+fn a_transfer_stops_a_job_after_its_grace_period() {
+    let fixture = RunCluster::of(3);
+    let [master, second, _] = fixture.roles();
+    let mut running = fixture.fire(&master, &[&ONE_SLOT[..], &["--grace", "3s"]].concat());
+    fixture.starts(1);
+
+    fixture.cluster.hand_to(&second);
+    assert_eq!(running.wait(), TRY_AGAIN);
+    fixture.await_job_results(&second, &["interrupted"]);
+    fixture.await_all_exited();
 }
 
 /// R127, R130, F169
 #[test]
-fn a_slot_during_a_run_is_skipped_and_the_beat_check_of_that_name_gets_each_result() {
-    let stage = RunCluster::of(1);
+fn an_overlapping_slot_is_skipped_and_the_jobs_beat_check_gets_each_result() {
+    let fixture = RunCluster::of(1);
     let check = "checks: [{name: invoices, beat: 26h}]\n";
-    let shop = Shop::told_by(&stage.cluster.nodes[0], |_| check.to_owned());
+    let shop = Shop::with_webhook(&fixture.cluster.nodes[0], |_| check.to_owned());
     let flags = ["--once", "invoices", "--per", "1s"];
-    let mut running = stage.fire("alpha", &flags);
-    stage.starts(1);
+    let mut running = fixture.fire("alpha", &flags);
+    fixture.starts(1);
+
+    // A repeated call within the same time slot starts nothing and exits with 0. So retry until the
+    // next one-second slot has begun.
     let skipped = eventually("the next slot begins", || {
-        Some(stage.run("alpha", &flags, &["false"])).filter(|it| it.code != 0)
+        Some(fixture.run("alpha", &flags, &["false"])).filter(|it| it.code != 0)
     });
-    skipped.refused(75, &["job invoices: ", "was skipped"]);
-    let (_, alert) = shop.is_told(&["down"]).remove(0);
+    skipped.refused(TRY_AGAIN, &["job invoices: ", "was skipped"]);
+    let (_, alert) = shop.await_alerts(&["down"]).remove(0);
     assert_eq!(alert["check"], "invoices");
-    stage.let_finish();
+
+    fixture.let_finish();
     assert_eq!(running.wait(), 0);
-    shop.is_told(&["down", "up"]);
-    stage.lists("alpha", &["skipped", "succeeded"]);
+    shop.await_alerts(&["down", "up"]);
+    fixture.await_job_results("alpha", &["skipped", "succeeded"]);
 }
 
 /// R130, M24
 #[test]
-fn a_run_that_outlasts_the_limit_of_its_beat_check_is_down_until_it_succeeds() {
-    let stage = RunCluster::of(1);
+fn a_run_that_exceeds_max_run_marks_its_beat_check_down_until_it_succeeds() {
+    let fixture = RunCluster::of(1);
     let check = "checks: [{name: invoices, beat: '@yearly', max_run: 1s}]\n";
-    let shop = Shop::told_by(&stage.cluster.nodes[0], |_| check.to_owned());
-    let mut running = stage.fire("alpha", &["--once", "invoices", "--per", "1s"]);
-    let (_, alert) = shop.is_told(&["down"]).remove(0);
+    let shop = Shop::with_webhook(&fixture.cluster.nodes[0], |_| check.to_owned());
+
+    let mut running = fixture.fire("alpha", &["--once", "invoices", "--per", "1s"]);
+    let (_, alert) = shop.await_alerts(&["down"]).remove(0);
     assert!(alert["reason"].as_str().unwrap().contains("result within 1s"), "{alert}");
-    stage.let_finish();
+
+    fixture.let_finish();
     assert_eq!(running.wait(), 0);
-    shop.is_told(&["down", "up"]);
+    shop.await_alerts(&["down", "up"]);
 }
 
 /// R129, F170
 #[test]
 fn a_slot_that_the_master_does_not_start_is_missed_and_may_still_start() {
-    let stage = RunCluster::of(3);
-    let [master, second, _] = stage.roles();
+    let fixture = RunCluster::of(3);
+    let [master, second, _] = fixture.roles();
     let flags = [&ONE_SLOT[..], &["--wait", "1s"]].concat();
-    stage.run(&second, &flags, &["true"]).refused(75, &["no master started", "same cron line"]);
-    assert_eq!(stage.lists(&master, &["missed"])[0].node, second);
-    assert_eq!(stage.run(&master, &flags, &["sh", "-c", "exit 3"]).code, 3);
-    assert_eq!(stage.lists(&second, &["failed", "missed"])[0].exit_code, Some(3));
+
+    // Cron fires only on a follower.
+    fixture
+        .run(&second, &flags, &["true"])
+        .refused(TRY_AGAIN, &["no master started", "same cron line"]);
+    assert_eq!(fixture.await_job_results(&master, &["missed"])[0].node, second);
+
+    // Cron then starts the job on the master too. It is late, but the time slot has not ended, so
+    // the job runs.
+    assert_eq!(fixture.run(&master, &flags, &["sh", "-c", "exit 3"]).code, 3);
+    assert_eq!(fixture.await_job_results(&second, &["failed", "missed"])[0].exit_code, Some(3));
 }
 
 /// R129
 #[test]
-fn a_node_that_cannot_ask_a_master_does_not_claim_that_the_slot_was_missed() {
-    let mut stage = RunCluster::of(3);
-    let [master, second, third] = stage.roles();
-    stage.cluster.stop(&second);
-    stage.run(&master, &ONE_SLOT, &["true"]).printed();
-    stage.cluster.crash(&master);
-    stage.cluster.crash(&third);
-    stage.cluster.node(&second).start();
-    eventually("its daemon answers", || told(stage.cluster.node(&second)));
-    let outcome = stage.run(&second, &[&ONE_SLOT[..], &["--wait", "1s"]].concat(), &["true"]);
-    outcome.refused(75, &["unknown whether"]);
+fn a_node_that_cannot_reach_a_master_does_not_claim_that_the_slot_was_missed() {
+    let mut fixture = RunCluster::of(3);
+    let [master, second, third] = fixture.roles();
+
+    // The job runs while `second` is down. Then the other nodes crash, and `second` restarts
+    // without a quorum.
+    fixture.cluster.stop(&second);
+    fixture.run(&master, &ONE_SLOT, &["true"]).printed();
+    fixture.cluster.crash(&master);
+    fixture.cluster.crash(&third);
+    fixture.cluster.node(&second).start();
+    eventually("the restarted daemon answers", || try_status(fixture.cluster.node(&second)));
+
+    let outcome = fixture.run(&second, &[&ONE_SLOT[..], &["--wait", "1s"]].concat(), &["true"]);
+    outcome.refused(TRY_AGAIN, &["unknown whether"]);
 }
 
 /// R180
 #[test]
-fn a_failback_waits_for_a_job_that_outlasts_its_grace() {
-    let mut stage = RunCluster::over(ClusterBuilder::of(3).failback("1s").found());
-    stage.cluster.start_without(&["alpha"]);
-    stage.cluster.settles_on("bravo", &["charlie"]);
-    let mut running = stage.fire("bravo", &[&ONE_SLOT[..], &["--grace", "1s"]].concat());
-    stage.starts(1);
-    stage.cluster.node("alpha").start();
-    stage.cluster.watch_without(&[]);
-    stage.cluster.outlives("alpha", 6_000);
-    stage.let_finish();
+fn a_failback_waits_for_a_job_even_beyond_its_grace_period() {
+    let mut fixture = RunCluster::over(ClusterBuilder::of(3).failback("1s").found());
+    fixture.cluster.start_without(&["alpha"]);
+    fixture.cluster.await_settled_on("bravo", &["charlie"]);
+    let mut running = fixture.fire("bravo", &[&ONE_SLOT[..], &["--grace", "1s"]].concat());
+    fixture.starts(1);
+
+    // Start the preferred node alpha, which triggers a failback. Wait for 6 s, much longer than the
+    // failback delay (1 s) plus the job's grace period (1 s). The job must keep running.
+    fixture.cluster.node("alpha").start();
+    fixture.cluster.watch_without(&[]);
+    fixture.cluster.let_run_for("alpha", 6_000);
+
+    fixture.let_finish();
     assert_eq!(running.wait(), 0);
-    stage.cluster.settles_on("alpha", &["bravo", "charlie"]);
+    fixture.cluster.await_settled_on("alpha", &["bravo", "charlie"]);
 }
 
 #[test]
-fn a_slot_that_a_run_of_another_length_covers_says_why_it_does_not_start() {
-    let stage = RunCluster::of(1);
-    stage.run("alpha", &ONE_SLOT, &["true"]).printed();
-    assert_eq!(stage.run("alpha", &ONE_SLOT, &["false"]).code, 0);
-    stage
+fn a_slot_covered_by_a_run_with_another_period_is_refused_with_the_reason() {
+    let fixture = RunCluster::of(1);
+    fixture.run("alpha", &ONE_SLOT, &["true"]).printed();
+
+    // The job has already run in this time slot, so the command `false` is not started.
+    assert_eq!(fixture.run("alpha", &ONE_SLOT, &["false"]).code, 0);
+    // The job has run for a time slot of 366 days. Without `--per`, this call asks for a much
+    // shorter slot, which lies inside that one. The call must be refused with an explanation.
+    fixture
         .run("alpha", &["--once", "invoices"], &["true"])
-        .refused(75, &["another --per", "quorate job forget invoices"]);
+        .refused(TRY_AGAIN, &["another --per", "quorate job forget invoices"]);
 }

@@ -1,5 +1,5 @@
-//! Programs that request changes without a pause: one change happens at a time, and each gets its
-//! own outcome.
+//! Tests with many clients that request handovers at the same time. Handovers must happen one at a
+//! time, and each request must get its own result.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,11 +12,13 @@ use quorate_config::wire::control::{HandoverReport, Request, Response};
 use crate::support::cluster::Cluster;
 use crate::support::time_scale::PATIENCE;
 
-/// How many ask at once, and how often each.
-const ASKERS: usize = 6;
-const TIMES: usize = 167;
+/// The number of concurrent clients.
+const CLIENTS: usize = 6;
+/// The number of requests that each client sends. All clients together send about a thousand.
+const REQUESTS_PER_CLIENT: usize = 167;
 
-fn ask(socket: &Path, to: &str) -> HandoverReport {
+/// Asks the daemon at `socket` to hand over to the node `to`, and returns the result.
+fn request_transfer(socket: &Path, to: &str) -> HandoverReport {
     let place = ResolvedPath::local(socket.to_path_buf(), "a test");
     let request = Request::Transfer { to: Some(to.to_owned()) };
     match client::ask(&place, &request, PATIENCE) {
@@ -27,29 +29,44 @@ fn ask(socket: &Path, to: &str) -> HandoverReport {
 
 /// H45
 #[test]
-fn of_a_thousand_transfers_at_once_one_happens_at_a_time_and_each_is_answered() {
+fn a_thousand_concurrent_transfers_run_one_at_a_time_and_are_all_answered() {
     let cluster = Cluster::of(3);
-    let (_, before) = cluster.settles();
-    let nodes: Vec<_> =
-        cluster.nodes.iter().map(|node| (node.name.clone(), node.socket())).collect();
-    let asks = |asker: usize| {
-        let ask_one = |time: usize| ask(&nodes[asker % 3].1, &nodes[(asker + time) % 3].0);
-        (0..TIMES).map(ask_one).collect::<Vec<_>>()
+    let (_, first_term) = cluster.await_settled();
+    let names: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
+    let sockets: Vec<_> = cluster.nodes.iter().map(|node| node.socket()).collect();
+
+    // Each client talks to one node, and asks for a handover to each of the three nodes in turn.
+    let run_client = |client: usize| {
+        let socket = &sockets[client % 3];
+        let mut reports = Vec::new();
+        for round in 0..REQUESTS_PER_CLIENT {
+            let target = &names[(client + round) % 3];
+            reports.push(request_transfer(socket, target));
+        }
+        reports
     };
-    let told: Vec<HandoverReport> = thread::scope(|scope| {
-        let asking: Vec<_> = (0..ASKERS).map(|asker| scope.spawn(move || asks(asker))).collect();
-        asking.into_iter().flat_map(|asker| asker.join().expect("no asker panics")).collect()
+    let reports: Vec<HandoverReport> = thread::scope(|scope| {
+        let threads: Vec<_> =
+            (0..CLIENTS).map(|client| scope.spawn(move || run_client(client))).collect();
+        threads.into_iter().flat_map(|handle| handle.join().expect("no client panics")).collect()
     });
-    let (_, after) = cluster.settles();
-    assert_eq!(told.len(), ASKERS * TIMES);
-    // Those who wanted the same at the same time are told of the same handover.
+
+    let (_, last_term) = cluster.await_settled();
+    assert_eq!(reports.len(), CLIENTS * REQUESTS_PER_CLIENT);
+
+    // Concurrent requests for the same target may share one handover. All reports with the same
+    // term must name the same master.
     let mut masters: BTreeMap<u64, &Option<String>> = BTreeMap::new();
-    for (term, report) in told.iter().filter_map(|report| Some((report.term?, report))) {
-        assert!((before + 1..=after).contains(&term), "{report:?} before term {after}");
+    for report in &reports {
+        let Some(term) = report.term else { continue };
+        assert!((first_term + 1..=last_term).contains(&term), "{report:?} before term {last_term}");
         assert_eq!(*masters.entry(term).or_insert(&report.master), &report.master, "{report:?}");
     }
-    assert!(masters.len() > 10, "{} handovers: {told:?}", masters.len());
-    for report in told.iter().filter(|report| report.term.is_none()) {
+    assert!(masters.len() > 10, "{} handovers: {reports:?}", masters.len());
+
+    // A report without a term is a request that did not succeed. It must give a reason, unless its
+    // outcome is unknown.
+    for report in reports.iter().filter(|report| report.term.is_none()) {
         assert!(report.outcome.as_str() == "unknown" || report.reason.is_some(), "{report:?}");
     }
 }

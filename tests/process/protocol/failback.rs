@@ -1,55 +1,68 @@
-//! Failback to the preferred node: after the delay, not before, and at once if there is no master.
+//! Tests of failback, which returns mastership to the preferred node alpha.
+//!
+//! Alpha must have been reachable for the failback delay (the *cooldown*) first. The cooldown does
+//! not apply while the cluster has no master.
 
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::cluster_builder::ClusterBuilder;
 
-/// Three nodes whose master is alpha, with a cooldown of three seconds.
+/// Starts three nodes with a failback delay of three seconds, and waits until alpha is master.
+/// Returns the cluster and alpha's term.
 fn led_by_alpha() -> (Cluster, u64) {
     let cluster = ClusterBuilder::of(3).failback("3s").start();
-    // Whoever won the first election, alpha gets mastership by the cooldown itself.
-    let term = cluster.settles_on("alpha", &["bravo", "charlie"]);
+    // If another node wins the first election, the failback makes alpha master.
+    let term = cluster.await_settled_on("alpha", &["bravo", "charlie"]);
     (cluster, term)
 }
 
-/// Kills alpha and waits for the next master; gives its name.
-fn without_alpha(cluster: &mut Cluster) -> String {
+/// Kills alpha, waits until another node is master, and returns the name of that node.
+fn replace_alpha(cluster: &mut Cluster) -> String {
     cluster.crash("alpha");
-    cluster.until("another node acts", |view| {
+    cluster.until("another node is master", |view| {
         let acting = acting(view, "bravo").or_else(|| acting(view, "charlie"))?;
         Some(acting.node.clone())
     })
 }
 
-/// For how long the master has heard alpha without a break, once it hears it.
-fn heard_by(cluster: &Cluster, master: &str) -> u64 {
-    cluster.until("the master hears alpha", |view| {
+/// Waits until `master` can reach alpha. Returns for how many milliseconds alpha has been reachable
+/// without interruption.
+fn await_alpha_reachable(cluster: &Cluster, master: &str) -> u64 {
+    cluster.until("the master can reach alpha", |view| {
         let peers = &report(view, master)?.peers;
         peers.iter().find(|peer| peer.id == "alpha" && peer.heard)?.streak_ms
     })
 }
 
-/// Waits until alpha acts; gives who acted last before it, and for how long that one had heard it
-/// at its last acting answer. It need not be the first heir: that one hands over to a better one.
-fn streak_at_takeover(cluster: &Cluster) -> (String, u64) {
-    let last = std::cell::RefCell::default();
+/// Waits until alpha is master again. Returns the previous master, and for how many milliseconds
+/// alpha had been reachable according to that master's last report.
+///
+/// The previous master need not be the node that first replaced alpha, because mastership may have
+/// moved on to a node with a higher priority.
+fn await_failback(cluster: &Cluster) -> (String, u64) {
+    // `until` takes a `Fn` closure, so the latest report of the old master is kept in a `RefCell`.
+    let last_master = std::cell::RefCell::default();
     cluster.until("alpha takes over", |view| {
-        if let Some(report) = ["bravo", "charlie"].iter().find_map(|heir| acting(view, heir)) {
+        if let Some(report) = acting(view, "bravo").or_else(|| acting(view, "charlie")) {
             let alpha = report.peers.iter().find(|peer| peer.id == "alpha" && peer.heard);
             let streak_ms = alpha.and_then(|peer| peer.streak_ms).unwrap_or(0);
-            *last.borrow_mut() = (report.node.clone(), streak_ms);
+            *last_master.borrow_mut() = (report.node.clone(), streak_ms);
         }
-        acting(view, "alpha").map(|_| last.borrow().clone())
+        acting(view, "alpha").map(|_| last_master.borrow().clone())
     })
 }
 
 #[test]
 fn a_returning_preferred_node_takes_over_after_its_cooldown_and_not_before() {
     let (mut cluster, _) = led_by_alpha();
-    without_alpha(&mut cluster);
+    replace_alpha(&mut cluster);
+
     cluster.node("alpha").start();
-    let (heir, streak) = streak_at_takeover(&cluster);
-    assert!(streak > 2_500, "alpha took over after {streak} ms");
-    let log = cluster.node(&heir).log();
+    let (successor, reachable_ms) = await_failback(&cluster);
+
+    // alpha must have been reachable for the failback delay of 3 s before it takes over.
+    // `reachable_ms` was sampled a little before the takeover, so require only 2.5 s.
+    assert!(reachable_ms > 2_500, "alpha took over after {reachable_ms} ms");
+    let log = cluster.node(&successor).log();
     assert!(log.contains("handing over to alpha: failback to the preferred node"), "{log}");
 }
 
@@ -57,33 +70,38 @@ fn a_returning_preferred_node_takes_over_after_its_cooldown_and_not_before() {
 #[test]
 fn a_flap_of_the_preferred_node_restarts_its_cooldown() {
     let (mut cluster, _) = led_by_alpha();
-    let heir = without_alpha(&mut cluster);
+    let successor = replace_alpha(&mut cluster);
+
     cluster.node("alpha").start();
-    heard_by(&cluster, &heir);
+    await_alpha_reachable(&cluster, &successor);
     cluster.crash("alpha");
-    cluster.until("its silence is noticed", |view| {
-        let peers = &report(view, &heir)?.peers;
+    cluster.until("the master notices that alpha is down", |view| {
+        let peers = &report(view, &successor)?.peers;
         peers.iter().any(|peer| peer.id == "alpha" && !peer.heard).then_some(())
     });
+
     cluster.node("alpha").start();
-    let (_, streak) = streak_at_takeover(&cluster);
-    assert!((2_500..8_000).contains(&streak), "alpha took over after {streak} ms");
+    let (_, reachable_ms) = await_failback(&cluster);
+    assert!((2_500..8_000).contains(&reachable_ms), "alpha took over after {reachable_ms} ms");
 }
 
 /// F93
 #[test]
-fn a_quorum_regained_from_none_ignores_the_cooldown() {
+fn the_cooldown_does_not_delay_an_election_after_the_quorum_is_restored() {
     let mut cluster = ClusterBuilder::of(3).failback("2m").start();
-    cluster.settles();
+    cluster.await_settled();
     for name in ["alpha", "bravo", "charlie"] {
         cluster.crash(name);
     }
+
     cluster.node("alpha").start();
     cluster
         .until("alpha is up and alone", |view| (!report(view, "alpha")?.quorum.ok).then_some(()));
+
     cluster.node("bravo").start();
-    // Two minutes have not passed; nobody leads, so nobody is waited for.
-    cluster.until("somebody acts", |view| {
+    // Alpha has been reachable for less than the failback delay of two minutes. That must not hold
+    // up the election, because the delay does not apply while there is no master.
+    cluster.until("a node is master", |view| {
         acting(view, "alpha").or_else(|| acting(view, "bravo")).map(|_| ())
     });
 }

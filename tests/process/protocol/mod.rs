@@ -1,4 +1,4 @@
-//! Elections, leases and handovers among real daemons.
+//! Tests of elections, leases and handovers with real daemons.
 
 pub(crate) mod bootstrap;
 pub(crate) mod clocks;

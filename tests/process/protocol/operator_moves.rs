@@ -1,5 +1,7 @@
-//! Mastership that an operator moved stays where it is: for the whole failback delay, through
-//! faults during `maintenance`, and after a step-down through restarts of every daemon.
+//! Tests that the cluster respects an operator's choice of master.
+//!
+//! A transfer lasts for the whole failback delay. A step-down survives a restart of every daemon.
+//! In maintenance mode, a failing program does not move mastership.
 
 use std::fs::{self, File};
 use std::time::Duration;
@@ -15,91 +17,124 @@ use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
 #[test]
-fn a_transfer_stays_for_a_whole_failback_delay_and_says_when_it_ends() {
+fn a_transfer_lasts_for_the_whole_failback_delay_and_announces_the_failback() {
     let mut cluster = ClusterBuilder::of(3).failback("5s").start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
-    // Long enough for alpha to be preferred at once, if only its own time counted.
-    cluster.outlives("alpha", 6_000);
-    let asked = Stopwatch::start();
-    let said = cluster.node("charlie").ask(&["transfer", "bravo"]).printed();
-    assert!(said.starts_with("bravo is now master, term "), "{said}");
-    assert!(said.contains("; alpha gets it back in "), "{said}");
+    cluster.await_settled_on("alpha", &["bravo", "charlie"]);
+
+    // The failback delay (5 s) must count from the transfer, not from alpha's start. To test that,
+    // first let alpha run for 6 s. If the delay counted from the start, alpha would get mastership
+    // back right after the transfer.
+    cluster.let_run_for("alpha", 6_000);
+
+    let since_transfer = Stopwatch::start();
+    let output = cluster.node("charlie").ask(&["transfer", "bravo"]).printed();
+    assert!(output.starts_with("bravo is now master, term "), "{output}");
+    assert!(output.contains("; alpha gets it back in "), "{output}");
     assert!(
-        said.contains("`quorate standby alpha` or `quorate set election.failback=never`"),
-        "{said}"
+        output.contains("`quorate standby alpha` or `quorate set election.failback=never`"),
+        "{output}"
     );
-    cluster.until("every node tells of the failback", |view| {
-        let next = |name| report(view, name)?.ranking.failback.clone();
-        let all = ["alpha", "bravo", "charlie"].map(next);
-        all.iter().all(|next| next.as_ref().is_some_and(|next| next.to == "alpha")).then_some(())
+
+    cluster.until("every node reports the pending failback", |view| {
+        let expects_failback = |name: &str| {
+            let failback = report(view, name).and_then(|it| it.ranking.failback.as_ref());
+            failback.is_some_and(|failback| failback.to == "alpha")
+        };
+        ["alpha", "bravo", "charlie"].into_iter().all(expects_failback).then_some(())
     });
-    let who = cluster.node("charlie").ask(&["explain", "who"]).printed();
-    assert!(who.contains("alpha gets mastership back "), "{who}");
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
-    assert!(asked.left_of(Duration::from_secs(5)).is_zero(), "alpha is back early");
+    let explanation = cluster.node("charlie").ask(&["explain", "who"]).printed();
+    assert!(explanation.contains("alpha gets mastership back "), "{explanation}");
+
+    cluster.await_settled_on("alpha", &["bravo", "charlie"]);
+    assert!(since_transfer.left_of(Duration::from_secs(5)).is_zero(), "alpha is back early");
 }
 
 #[test]
-fn a_step_down_outlives_restarts_of_all_daemons_until_it_is_taken_back() {
+fn a_step_down_survives_restarts_of_all_daemons_until_it_is_revoked() {
     let mut cluster = Cluster::of(3);
     cluster.make_master("alpha");
     cluster.node("alpha").ask(&["step-down", "--for", "10m"]).printed();
-    cluster.settles_on("bravo", &["alpha", "charlie"]);
-    let left = |cluster: &Cluster| {
-        cluster.until("alpha holds off", |view| report(view, "alpha")?.hold_off_left_ms)
+    cluster.await_settled_on("bravo", &["alpha", "charlie"]);
+
+    // After its step-down, alpha does not run for election for ten minutes. This closure returns
+    // how much of that time is left.
+    let hold_off_left_ms = |cluster: &Cluster| {
+        cluster.until("alpha reports its remaining hold-off time", |view| {
+            report(view, "alpha")?.hold_off_left_ms
+        })
     };
-    let first = left(&cluster);
-    assert!(first <= 600_000);
+    let left_before_ms = hold_off_left_ms(&cluster);
+    assert!(left_before_ms <= 600_000);
+
     for name in ["alpha", "bravo", "charlie"] {
         cluster.stop(name);
     }
     for name in ["alpha", "bravo", "charlie"] {
         cluster.node(name).start();
     }
-    let master = cluster.settles().0;
-    assert_ne!(master, "alpha", "it leaves the field to others");
-    assert!(left(&cluster) < first, "the time goes on");
+    let (master, _) = cluster.await_settled();
+    assert_ne!(master, "alpha", "alpha must not be elected after its step-down");
+    assert!(
+        hold_off_left_ms(&cluster) < left_before_ms,
+        "the hold-off time must keep counting down"
+    );
+
     let refused = cluster.node("charlie").ask(&["transfer", "alpha"]);
     refused.refused(1, &["nothing was changed", "`quorate online alpha`"]);
+
+    // `quorate online` revokes the step-down. It works from a node that is neither alpha nor the
+    // master.
     let other = if master == "bravo" { "charlie" } else { "bravo" };
     cluster.node(other).ask(&["online", "alpha"]).printed();
     cluster.node(other).ask(&["transfer", "alpha"]).printed();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.await_settled_on("alpha", &["bravo", "charlie"]);
 }
 
 #[test]
-fn in_maintenance_a_program_that_keeps_failing_moves_nothing_and_is_told_of() {
-    let mut stage = RunCluster::of(3);
-    let (master, term) = stage.cluster.settles();
-    stage.cluster.node(&master).ask(&["maintenance", "on"]).printed();
-    let (prefix, line) = stage.line(&master, &["--restart"], &["false"]);
-    let path = stage.cluster.place().join("false.run");
-    let front = Running::start(&prefix, line, File::create(&path).unwrap());
-    eventually("the front says that mastership stays", || {
-        let said = whole_lines(&path).unwrap();
-        said.contains("mastership moves only on request").then_some(())
+fn in_maintenance_a_program_that_keeps_failing_is_reported_but_causes_no_handover() {
+    let mut fixture = RunCluster::of(3);
+    let (master, term) = fixture.cluster.await_settled();
+    fixture.cluster.node(&master).ask(&["maintenance", "on"]).printed();
+
+    let (prefix, line) = fixture.line(&master, &["--restart"], &["false"]);
+    let path = fixture.cluster.place().join("false.run");
+    let client = Running::start(&prefix, line, File::create(&path).unwrap());
+    eventually("quorate run logs that the master does not change", || {
+        let log = whole_lines(&path).unwrap();
+        log.contains("mastership moves only on request").then_some(())
     });
-    stage.cluster.until("the status names the fault, and the same node leads", |view| {
+
+    fixture.cluster.until("the status names the fault, and the same node leads", |view| {
         let acting = acting(view, &master).filter(|acting| acting.term == term)?;
-        acting.objections.iter().any(|one| one.starts_with("mastership: ")).then_some(())
+        acting
+            .objections
+            .iter()
+            .any(|objection| objection.starts_with("mastership: "))
+            .then_some(())
     });
-    let events = stage.cluster.node(&master).ask(&["events"]).printed();
+    let events = fixture.cluster.node(&master).ask(&["events"]).printed();
     assert!(events.contains("alarm-stays-master"), "{events}");
-    let doctor = stage.cluster.node(&master).ask(&["doctor", "--all"]).stdout;
+    let doctor = fixture.cluster.node(&master).ask(&["doctor", "--all"]).stdout;
     assert!(doctor.contains("alarm-stays-master"), "{doctor}");
-    front.signal(Signal::TERM);
+
+    client.signal(Signal::TERM);
 }
 
 #[test]
-fn an_only_node_that_was_stopped_owes_nobody_a_quiet_period() {
+fn a_single_node_that_stopped_cleanly_need_not_wait_for_an_old_lease() {
     let mut cluster = Cluster::of(1);
-    cluster.settles_on("alpha", &[]);
+    cluster.await_settled_on("alpha", &[]);
+
     let state = cluster.node("alpha").state().join("state");
-    let nothing = "\"promise_high_water_ns\":0";
-    assert!(!fs::read_to_string(&state).unwrap().contains(nothing));
+    // `promise_high_water_ns` in the state file is how long the node must wait after a restart, so
+    // that any lease it granted can expire. Zero means no wait.
+    let no_wait = "\"promise_high_water_ns\":0";
+    assert!(!fs::read_to_string(&state).unwrap().contains(no_wait));
+
     cluster.stop("alpha");
     let text = fs::read_to_string(&state).unwrap();
-    assert!(text.contains(nothing), "{text}");
+    assert!(text.contains(no_wait), "{text}");
+
     cluster.node("alpha").start();
-    cluster.settles_on("alpha", &[]);
+    cluster.await_settled_on("alpha", &[]);
 }

@@ -1,5 +1,15 @@
-//! `quorate run` with real daemons: a program runs only under mastership, and is dead before the
-//! next one starts.
+//! Tests of `quorate run` with real daemons. A program may only run on the master, and must be dead
+//! before it starts on the next master.
+//!
+//! The *client* is the `quorate run` process, which talks to the daemon. It starts a *supervisor*
+//! process (`run-keeper`), which starts the program and kills it when the lease expires.
+//!
+//! The test program `stubborn` ignores `SIGTERM`, and has a child that runs in its own session.
+//!
+//! Helpers:
+//! - `await_term_after(0)` waits until the program runs.
+//! - `assert_fails_over_after` runs `stubborn` on every node and injects a fault. It asserts that
+//!   the programs of the old and the new master never run at the same time.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -12,9 +22,22 @@ use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
 
+/// The exit code of `quorate run` if the daemon is unreachable.
+const UNREACHABLE: i32 = 69;
+/// The exit code of `quorate run` if the node is not master, or has lost mastership.
+const NOT_MASTER: i32 = 75;
+/// The exit code of `quorate run` if the time given by `--wait` has run out.
+const TIMED_OUT: i32 = 124;
+/// The exit code of `quorate run` if it has failed itself.
+const RUN_FAILED: i32 = 125;
+/// The exit code for a program that SIGKILL has ended.
+const KILLED: i32 = 128 + 9;
+/// The exit code for a program that SIGTERM has ended.
+const TERMINATED: i32 = 128 + 15;
+
 #[test]
 fn a_program_on_every_node_runs_on_the_master_only_and_moves_with_a_transfer() {
-    RunCluster::of(3).succeeds_after(|cluster, master| {
+    RunCluster::of(3).assert_fails_over_after(|cluster, master| {
         let to = if master == "alpha" { "bravo" } else { "alpha" };
         cluster.node(master).ask(&["transfer", to]).printed();
     });
@@ -22,8 +45,8 @@ fn a_program_on_every_node_runs_on_the_master_only_and_moves_with_a_transfer() {
 
 #[test]
 fn a_flag_of_run_after_the_program_goes_to_the_program_with_a_warning() {
-    let stage = RunCluster::of(1);
-    let socket = stage.cluster.nodes[0].socket();
+    let fixture = RunCluster::of(1);
+    let socket = fixture.cluster.nodes[0].socket();
     let run_with = |arguments: &str| {
         let start = [QUORATE, "run", "--socket", socket.to_str().unwrap()];
         run(&[], start.into_iter().chain(arguments.split(' ')))
@@ -35,26 +58,27 @@ fn a_flag_of_run_after_the_program_goes_to_the_program_with_a_warning() {
         assert_eq!(outcome.printed(), format!("{arguments}\n"));
     }
 
-    // These lines leave no doubt that the flag belongs to the program.
+    // In these command lines the flag clearly belongs to the program, so there is no warning.
     for arguments in ["-- echo --once x", "--wait 1m echo --wait 5", "echo --config x --verbose"] {
         let outcome = run_with(arguments);
         assert!(!outcome.stderr.contains("comes after"), "{arguments}: {outcome:?}");
-        assert_eq!(outcome.printed().trim_end(), arguments.split_once("echo ").unwrap().1);
+        let (_, echoed) = arguments.split_once("echo ").unwrap();
+        assert_eq!(outcome.printed().trim_end(), echoed);
     }
 }
 
 /// F96, F101
 #[test]
-fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_is_killed() {
-    RunCluster::of(3).succeeds_after(Cluster::crash);
+fn a_stubborn_program_dies_before_the_next_starts_when_its_daemon_is_killed() {
+    RunCluster::of(3).assert_fails_over_after(Cluster::crash);
 }
 
 /// R33, F34, F96
 #[test]
-fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_stands_still() {
-    RunCluster::of(3).succeeds_after(|cluster, master| {
+fn a_stubborn_program_dies_before_the_next_starts_when_its_daemon_is_frozen() {
+    RunCluster::of(3).assert_fails_over_after(|cluster, master| {
         cluster.node(master).signal(Signal::STOP);
-        cluster.until("another node acts", |view| {
+        cluster.until("another node is master", |view| {
             view.keys().find(|name| *name != master && acting(view, name).is_some()).cloned()
         });
         cluster.node(master).signal(Signal::CONT);
@@ -62,192 +86,231 @@ fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_stands_stil
 }
 
 #[test]
-fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_is_stopped() {
-    RunCluster::of(3).succeeds_after(Cluster::stop);
+fn a_stubborn_program_dies_before_the_next_starts_when_its_daemon_shuts_down() {
+    RunCluster::of(3).assert_fails_over_after(Cluster::stop);
 }
 
-/// F98: only the front is left, which kills what the keeper cannot any more.
+/// F98: once the supervisor process is dead, `quorate run` itself has to kill the program.
 #[test]
 fn a_program_dies_with_its_supervisor() {
-    let stage = RunCluster::of(1);
-    let mut front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
-    kill_process(keeper_of(front.pid()), Signal::KILL).unwrap();
-    assert_eq!(front.wait(), 125);
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+    let fixture = RunCluster::of(1);
+    let mut client = fixture.start("alpha", &[], "stubborn");
+    fixture.await_term_after(0);
+
+    kill_process(keeper_of(client.pid()), Signal::KILL).unwrap();
+    assert_eq!(client.wait(), RUN_FAILED);
+    assert!(
+        fixture.running_pids().is_empty(),
+        "something outlived the run: {:?}",
+        fixture.running_pids()
+    );
 }
 
 /// F99
 #[test]
 fn a_program_dies_with_its_client() {
-    let stage = RunCluster::of(1);
-    let front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
-    front.signal(Signal::KILL);
-    stage.all_die();
+    let fixture = RunCluster::of(1);
+    let client = fixture.start("alpha", &[], "stubborn");
+    fixture.await_term_after(0);
+    client.signal(Signal::KILL);
+    fixture.await_all_exited();
 }
 
-/// F35: the front sees that the moment to kill has passed.
+/// F35: the supervisor process, which should kill the program, is frozen. `quorate run` notices
+/// that the deadline has passed, and kills the program itself.
 #[test]
-fn a_program_whose_supervisor_stands_still_dies_with_its_mastership() {
-    let mut stage = RunCluster::of(1);
-    let mut front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
-    kill_process(keeper_of(front.pid()), Signal::STOP).unwrap();
-    stage.cluster.crash("alpha");
-    assert_eq!(front.wait(), 75);
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+fn a_program_whose_supervisor_is_frozen_dies_when_mastership_ends() {
+    let mut fixture = RunCluster::of(1);
+    let mut client = fixture.start("alpha", &[], "stubborn");
+    fixture.await_term_after(0);
+
+    kill_process(keeper_of(client.pid()), Signal::STOP).unwrap();
+    fixture.cluster.crash("alpha");
+    assert_eq!(client.wait(), NOT_MASTER);
+    assert!(
+        fixture.running_pids().is_empty(),
+        "something outlived the run: {:?}",
+        fixture.running_pids()
+    );
 }
 
-/// F35: the keeper has its own clocks, and the front's death wakes it.
+/// F35: `quorate run` (the client) is frozen, so it cannot forward lease extensions to its
+/// supervisor process. The supervisor has its own timer, and must kill the program when the lease
+/// expires.
 #[test]
-fn a_program_whose_client_stands_still_dies_with_its_last_extension() {
-    let stage = RunCluster::of(1);
-    let front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
-    front.signal(Signal::STOP);
-    stage.all_die();
-    front.signal(Signal::KILL);
+fn a_program_whose_client_is_frozen_dies_when_its_lease_expires() {
+    let fixture = RunCluster::of(1);
+    let client = fixture.start("alpha", &[], "stubborn");
+    fixture.await_term_after(0);
+    client.signal(Signal::STOP);
+    fixture.await_all_exited();
+    client.signal(Signal::KILL);
 }
 
 /// F100
 #[test]
-fn a_program_that_forks_on_and_on_is_killed_whole() {
-    let mut stage = RunCluster::of(1);
-    let mut front = stage.start("alpha", &[], "hopping");
-    eventually("two hundred of it live", || (stage.living().len() > 200).then_some(()));
-    stage.cluster.crash("alpha");
-    assert_eq!(front.wait(), 75);
-    assert!(stage.living().is_empty(), "something outlived the run: {:?}", stage.living());
+fn a_program_that_keeps_forking_is_killed_completely() {
+    let mut fixture = RunCluster::of(1);
+    // The `hopping` program starts 200 children, and a chain of processes that each fork the next
+    // one and exit.
+    let mut client = fixture.start("alpha", &[], "hopping");
+    eventually("the program has more than 200 processes", || {
+        (fixture.running_pids().len() > 200).then_some(())
+    });
+
+    fixture.cluster.crash("alpha");
+    assert_eq!(client.wait(), NOT_MASTER);
+    assert!(
+        fixture.running_pids().is_empty(),
+        "something outlived the run: {:?}",
+        fixture.running_pids()
+    );
 }
 
 #[test]
-fn exit_codes_are_those_of_the_program_or_say_why_there_is_none() {
-    let mut stage = RunCluster::of(1);
-    stage.cluster.settles();
-    let code = |cmd: &[&str]| stage.run("alpha", &[], cmd).code;
+fn run_exits_with_the_code_of_the_program_or_a_code_for_why_it_did_not_run() {
+    let mut fixture = RunCluster::of(1);
+    fixture.cluster.await_settled();
+
+    let code = |cmd: &[&str]| fixture.run("alpha", &[], cmd).code;
     assert_eq!(code(&["true"]), 0);
     assert_eq!(code(&["sh", "-c", "exit 7"]), 7);
-    assert_eq!(code(&["sh", "-c", "kill -9 $$"]), 137);
+    assert_eq!(code(&["sh", "-c", "kill -9 $$"]), KILLED);
+    // As in a shell, 126 means that the program is not executable, and 127 that it does not exist.
     assert_eq!(code(&["/etc/passwd"]), 126);
     assert_eq!(code(&["/no/such/program"]), 127);
-    stage.cluster.crash("alpha");
-    assert_eq!(stage.run("alpha", &[], &["true"]).code, 69);
+
+    fixture.cluster.crash("alpha");
+    assert_eq!(fixture.run("alpha", &[], &["true"]).code, UNREACHABLE);
 }
 
 #[test]
-fn a_follower_runs_nothing_and_says_so_when_asked_not_to_wait() {
-    let stage = RunCluster::of(3);
-    let (master, _) = stage.cluster.settles();
+fn run_on_a_follower_starts_nothing_and_fails_when_it_may_not_wait_any_longer() {
+    let fixture = RunCluster::of(3);
+    let (master, _) = fixture.cluster.await_settled();
     let follower = if master == "alpha" { "bravo" } else { "alpha" };
-    let shared = stage.shared();
+    let shared = fixture.shared();
     let cmd = ["touch", shared.to_str().unwrap()];
-    stage.run(follower, &["--no-wait"], &cmd).refused(75, &["not master"]);
-    stage.run(follower, &["--wait", "300ms"], &cmd).refused(124, &["in time"]);
+
+    fixture.run(follower, &["--no-wait"], &cmd).refused(NOT_MASTER, &["not master"]);
+    fixture.run(follower, &["--wait", "300ms"], &cmd).refused(TIMED_OUT, &["in time"]);
     assert!(!shared.exists());
 }
 
 #[test]
-fn what_a_program_leaves_behind_when_it_ends_is_ended_too() {
-    let stage = RunCluster::of(1);
-    let outcome = stage.run("alpha", &[], &["sh", "-c", "(setsid sleep 600 &) ; exit 3"]);
+fn processes_that_a_program_leaves_behind_are_killed() {
+    let fixture = RunCluster::of(1);
+    let outcome = fixture.run("alpha", &[], &["sh", "-c", "(setsid sleep 600 &) ; exit 3"]);
     assert_eq!(outcome.code, 3);
-    assert!(stage.living().is_empty());
+    assert!(fixture.running_pids().is_empty());
 }
 
 #[test]
-fn whoever_runs_a_program_that_goes_into_the_background_is_told_to_keep_it_in_the_foreground() {
-    let stage = RunCluster::of(1);
+fn run_warns_about_a_program_that_goes_into_the_background() {
+    let fixture = RunCluster::of(1);
     let cmd = ["sh", "-c", "(setsid sleep 600 &) ; exit 0"];
-    stage
+    fixture
         .run("alpha", &[], &cmd)
         .refused(0, &["left processes behind", "run it in the foreground"]);
-    assert!(stage.living().is_empty());
-    // Started again and again it never lives: another node may be the one for it.
-    let (prefix, line) = stage.line("alpha", &["--restart"], &cmd);
-    let path = stage.cluster.place().join("again");
-    let _front = Running::start(&prefix, line, File::create(&path).unwrap());
-    eventually("it is given up here", || {
+    assert!(fixture.running_pids().is_empty());
+
+    // With `--restart`, the program is started again each time it exits. `quorate run` must log
+    // this as a repeated failure, even before it tries to hand mastership to another node.
+    let (prefix, line) = fixture.line("alpha", &["--restart"], &cmd);
+    let path = fixture.cluster.place().join("again");
+    let _client = Running::start(&prefix, line, File::create(&path).unwrap());
+    eventually("quorate run logs the repeated failure", || {
         whole_lines(&path).unwrap().contains("CMD keeps failing").then_some(())
     });
 }
 
 #[test]
-fn a_run_on_a_backup_says_once_whom_it_waits_for() {
-    let stage = RunCluster::of(3);
-    let (master, _) = stage.cluster.settles();
+fn run_on_a_follower_logs_once_that_it_waits_and_which_node_is_master() {
+    let fixture = RunCluster::of(3);
+    let (master, _) = fixture.cluster.await_settled();
     let follower = if master == "alpha" { "bravo" } else { "alpha" };
-    let outcome = stage.run(follower, &["--wait", "3s"], &["true"]);
-    let words = format!("{master} is master; waiting until this node becomes master");
-    assert_eq!(outcome.stderr.matches(&words).count(), 1, "{}", outcome.stderr);
-    let outcome = stage.run(follower, &["--no-wait"], &["true"]);
+
+    let outcome = fixture.run(follower, &["--wait", "3s"], &["true"]);
+    let expected = format!("{master} is master; waiting until this node becomes master");
+    assert_eq!(outcome.stderr.matches(&expected).count(), 1, "{}", outcome.stderr);
+
+    let outcome = fixture.run(follower, &["--no-wait"], &["true"]);
     assert!(!outcome.stderr.contains("waiting"), "{}", outcome.stderr);
 }
 
 /// R35
 #[test]
 fn a_program_finds_its_term_and_its_daemon_in_its_environment() {
-    let stage = RunCluster::of(1);
-    let (_, term) = stage.cluster.settles();
-    let ask = format!("echo $QUORATE_TERM; {QUORATE} is-master && echo $QUORATE_MASTER");
-    let printed = stage.run("alpha", &[], &["sh", "-c", &ask]).printed();
+    let fixture = RunCluster::of(1);
+    let (_, term) = fixture.cluster.await_settled();
+    let script = format!("echo $QUORATE_TERM; {QUORATE} is-master && echo $QUORATE_MASTER");
+    let printed = fixture.run("alpha", &[], &["sh", "-c", &script]).printed();
     assert_eq!(printed, format!("{term}\nalpha\n"));
 }
 
 #[test]
 fn standard_input_reaches_the_program() {
-    let stage = RunCluster::of(1);
-    let (_, line) = stage.line("alpha", &[], &["sh", "-c", "read word; echo got $word"]);
+    let fixture = RunCluster::of(1);
+    let (_, line) = fixture.line("alpha", &[], &["sh", "-c", "read word; echo got $word"]);
     let outcome = run(&[], ["sh", "-c", &format!("echo milk | {}", quoted(&line))]);
     assert_eq!(outcome.printed(), "got milk\n");
 }
 
 #[test]
-fn a_second_sigterm_kills_what_ignored_the_first() {
-    let stage = RunCluster::of(1);
-    let mut front = stage.start("alpha", &[], "stubborn");
-    stage.acts_after(0);
-    // Two that come at once count as one: each is sent until it shows.
-    let front_pid = front.pid();
+fn a_second_sigterm_kills_a_program_that_ignored_the_first() {
+    let fixture = RunCluster::of(1);
+    let mut client = fixture.start("alpha", &[], "stubborn");
+    fixture.await_term_after(0);
+
+    // The client must receive two separate `SIGTERM`s, but the kernel merges a signal with one that
+    // is still pending. So keep sending the signal until the process is gone.
+    let client_pid = client.pid();
     std::thread::Builder::new()
         .name("terminates".to_owned())
         .spawn(move || {
-            while kill_process(front_pid, Signal::TERM).is_ok() {
+            while kill_process(client_pid, Signal::TERM).is_ok() {
                 std::thread::yield_now();
             }
         })
         .unwrap();
-    assert_eq!(front.wait(), 137);
-    assert!(stage.living().is_empty());
+
+    assert_eq!(client.wait(), KILLED);
+    assert!(fixture.running_pids().is_empty());
 }
 
 #[test]
-fn a_program_that_ends_is_started_again_while_mastership_lasts() {
-    let stage = RunCluster::of(1);
-    let shared = stage.shared();
+fn restart_starts_a_program_again_while_the_node_is_master() {
+    let fixture = RunCluster::of(1);
+    let shared = fixture.shared();
     let append = format!("echo $QUORATE_TERM >> {}", shared.display());
-    let (prefix, line) = stage.line("alpha", &["--restart"], &["sh", "-c", &append]);
-    let log = File::create(stage.cluster.place().join("again")).unwrap();
-    let mut front = Running::start(&prefix, line, log);
-    eventually("it ran three times", || (stage.terms().len() >= 3).then_some(()));
-    front.signal(Signal::TERM);
-    assert!([0, 143].contains(&front.wait()));
+    let (prefix, line) = fixture.line("alpha", &["--restart"], &["sh", "-c", &append]);
+    let log = File::create(fixture.cluster.place().join("again")).unwrap();
+    let mut client = Running::start(&prefix, line, log);
+
+    eventually("the program has run three times", || (fixture.terms().len() >= 3).then_some(()));
+    client.signal(Signal::TERM);
+    assert!([0, TERMINATED].contains(&client.wait()));
 }
 
+/// Joins `line` into a shell command, with each word in single quotes.
 fn quoted(line: &[String]) -> String {
     line.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" ")
 }
 
-/// That the shared file is judged as it should be.
+/// Tests the harness itself. The programs append their term to a shared file, and
+/// `assert_no_overlap` must panic if the terms in that file decrease.
 #[test]
 fn an_earlier_term_after_a_later_one_is_an_overlap() {
-    let stage = RunCluster::of(1);
-    stage.cluster.settles();
-    fs::write(stage.shared(), "1\n1\n2\n").unwrap();
-    stage.never_overlapped();
-    fs::write(Path::new(&stage.shared()), "1\n2\n1\n").unwrap();
-    let judged =
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| stage.never_overlapped()));
-    assert!(judged.is_err());
-    fs::remove_file(stage.shared()).unwrap();
+    let fixture = RunCluster::of(1);
+    fixture.cluster.await_settled();
+
+    fs::write(fixture.shared(), "1\n1\n2\n").unwrap();
+    fixture.assert_no_overlap();
+
+    fs::write(Path::new(&fixture.shared()), "1\n2\n1\n").unwrap();
+    let result =
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| fixture.assert_no_overlap()));
+    assert!(result.is_err());
+
+    fs::remove_file(fixture.shared()).unwrap();
 }

@@ -1,4 +1,6 @@
-//! Other names of commands.
+//! Tests of alternative spellings of commands: aliases, older forms, and the advice for commands
+//! that users guess but that do not exist. The last two tests cover masked secrets in service
+//! files.
 
 use std::ffi::OsString;
 
@@ -9,6 +11,7 @@ use quorate_config::settings::masks;
 
 use super::args::{assert_usage_errors, output};
 
+/// Asserts that the command line `line` is parsed as `command` with the given operands.
 #[track_caller]
 fn assert_means(line: &str, command: &str, operands: &[&str]) {
     let words = || line.split(' ').map(OsString::from);
@@ -17,15 +20,22 @@ fn assert_means(line: &str, command: &str, operands: &[&str]) {
 }
 
 #[test]
-fn every_noun_lists_and_shows_with_json_and_over_a_host() {
+fn every_noun_has_list_and_show_commands_that_accept_json_and_host_flags() {
     for noun in NOUNS {
-        let (list, show) = (format!("{noun} list"), format!("{noun} show"));
+        let list = format!("{noun} list");
+        let show = format!("{noun} show");
+
         for rest in ["", "s", " list", " ls", " status"] {
             assert_means(&format!("--host alpha {noun}{rest} --json"), &list, &[]);
         }
+
         assert_means(&format!("{noun}s web"), &list, &["web"]);
+        // The word `list` is not the subcommand in these two lines. In the first it is the value of
+        // `--host`, and in the second the name of the item to show.
         assert_means(&format!("{noun} --host list web"), &show, &["web"]);
         assert_means(&format!("{noun} --json show list"), &show, &["list"]);
+
+        // `job` has no `remove` command. Its counterpart is `job forget`.
         if noun != "job" {
             assert_means(&format!("{noun} rm web"), &format!("{noun} remove"), &["web"]);
         }
@@ -33,7 +43,7 @@ fn every_noun_lists_and_shows_with_json_and_over_a_host() {
 }
 
 #[test]
-fn an_older_form_keeps_its_meaning_for_a_name_that_is_a_verb() {
+fn an_older_form_keeps_its_meaning_even_if_the_operand_is_named_like_a_verb() {
     for name in ["shop", "list", "show", "test", "set", "add", "rm", "status"] {
         assert_means(&format!("check {name} --now"), "check test", &[name]);
         assert_means(&format!("check --now {name}"), "check test", &[name]);
@@ -43,6 +53,7 @@ fn an_older_form_keeps_its_meaning_for_a_name_that_is_a_verb() {
         assert_means(&format!("jobs forget {name}"), "job forget", &[name]);
         assert_means(&format!("notify test {name}"), "contact test", &[name]);
     }
+
     for init in ["systemd", "openrc", "runit", "run"] {
         assert_means(&format!("service {init}"), "init-files", &[init]);
         assert_means(&format!("service --root list {init}"), "init-files", &[init]);
@@ -61,7 +72,7 @@ fn an_older_name_is_listed_and_has_the_help_of_its_command() {
 }
 
 #[test]
-fn a_command_that_people_expect_is_answered_with_what_to_type() {
+fn a_commonly_expected_command_fails_with_advice_on_what_to_type_instead() {
     let lines = [
         "restart web",
         "reload",
@@ -90,34 +101,50 @@ fn a_command_that_people_expect_is_answered_with_what_to_type() {
 }
 
 #[test]
-fn a_noun_and_a_guessed_verb_show_that_entry_and_advise_if_that_fails() {
+fn an_unknown_verb_after_a_noun_is_parsed_as_show_and_has_advice_for_a_failure() {
     let words = |line: &str| Vec::from_iter(line.split(' ').map(OsString::from));
     let advice = |line| {
         parse::parse(words(line)).expect(line);
         guesses::advice(&words(line))
     };
+
     assert_eq!(parse::parse(words("service push")).unwrap().command, "service show");
     assert!(advice("service push").unwrap().ends_with("quorate service pull"));
     assert_eq!(advice("service web"), None);
     assert_eq!(advice("service pull -y"), None);
 }
 
+/// Expands the alternatives in a pattern of `GUESSES`: `a|b c` gives the lines `a c` and `b c`.
+fn expand_alternatives(pattern: &str) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    for alternatives in pattern.split_whitespace() {
+        let mut longer_lines = Vec::new();
+        for start in &lines {
+            longer_lines.extend(alternatives.split('|').map(|word| format!("{start} {word}")));
+        }
+        lines = longer_lines;
+    }
+    lines
+}
+
+/// A *guess* is a command line that users are likely to try, although quorate has no such command.
+/// quorate responds to it with advice.
 #[test]
 fn no_guess_is_a_command_and_all_advice_names_commands_that_exist() {
     for guess in GUESSES {
-        for line in guess.typed.split(',') {
-            let mut typed = vec![String::new()];
-            for part in line.split_whitespace() {
-                let longer = |start: &String| {
-                    Vec::from_iter(part.split('|').map(|word| format!("{start} {word}")))
-                };
-                typed = typed.iter().flat_map(longer).collect();
-            }
-            for line in typed {
+        for pattern in guess.typed.split(',') {
+            for line in expand_alternatives(pattern) {
                 let words = Vec::from_iter(line.split_whitespace().map(Into::into));
                 let advice = guesses::advice(&words).unwrap();
+
+                // A line from `GUESSES` must not parse as a real command. The exception is a `show`
+                // command, because the parser reads `service foo` as `service show foo` for any
+                // unknown word `foo`.
                 let command = parse::parse(words).ok().map(|it| it.command);
                 assert!(command.is_none_or(|it| it.ends_with(" show")), "{line} is {command:?}");
+
+                // Every command that the advice suggests must exist. If it offers alternatives, as
+                // in `a|b`, only the first is checked.
                 for (_, named) in advice.lines().filter_map(|it| it.split_once(": quorate ")) {
                     let named = named.split('|').next().unwrap();
                     let named = alias::resolve(&Vec::from_iter(named.split(' ').map(Into::into)));
@@ -136,12 +163,13 @@ fn a_service_file_is_shown_without_the_secrets_of_its_steps_and_probes() {
          position: {command: [/bin/lag, \"postgres://app:hunter2@db/shop\"]}\n\
          check: {http: \"http://127.0.0.1/\", bearer: hunter3}\n",
     );
+
     assert_eq!(shown.matches("REDACTED-").count(), 3, "{shown}");
     assert!(!shown.contains("hunter") && shown.contains("192.0.2.10"), "{shown}");
 }
 
 #[test]
-fn a_mask_in_a_service_file_stands_for_its_secret_or_is_refused() {
+fn a_mask_in_a_service_file_is_restored_only_if_its_secret_is_stored() {
     let stored = "check: {http: \"http://a/old?token=hunter1\"}\n";
     let edited = masks::masked_service(stored).replace("old", "new");
     assert!(!edited.contains("hunter1"), "{edited}");

@@ -1,4 +1,6 @@
-//! Parsing of the command line.
+//! Tests of the command-line parser and of the help pages.
+//!
+//! The expected error messages are snapshots, which are stored in `tests/snapshots/usage`.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -26,31 +28,38 @@ use test_common::fixtures::TestDir;
 
 use crate::support::generated::assert_snapshot_of_cases;
 
-fn read(line: &str) -> Result<Invocation, String> {
+/// Parses `line`, split at whitespace. A usage error is returned as its message.
+fn parse_line(line: &str) -> Result<Invocation, String> {
     parse::parse(line.split_whitespace().map(OsString::from)).map_err(|error| error.to_string())
 }
 
-/// What `parser` makes of the arguments in a valid command line.
+/// Asserts that `line` is a valid command line, and returns the options that `parser` extracts from
+/// its arguments.
 pub(super) fn options<T>(line: &str, parser: fn(&mut Args) -> Result<T, UsageError>) -> T {
-    read(line).expect(line);
+    parse_line(line).expect(line);
     let words = line.split_whitespace().map(OsString::from);
     parser(&mut parse::sort(words).unwrap().args).unwrap()
 }
 
-/// What a command that needs no daemon prints.
+/// Runs a command that needs no daemon, and returns its standard output.
 pub(super) fn output(line: &str) -> String {
     let call = quorate_cli::parse::parse(line.split(' ').map(OsString::from)).expect(line);
-    let [mut out, mut err] = [Vec::new(), Vec::new()];
+
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let mut console = Console { out: &mut out, err: &mut err, style: Style::PLAIN, outlet: None };
+
     (call.action)(&TestDir::new().paths(), &mut console).expect(line);
     String::from_utf8(out).unwrap()
 }
 
+/// Returns the error message for the invalid command line `line`.
 pub(super) fn complaint(line: &str) -> String {
-    read(line).err().expect(line)
+    parse_line(line).err().expect(line)
 }
 
-/// Compares the error for each of these invalid command lines.
+/// Asserts that all `lines` are invalid command lines, and that their error messages match the
+/// snapshot named `snapshot`.
 #[track_caller]
 pub(super) fn assert_usage_errors(snapshot: &str, lines: &[&str]) {
     let errors =
@@ -62,46 +71,52 @@ fn bravo() -> NodeId {
     NodeId::new("bravo").unwrap()
 }
 
+/// The options of `quorate demo` without any flag.
 const DEMO: DemoOptions =
     DemoOptions { nodes: 3, show: Show::Live, timing: Preset::Default, traces: Traces::Removed };
 
 #[test]
-fn all_after_the_first_word_of_a_program_belongs_to_it() {
+fn run_parses_its_own_flags_and_passes_everything_after_the_program_name_on() {
     let command = |line| options(line, RunOptions::parse);
-    let cmd = |line: &str| line.split(' ').map(OsString::from).collect();
-    let run = |timeout, grace, ending, line: &str| RunOptions {
+    let plain_run = |program: &str| RunOptions {
         role: RunWhile::Master,
-        timeout,
-        grace,
-        ending,
-        containment: Containment::Preferred,
-        job: None,
-        cmd: cmd(line),
-    };
-    let endless = |line: &str| run(WaitLimit::Endless, None, Ending::Leave, line);
-    assert_eq!(command("run -- ls --help"), endless("ls --help"));
-    assert_eq!(command("run ls -l -- --wait"), endless("ls -l -- --wait"));
-    assert_eq!(command("run -- --odd"), endless("--odd"));
-    let (five, two) = (Duration::from_secs(5), Duration::from_secs(2));
-    let all = run(WaitLimit::Limited(five), Some(two), Ending::Restart, "ls");
-    assert_eq!(command("run --wait 5s --grace 2s --restart -- ls"), all);
-    let at_once = run(WaitLimit::None, None, Ending::Leave, "ls");
-    assert_eq!(command("run --no-wait -- ls"), at_once);
-    assert_eq!(command("run --while master -- ls"), endless("ls"));
-    let backup = RunOptions {
-        role: RunWhile::Backup,
         timeout: WaitLimit::Endless,
         grace: None,
         ending: Ending::Leave,
-        containment: Containment::Required,
+        containment: Containment::Preferred,
         job: None,
-        cmd: cmd("ls"),
+        cmd: program.split(' ').map(OsString::from).collect(),
+    };
+
+    assert_eq!(command("run -- ls --help"), plain_run("ls --help"));
+    assert_eq!(command("run ls -l -- --wait"), plain_run("ls -l -- --wait"));
+    assert_eq!(command("run -- --odd"), plain_run("--odd"));
+
+    let all = RunOptions {
+        timeout: WaitLimit::Limited(Duration::from_secs(5)),
+        grace: Some(Duration::from_secs(2)),
+        ending: Ending::Restart,
+        ..plain_run("ls")
+    };
+    assert_eq!(command("run --wait 5s --grace 2s --restart -- ls"), all);
+
+    let at_once = RunOptions { timeout: WaitLimit::None, ..plain_run("ls") };
+    assert_eq!(command("run --no-wait -- ls"), at_once);
+    assert_eq!(command("run --while master -- ls"), plain_run("ls"));
+
+    let backup = RunOptions {
+        role: RunWhile::Backup,
+        containment: Containment::Required,
+        ..plain_run("ls")
     };
     assert_eq!(command("run --while backup --contain require -- ls"), backup);
-    assert_eq!(command("run --contain=auto -- ls"), endless("ls"));
+    assert_eq!(command("run --contain=auto -- ls"), plain_run("ls"));
+
+    // A job has defaults of its own: it waits for ten minutes, and runs once per minute.
     let job = command("run --once db.dump -- ls");
     assert_eq!(job.timeout, WaitLimit::Limited(Duration::from_secs(600)));
     assert_eq!(job.job.map(|job| job.per), Some(Duration::from_secs(60)));
+
     assert_usage_errors(
         "usage/run",
         &[
@@ -118,12 +133,12 @@ fn all_after_the_first_word_of_a_program_belongs_to_it() {
 }
 
 #[test]
-fn a_history_of_nothing_is_refused() {
+fn history_rejects_a_count_that_is_not_a_positive_number() {
     assert_usage_errors("usage/history", &["history -n 0", "history -n -1", "history -n many"]);
 }
 
 #[test]
-fn a_goal_and_a_timing_are_named_by_one_word() {
+fn wait_conditions_and_timing_sources_are_parsed_from_one_argument() {
     for (line, expected) in [
         ("wait --for master", WaitCondition::Master),
         ("wait --for=quorum --timeout 2m", WaitCondition::Quorum),
@@ -137,6 +152,7 @@ fn a_goal_and_a_timing_are_named_by_one_word() {
     ] {
         assert_eq!(options(line, WaitCondition::parse), expected, "{line}");
     }
+
     for (line, expected) in [
         ("config timing", TimingSource::Presets),
         ("config timing wan", TimingSource::Preset(Preset::Wan)),
@@ -148,32 +164,39 @@ fn a_goal_and_a_timing_are_named_by_one_word() {
 
 #[test]
 fn only_the_daemon_and_its_setup_never_use_the_paths_of_another_node() {
-    let with = |access| -> Vec<_> {
+    // A command's `Access` determines where it looks for the node's files and socket. A command
+    // with `Access::Daemon` or `Access::Files` uses only the paths of the current user. It never
+    // falls back to those of the system-wide daemon.
+    let commands_with = |access| -> Vec<_> {
         commands::all().filter(|spec| spec.access == access).map(|spec| spec.name).collect()
     };
-    assert_eq!(with(Access::Daemon), ["serve", "service-runner"]);
+
+    assert_eq!(commands_with(Access::Daemon), ["serve", "service-runner"]);
     assert_eq!(
-        with(Access::Files),
+        commands_with(Access::Files),
         ["init", "join", "backup", "restore", "confirm-moved", "recover"]
     );
 }
 
 #[test]
-fn a_command_that_acts_on_this_machine_refuses_a_host() {
+fn a_command_that_acts_on_this_machine_rejects_the_host_flag() {
     let local = ["set-position 1", "run ls", "version", "service runit", "config check", "serve"];
     let local = local.map(|line| format!("--host alpha {line}"));
     assert_usage_errors("usage/host", &local.each_ref().map(String::as_str));
+
     assert_usage_errors("usage/key", &["--operator-key k is-master", "--operator-key k serve"]);
+
     for line in ["invite", "doctor", "status", "transfer"] {
-        assert!(read(&format!("--host alpha {line}")).is_ok(), "{line}");
+        assert!(parse_line(&format!("--host alpha {line}")).is_ok(), "{line}");
     }
 }
 
 #[test]
-fn the_demo_takes_its_numbers_and_words() {
+fn demo_parses_its_flags_and_rejects_invalid_values() {
     assert_eq!(options("demo", DemoOptions::parse), DEMO);
     let all = DemoOptions { nodes: 5, show: Show::Once, timing: Preset::Wan, traces: Traces::Kept };
     assert_eq!(options("demo --nodes 5 --once --timing wan --keep", DemoOptions::parse), all);
+
     assert_usage_errors(
         "usage/demo",
         &["demo --nodes 10", "demo --nodes many", "demo --timing lam"],
@@ -182,52 +205,58 @@ fn the_demo_takes_its_numbers_and_words() {
 
 #[test]
 fn init_refuses_flags_that_contradict_each_other() {
-    assert!(read("init --name alpha --advertise a:9901 --cluster shop").is_ok());
+    assert!(parse_line("init --name alpha --advertise a:9901 --cluster shop").is_ok());
     assert_usage_errors("usage/init", &["init --cluster a --from b", "init --renew --from b"]);
 }
 
 #[test]
-fn a_recovery_is_asked_for_in_so_many_words() {
-    assert!(read("recover --generation --cluster shop --off x,y a b").is_ok());
+fn recover_and_restore_reject_incomplete_command_lines() {
+    assert!(parse_line("recover --generation --cluster shop --off x,y a b").is_ok());
     assert_usage_errors("usage/recover", &["recover a", "restore"]);
 }
 
 #[test]
-fn places_may_stand_before_and_after_the_command() {
+fn path_flags_are_accepted_before_and_after_the_command() {
     for line in ["--socket /a status", "status --socket /a", "status --socket=/a"] {
-        assert_eq!(read(line).unwrap().paths.socket, Some("/a".into()), "{line}");
+        assert_eq!(parse_line(line).unwrap().paths.socket, Some("/a".into()), "{line}");
     }
-    let paths = read("--config /c --state-dir /d serve").unwrap().paths;
+
+    let paths = parse_line("--config /c --state-dir /d serve").unwrap().paths;
     assert_eq!((paths.config, paths.state_dir), (Some("/c".into()), Some("/d".into())));
 }
 
 #[test]
-fn a_socket_path_that_no_system_takes_is_refused() {
-    assert!(read(&format!("status --socket /{}", "a".repeat(106))).is_ok());
-    let said = complaint(&format!("status --socket /{}", "a".repeat(107)));
-    assert!(said.contains("--socket has 108 bytes"), "{said}");
+fn a_socket_path_longer_than_107_bytes_is_rejected() {
+    // A Unix socket address holds 108 bytes, including the final NUL. So the longest path is a
+    // slash and 106 more bytes.
+    assert!(parse_line(&format!("status --socket /{}", "a".repeat(106))).is_ok());
+    let message = complaint(&format!("status --socket /{}", "a".repeat(107)));
+    assert!(message.contains("--socket has 108 bytes"), "{message}");
 }
 
 #[test]
-fn help_is_given_wherever_it_is_asked_for() {
+fn help_and_version_can_be_requested_in_every_usual_form() {
     for line in ["--help", "-h", "help"] {
         assert_eq!(output(line), with_paths(&help::overview()), "{line}");
     }
+
     for line in ["status --help", "status -h", "help status", "--help status"] {
         assert_eq!(output(line), help::explain("status").unwrap(), "{line}");
     }
     assert_eq!(output("wait --help"), help::explain("wait").unwrap());
     assert_eq!(output("help config check"), help::explain("config check").unwrap());
+
     for line in ["config --help", "config -h", "help config"] {
         assert_eq!(output(line), help::explain("config").unwrap(), "{line}");
     }
+
     for line in ["version", "--version", "-V", "status --version"] {
         assert_eq!(output(line), format!("quorate {}\n", env!("CARGO_PKG_VERSION")), "{line}");
     }
 }
 
 #[test]
-fn a_mistyped_word_is_answered_with_the_nearest_one() {
+fn the_error_for_a_mistyped_word_suggests_the_nearest_valid_one() {
     assert_usage_errors(
         "usage/typos",
         &[
@@ -245,7 +274,7 @@ fn a_mistyped_word_is_answered_with_the_nearest_one() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_command_lines_are_rejected_with_a_pointer_to_the_help() {
     let lines = [
         "",
         "xyzzy",
@@ -273,6 +302,7 @@ fn what_makes_no_sense_is_refused() {
         "wait --for master --timeout 30",
         "step-down --for soon",
     ];
+
     assert_usage_errors("usage/nonsense", &lines);
     for line in lines {
         assert!(complaint(line).ends_with("--help"), "{line}");
@@ -280,7 +310,7 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn the_table_describes_every_command_and_the_overview_shows_it() {
+fn every_public_command_is_in_the_full_overview_and_has_a_help_page() {
     let overview = output("help --all");
     for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         assert!(overview.contains(&format!("\n  {:<18} {}\n", topic.name, topic.summary)));
@@ -293,6 +323,7 @@ fn the_short_overview_has_about_two_dozen_commands_and_points_to_the_others() {
     let overview = output("--help");
     let listed = commands::all().filter(|it| overview.contains(&format!("\n  {}  ", it.name)));
     assert!((23..=25).contains(&listed.count()), "{overview}");
+
     for name in ["run", "is-master", "job list"] {
         assert!(overview.contains(&format!("\n  {name}  ")), "{name} is not in: {overview}");
     }
@@ -300,11 +331,15 @@ fn the_short_overview_has_about_two_dozen_commands_and_points_to_the_others() {
 }
 
 #[test]
-fn the_help_of_every_command_begins_with_examples_of_it_that_the_parser_accepts() {
+fn every_help_page_begins_with_valid_examples_of_its_command() {
     for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         let page = help::page(topic);
         assert_eq!(page.lines().nth(2), Some("Examples"), "{page}");
+        // Flags that all commands share are not listed on each page.
         assert!(!page.contains("\n  --state-dir"), "{page}");
+
+        // Each example must parse, and must call the command of this page at least once. Lines that
+        // end with a backslash are joined first.
         for example in topic.examples.replace("\\\n", "").lines() {
             let commands = crate::support::shell::calls(example).into_iter().map(|words| {
                 let call = quorate_cli::parse::parse(words.iter().map(OsString::from));
@@ -324,21 +359,25 @@ fn help_fits_80_columns_and_is_ascii() {
 }
 
 #[test]
-fn a_page_says_how_to_type_it_and_what_it_exits_with() {
+fn a_help_page_shows_the_usage_and_the_exit_codes() {
     let page = help::page(help::find("wait").unwrap());
     assert!(page.contains("Usage: quorate wait --for GOAL [--timeout TIME]\n"), "{page}");
     assert!(page.contains("\n  124  timed out\n"), "{page}");
+
     for name in ["serve", "init"] {
         let page = help::explain(name).unwrap();
+        // These are the codes of sysexits(3) with which the two commands can fail.
         for code in [65, 66, 73, 74, 75, 77, 78] {
             assert!(page.contains(&format!("\n  {code}   ")), "{code} in {page}");
         }
     }
+
     let page = help::page(help::find("transfer").unwrap());
     assert!(
         page.contains("Usage: quorate transfer [--force] [--wait TIME] [--json] [NODE]\n"),
         "{page}"
     );
+
     let page = help::page(help::find("fence-check").unwrap());
     assert!(page.contains("Usage: quorate fence-check [--timeout TIME] FILE [TERM]\n"), "{page}");
 }
@@ -353,13 +392,15 @@ fn a_group_of_commands_has_its_own_page_and_internal_commands_have_none() {
 }
 
 #[test]
-fn a_hook_to_try_is_named_and_only_shown_if_so_wanted() {
+fn hook_test_takes_one_hook_name_and_dry_run_overrides_force() {
     let command = |line| options(line, hook::options);
     assert_eq!(command("hook test master"), (HookName::Master, HookTest::Run));
     assert_eq!(command("hook test backup --force"), (HookName::Backup, HookTest::Force));
+
     let both = command("hook test --force no_quorum --dry-run");
     assert_eq!(both, (HookName::NoQuorum, HookTest::Show));
     assert_eq!(command("hook test no-quorum"), (HookName::NoQuorum, HookTest::Run));
+
     assert_usage_errors(
         "usage/hook",
         &["hook test", "hook test noquorum", "hook test master backup", "hook"],
@@ -367,19 +408,21 @@ fn a_hook_to_try_is_named_and_only_shown_if_so_wanted() {
 }
 
 #[test]
-fn a_position_is_a_whole_number() {
-    let wrong = ["1.5", "+1", "0x10", "18446744073709551616", "ten", ""];
-    let lines = wrong.map(|word| format!("set-position {word}"));
+fn set_position_accepts_only_an_unsigned_decimal_integer() {
+    let invalid = ["1.5", "+1", "0x10", "18446744073709551616", "ten", ""];
+    let lines = invalid.map(|word| format!("set-position {word}"));
     assert_usage_errors("usage/position", &lines.each_ref().map(String::as_str));
 }
 
 #[test]
-fn a_revision_alone_is_the_way_back_and_with_a_file_what_it_was_made_from() {
+fn apply_revision_is_a_rollback_without_a_file_and_the_base_revision_with_one() {
     let text = |line| options(line, ApplyOptions::parse).text;
     assert_eq!(text("apply --revision 3"), ApplySource::Revision(3));
+
     let file = |made_from| ApplySource::File { path: "f".into(), made_from };
     assert_eq!(text("apply f"), file(None));
     assert_eq!(text("apply f --revision 3"), file(Some(3)));
+
     assert_usage_errors(
         "usage/revisions",
         &[
@@ -402,6 +445,7 @@ fn the_address_of_a_node_may_leave_out_the_port() {
         ("10.0.0.1:7000", "10.0.0.1:7000"),
         ("10.0.0.1:0", "10.0.0.1:0"),
     ];
+
     for (typed, wanted) in table {
         let address =
             options(&format!("init --advertise {typed}"), |args| args.address("advertise"));

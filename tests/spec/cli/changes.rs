@@ -1,4 +1,4 @@
-//! The syntax of the commands that change one thing in cluster.yaml.
+//! Tests the argument parsing of the commands that make a single change to cluster.yaml.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use quorate_protocol::types::NodeId;
 
 use super::args::{assert_usage_errors, complaint, options};
 
+/// The flags of a change when none is given on the command line.
 const FLAGS: ChangeFlags = ChangeFlags {
     dry_run: false,
     transfer: false,
@@ -23,13 +24,15 @@ fn bravo() -> NodeId {
 }
 
 #[test]
-fn a_change_has_a_node_values_and_flags() {
+fn node_commands_parse_the_node_its_new_values_and_the_change_flags() {
     let set = [("priority", YamlValue::Whole(7)), ("role", YamlValue::Word("witness".into()))];
     assert_eq!(
         options("node set bravo priority=7 role=witness", node::set),
         Change::Set(bravo(), set.to_vec())
     );
+
     assert_eq!(options("node remove bravo", ChangeFlags::parse), FLAGS);
+
     let all = ChangeFlags {
         dry_run: true,
         transfer: true,
@@ -42,9 +45,11 @@ fn a_change_has_a_node_values_and_flags() {
 }
 
 #[test]
-fn a_new_node_is_an_observer_unless_said_otherwise() {
+fn a_new_node_is_an_observer_unless_a_role_is_given() {
+    // With `-`, the command reads the entry that `quorate init` printed on the new node.
     assert_eq!(options("node add -", node::add), Change::Add(NewNode::Printed));
-    let line = |role: &str| {
+
+    let add_with_role = |role: &str| {
         let text = |key: &str, value: &str| (key.to_owned(), YamlValue::Text(value.to_owned()));
         Change::Add(NewNode::Line(YamlValue::Table(vec![
             text("id", "bravo"),
@@ -54,20 +59,23 @@ fn a_new_node_is_an_observer_unless_said_otherwise() {
             text("storage", "y"),
         ])))
     };
-    let words = "node add bravo storage=y key=SHA256:x address=b:1";
-    assert_eq!(options(words, node::add), line("observer"));
-    assert_eq!(options(&format!("{words} role=voter"), node::add), line("voter"));
+
+    let command = "node add bravo storage=y key=SHA256:x address=b:1";
+    assert_eq!(options(command, node::add), add_with_role("observer"));
+    assert_eq!(options(&format!("{command} role=voter"), node::add), add_with_role("voter"));
+
     assert!(complaint("node add bravo address=b:1 key=x").contains("`storage` is missing"));
 }
 
 #[test]
-fn what_holds_for_a_while_may_say_how_long() {
+fn standby_and_maintenance_take_an_optional_duration() {
     let hour = Duration::from_secs(3600);
     assert_eq!(options("standby bravo", maintenance::standby), Change::Standby(bravo(), None));
     assert_eq!(
         options("standby bravo --for 1h", maintenance::standby),
         Change::Standby(bravo(), Some(hour))
     );
+
     assert_eq!(options("maintenance on", maintenance::maintenance), Change::MaintenanceOn(None));
     assert_eq!(
         options("maintenance --for 60m on", maintenance::maintenance),
@@ -78,6 +86,7 @@ fn what_holds_for_a_while_may_say_how_long() {
         Change::Suspend(Some(hour))
     );
     assert_eq!(options("maintenance off", maintenance::maintenance), Change::MaintenanceOff);
+
     assert_usage_errors(
         "usage/changes",
         &[

@@ -1,5 +1,7 @@
-//! contrib/doc/commands.md, generated from the tables of commands and exit codes:
-//! `UPDATE_DOCUMENTS=1 cargo test cli::reference`.
+//! Generates contrib/doc/commands.md from the tables of commands and exit codes, and checks that
+//! the file is up to date.
+//!
+//! To update the file, run `UPDATE_DOCUMENTS=1 cargo test cli::reference`.
 
 use quorate_cli::command::{CommandSpec, Flag, GLOBAL_FLAGS, SHARED_EXITS};
 use quorate_cli::help::GROUP_TITLES;
@@ -9,38 +11,45 @@ use quorate_config::wire::codes;
 
 use crate::support::generated::assert_written;
 
+/// The first paragraph of the page.
 const INTRODUCTION: &str = "\
 This page is generated from the program's own tables; `quorate COMMAND --help` and `quorate man` \
 show the same. Results go to standard output, messages to standard error. `--json` prints objects \
 that [http.md](http.md) describes. Times are written like 250ms, 5s, 2m or 1h.";
 
+/// The paragraph below the table of exit codes.
 const RUN_EXITS: &str = "\
 Every command can exit with 0 or 2. Each command below lists its other codes, and explains a code \
 only if it has a special meaning there. \
 `quorate run` exits with its program's own code, or with 128 and the number of the signal that \
 ended it.";
 
-/// A paragraph of the page.
-fn prose(words: &str) -> String {
-    wrapped(words, 116).join("\n")
+/// Wraps `text` to the line width of the Markdown page.
+fn prose(text: &str) -> String {
+    wrapped(text, 116).join("\n")
 }
 
-/// A cell of a table.
-fn cell(words: &str) -> String {
-    words.replace('|', "\\|")
+/// Escapes `text` for use in a cell of a Markdown table.
+fn cell(text: &str) -> String {
+    text.replace('|', "\\|")
 }
 
-fn flags(flags: &[Flag]) -> String {
+/// Renders `flags` as a Markdown table.
+fn flag_table(flags: &[Flag]) -> String {
     let row = |flag: &Flag| {
         let short = flag.short.map_or_else(String::new, |short| format!("`-{short}`, "));
         let value = flag.value.map_or_else(String::new, |value| format!(" {value}"));
         format!("| {short}`--{}{}` | {} |\n", flag.long, cell(&value), cell(flag.about))
     };
+
     let rows: String = flags.iter().map(row).collect();
     format!("\n| flag | effect |\n|---|---|\n{rows}")
 }
 
-fn command(command: &CommandSpec) -> String {
+/// Renders the Markdown section of one command: summary, examples, usage, description, flags and
+/// exit codes.
+fn command_section(command: &CommandSpec) -> String {
+    // Remove the label, and the indentation that aligns further usage lines with the first.
     let usage = command.usage().replace("Usage: ", "").replace("\n       ", "\n");
     let mut text = format!(
         "\n### `{}`\n\n{}\n\n```text\n{}\n```\n\nUsage:\n\n```text\n{usage}\n```\n",
@@ -48,39 +57,52 @@ fn command(command: &CommandSpec) -> String {
         prose(&sentence(command.summary)),
         command.examples
     );
+
+    // Wrap each paragraph to the width of the page. A list keeps its line breaks.
     for paragraph in command.about.split_terminator("\n\n") {
         let is_list = paragraph.starts_with("- ");
         let lines =
             if is_list { paragraph.to_owned() } else { prose(&paragraph.replace('\n', " ")) };
         text += &format!("\n{lines}\n");
     }
+
     if !command.flags.is_empty() {
-        text += &flags(command.flags);
+        text += &flag_table(command.flags);
     }
+
     if !command.exits.is_empty() {
         let mut exits = command.exits.to_vec();
         exits.sort_unstable();
-        let codes = exits.iter().map(|exit @ (code, means)| match SHARED_EXITS.contains(exit) {
-            true => code.to_string(),
-            false => format!("{code} ({})", means.trim_end_matches("; see the message")),
+        // The exit codes that many commands share are explained once, at the top of the page. For
+        // such a code, list only the number here.
+        let codes = exits.iter().map(|exit| {
+            let (code, meaning) = exit;
+            if SHARED_EXITS.contains(exit) {
+                code.to_string()
+            } else {
+                format!("{code} ({})", meaning.trim_end_matches("; see the message"))
+            }
         });
         text += &format!(
             "\n{}\n",
             prose(&format!("Exit codes: {}.", codes.collect::<Vec<_>>().join(", ")))
         );
     }
+
     text
 }
 
-/// The words as a sentence.
-fn sentence(words: &str) -> String {
-    let mut letters = words.chars();
+/// Turns `text` into a sentence: capitalizes the first letter and appends a period.
+fn sentence(text: &str) -> String {
+    let mut letters = text.chars();
     let first = letters.next().map(|letter| letter.to_ascii_uppercase());
     first.into_iter().chain(letters).chain(['.']).collect()
 }
 
+/// Renders the whole of contrib/doc/commands.md.
 fn page() -> String {
     let mut page = format!("# Commands and exit codes\n\n{}\n", prose(INTRODUCTION));
+
     page += "\n## Exit codes\n\n| code | meaning | what to do |\n|---|---|---|\n";
     let exits = codes::SECTIONS.iter().find(|section| section.kind == "exit");
     for code in exits.expect("exit codes are a section").codes {
@@ -92,18 +114,21 @@ fn page() -> String {
         );
     }
     page += &format!("\n{}\n", prose(RUN_EXITS));
-    page += &format!("\n## Flags of every command\n{}", flags(GLOBAL_FLAGS));
+
+    page += &format!("\n## Flags of every command\n{}", flag_table(GLOBAL_FLAGS));
     page += &format!("\n## Other names\n\n{}\n\n| name | meaning |\n|---|---|\n", alias::RULES);
     page.extend(alias::described().iter().map(|(name, means)| format!("| `{name}` | {means} |\n")));
+
     for (group, title) in GROUP_TITLES {
         page += &format!("\n## {title}\n");
         let topics = commands::all().filter(|topic| topic.group == *group);
-        page.extend(topics.map(command));
+        page.extend(topics.map(command_section));
     }
+
     page
 }
 
 #[test]
-fn the_page_of_commands_is_the_table_of_commands() {
+fn commands_md_is_up_to_date_with_the_table_of_commands() {
     assert_written("contrib/doc/commands.md", &page());
 }

@@ -1,4 +1,5 @@
-//! The command line: any list of words gives one command or one error, the same each time.
+//! Fuzz target for the command line. Any list of arguments must give either a command or a usage
+//! error, and always the same one.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -59,19 +60,23 @@ pub(super) const TARGET: Target = Target {
     ],
 };
 
-/// Words end at NUL bytes, as the system passes them.
+/// Splits `bytes` into arguments at NUL bytes, as the kernel passes them, and parses the arguments.
+/// Returns whether they are a valid command line.
 fn check(bytes: &[u8]) -> bool {
     let words = || bytes.split(|byte| *byte == 0).map(|word| OsString::from_vec(word.to_vec()));
     let outcome = parse(words());
+
+    // Parsing the same words again must give the same result.
     let summary = |call: &Invocation| (call.command, call.paths.clone());
     assert_eq!(parse(words()).as_ref().map(summary), outcome.as_ref().map(summary));
+
     match outcome {
         Ok(call) => {
             let paths = call.paths;
             for path in [paths.config, paths.state_dir, paths.socket].into_iter().flatten() {
                 assert!(!path.as_os_str().is_empty());
             }
-            assert!(help::find(call.command).is_some(), "{} has a page", call.command);
+            assert!(help::find(call.command).is_some(), "{} has no help page", call.command);
             true
         }
         Err(error) => {

@@ -1,4 +1,5 @@
-//! Control requests, replies and their frames: any JSON gives one value or one error.
+//! Fuzz target for the control socket's requests, responses and frames. Any input must give either
+//! a value that survives a round trip, or a printable error.
 
 use std::fmt::Debug;
 
@@ -51,7 +52,8 @@ pub(super) const TARGET: Target = Target {
     ],
 };
 
-/// Once as a stream of frames, once as the body of one frame.
+/// Parses `bytes` twice: as a stream of frames, and as the body of a single frame. Returns whether
+/// either was accepted.
 fn check(bytes: &[u8]) -> bool {
     let is_stream = check_stream(bytes);
     let framed = framed(bytes);
@@ -60,32 +62,37 @@ fn check(bytes: &[u8]) -> bool {
     is_stream || is_request || is_answer
 }
 
-/// Bytes as the body of one frame.
+/// Wraps `body` in a control frame by prefixing its length. A body above the size limit is
+/// truncated.
 pub(super) fn framed(body: &[u8]) -> Vec<u8> {
     let body = &body[..body.len().min(CONTROL_FRAME_MAX)];
     let length = u32::try_from(body.len()).expect("a mebibyte is less than four gibibytes");
     [&length.to_be_bytes()[..], body].concat()
 }
 
-/// Reads requests until the stream is of no more use.
+/// Reads requests from `stream` until its end or the first error. Returns whether at least one
+/// request was read.
 fn check_stream(mut stream: &[u8]) -> bool {
-    let mut found = false;
+    let mut has_request = false;
     loop {
-        let before = stream.len();
+        let bytes_left = stream.len();
         match control_frame::read::<Request>(&mut stream) {
-            Ok(_) => found = true,
+            Ok(_) => has_request = true,
+            // A clean close may be reported only between two frames.
             Err(ControlFrameError::Closed) => {
-                assert_eq!(before, 0);
-                return found;
+                assert_eq!(bytes_left, 0);
+                return has_request;
             }
             Err(error) => {
                 super::assert_speakable(&error.to_string());
-                return found;
+                return has_request;
             }
         }
     }
 }
 
+/// Reads one `T` from `frame`, and returns whether that succeeded. An accepted value must survive a
+/// round trip, and its frame must be rejected if the last byte is missing.
 fn check_one<T: Serialize + DeserializeOwned + PartialEq + Debug>(frame: &[u8]) -> bool {
     let value = match control_frame::read::<T>(&mut &frame[..]) {
         Ok(value) => value,
@@ -94,11 +101,13 @@ fn check_one<T: Serialize + DeserializeOwned + PartialEq + Debug>(frame: &[u8]) 
             return false;
         }
     };
+
     let mut again = Vec::new();
-    control_frame::write(&mut again, &value).expect("what was read may be sent");
-    assert_eq!(control_frame::read::<T>(&mut &again[..]).expect("it is whole"), value);
-    let cut = &again[..again.len() - 1];
-    let outcome = control_frame::read::<T>(&mut &cut[..]);
+    control_frame::write(&mut again, &value).expect("a decoded value can be encoded");
+    assert_eq!(control_frame::read::<T>(&mut &again[..]).expect("the frame is complete"), value);
+
+    let truncated = &again[..again.len() - 1];
+    let outcome = control_frame::read::<T>(&mut &truncated[..]);
     assert!(matches!(outcome, Err(ControlFrameError::Stream(_))), "{outcome:?}");
     true
 }
@@ -117,7 +126,9 @@ fn seeds() -> Vec<Vec<u8>> {
         br#"{"answer":"document","schema":1,"position":{"term":4,"version":17},
             "revision":3,"hash":"00","body":"b"}"#,
     ];
+
     let mut seeds: Vec<_> = bodies.iter().map(|body| body.to_vec()).collect();
+    // The first six bodies are the requests. Add them as one stream of frames.
     seeds.push(bodies.iter().take(6).flat_map(|body| framed(body)).collect());
     seeds
 }

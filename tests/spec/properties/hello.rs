@@ -1,4 +1,5 @@
-//! The hello of a session: read completely, or refused in one short line.
+//! Fuzz target for the `Hello` message that opens a session between peers. It must be decoded
+//! completely, or rejected with a short one-line error.
 
 use quorate_config::wire::frame::Class;
 use quorate_config::wire::hello::{Hello, HelloError};
@@ -36,6 +37,7 @@ pub(super) const TARGET: Target = Target {
     ],
 };
 
+/// Decodes `bytes` as a hello, and returns whether that succeeded.
 fn check(bytes: &[u8]) -> bool {
     let hello = match Hello::decode(bytes) {
         Ok(hello) => hello,
@@ -44,28 +46,44 @@ fn check(bytes: &[u8]) -> bool {
             return false;
         }
     };
+
     let again = hello.encode();
     assert!(again.len() <= Class::Hello.limit(), "{} bytes", again.len());
     assert_eq!(Hello::decode(&again).as_ref(), Ok(&hello));
+    // `fits` checks a peer's hello against the receiver's own hello, and against the name under
+    // which the peer has authenticated. Every hello must fit itself.
     assert_eq!(hello.fits(&hello, &hello.node), Ok(()));
+
+    // A hello is compatible with ours exactly if cluster, generation and node name match.
     let ours = ours();
     let fits = hello.fits(&ours, &ours.node);
-    fits.as_ref().map_or_else(|error| super::assert_speakable(&error.to_string()), |()| ());
+    if let Err(error) = &fits {
+        super::assert_speakable(&error.to_string());
+    }
     let is_ours = hello.cluster == ours.cluster && hello.generation == ours.generation;
     assert_eq!(fits.is_ok(), is_ours && hello.node == ours.node);
     assert!(!matches!(fits, Err(HelloError::Malformed(_) | HelloError::NoCommonVersion(_))));
     true
 }
 
+/// Returns the hello that the local node would send. The two numbers are arbitrary.
 fn ours() -> Hello {
     Hello::of(&identity(), 9, 7)
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let other = Hello { instance: u64::MAX, sequence: 0, generation: 2, ..ours() };
-    let newer = br#"{"version":2,"cluster":[],"more":{"a":[1,2]}}"#;
-    let (newest, address) = (Some(7), Some("alpha.example:9901".to_owned()));
-    let later = Hello { newest, address, ..ours() };
+    let other_generation = Hello { instance: u64::MAX, sequence: 0, generation: 2, ..ours() };
+    let newer_version = br#"{"version":2,"cluster":[],"more":{"a":[1,2]}}"#;
+    let newest = Some(7);
+    let address = Some("alpha.example:9901".to_owned());
+    let with_optional_fields = Hello { newest, address, ..ours() };
     let short = b"{\"version\":1}".to_vec();
-    vec![ours().encode(), other.encode(), later.encode(), newer.to_vec(), short]
+
+    vec![
+        ours().encode(),
+        other_generation.encode(),
+        with_optional_fields.encode(),
+        newer_version.to_vec(),
+        short,
+    ]
 }

@@ -1,4 +1,5 @@
-//! The head of an HTTP request: one request or one error, however its bytes are split.
+//! Fuzz target for the head of an HTTP request. The result, a request or an error, must not depend
+//! on how the bytes are split into reads.
 
 use quorate_config::wire::http::{HEAD_BYTES_MAX, HttpError, Method, head_end, request};
 
@@ -42,41 +43,56 @@ pub(super) const TARGET: Target = Target {
     ],
 };
 
+/// Parses `bytes` as the head of a request, and returns whether it is complete and valid.
 fn check(bytes: &[u8]) -> bool {
     let whole = head_end(bytes, 0);
-    assert_eq!(in_pieces(bytes), whole, "it depends on where the bytes were cut");
+    assert_eq!(head_end_bytewise(bytes), whole, "the result depends on how the bytes are split");
     let end = match whole {
         Ok(Some(end)) => end,
         Ok(None) => return false,
-        Err(refusal) => return refused(refusal),
+        Err(refusal) => return check_refusal(refusal),
     };
     assert!(end <= bytes.len() && bytes[..end].ends_with(b"\r\n\r\n"));
+
     let head = &bytes[..end];
-    let found = match request(head) {
-        Ok(found) => found,
-        Err(refusal) => return refused(refusal),
+    let parsed = match request(head) {
+        Ok(parsed) => parsed,
+        Err(refusal) => return check_refusal(refusal),
     };
-    assert_eq!(request(head).as_ref(), Ok(&found));
-    assert!(!found.path.contains([' ', '\r', '\n', '\0', '?']), "{found:?}");
+
+    assert_eq!(request(head).as_ref(), Ok(&parsed));
+    assert!(!parsed.path.contains([' ', '\r', '\n', '\0', '?']), "{parsed:?}");
+
+    // Only a POST, or a job's report to `/beat/NAME`, may have a body.
     assert!(
-        found.body_bytes == 0 || found.method == Method::Post || found.path.starts_with("/beat/"),
-        "{found:?}"
+        parsed.body_bytes == 0
+            || parsed.method == Method::Post
+            || parsed.path.starts_with("/beat/"),
+        "{parsed:?}"
     );
-    assert!(found.parameter("a").is_none_or(|value| value.len() < found.query.len()));
+
+    // A parameter's value is shorter than the query string that it comes from, and a host name
+    // contains only harmless characters.
+    assert!(parsed.parameter("a").is_none_or(|value| value.len() < parsed.query.len()));
     let is_host = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
-    assert!(found.host.is_none_or(|host| !host.is_empty() && host.chars().all(is_host)));
+    assert!(parsed.host.is_none_or(|host| !host.is_empty() && host.chars().all(is_host)));
+
+    // An accepted head must have no ambiguous headers.
     let text = String::from_utf8_lossy(head).to_ascii_lowercase();
     assert!(
-        found.is_chunked || !text.contains("\r\ntransfer-encoding:"),
-        "a body nobody reads: {text}"
+        parsed.is_chunked || !text.contains("\r\ntransfer-encoding:"),
+        "Transfer-Encoding was ignored: {text}"
     );
-    assert!(text.matches("\r\nhost:").count() <= 1, "two names: {text}");
-    assert!(text.matches("\r\ncontent-length:").count() <= 1, "two lengths: {text}");
+    assert!(text.matches("\r\nhost:").count() <= 1, "two Host headers were accepted: {text}");
+    assert!(
+        text.matches("\r\ncontent-length:").count() <= 1,
+        "two Content-Length headers were accepted: {text}"
+    );
     true
 }
 
-/// The same, byte by byte, as it may arrive.
-fn in_pieces(bytes: &[u8]) -> Result<Option<usize>, HttpError> {
+/// Searches for the end of the head with `head_end`, as if `bytes` arrived one at a time.
+fn head_end_bytewise(bytes: &[u8]) -> Result<Option<usize>, HttpError> {
     for count in 1..=bytes.len() {
         match head_end(&bytes[..count], count - 1) {
             Ok(None) => {}
@@ -86,11 +102,14 @@ fn in_pieces(bytes: &[u8]) -> Result<Option<usize>, HttpError> {
     Ok(None)
 }
 
-fn refused(refusal: HttpError) -> bool {
+/// Checks that the response to a rejected request is a well-formed HTTP error. Always returns
+/// false, so that `check` can return the result to mean "not accepted".
+fn check_refusal(refusal: HttpError) -> bool {
     let answer = refusal.answer();
     assert!((400..=505).contains(&answer.status) && answer.lines.is_empty());
     let bytes = answer.bytes(None, "now");
     assert!(bytes.starts_with(b"HTTP/1.1 ") && bytes.len() < HEAD_BYTES_MAX);
+    // The response to a HEAD request has no body.
     assert!(answer.bytes(Some(Method::Head), "now").ends_with(b"\r\n\r\n"));
     false
 }

@@ -1,4 +1,5 @@
-//! Join requests and their replies: complete or rejected, and small enough for their frame.
+//! Fuzz target for join requests and their answers. Each must be decoded completely or rejected,
+//! and an accepted request must fit into its frame.
 
 use quorate_config::wire::codec::hash_of;
 use quorate_config::wire::frame::Class;
@@ -44,6 +45,7 @@ pub(super) const TARGET: Target = Target {
     ],
 };
 
+/// Decodes `bytes` both as a request and as an answer. Returns whether either succeeded.
 fn check(bytes: &[u8]) -> bool {
     let request = JoinRequest::decode(bytes);
     let is_request = match &request {
@@ -52,7 +54,8 @@ fn check(bytes: &[u8]) -> bool {
             assert!(again.len() <= Class::Join.limit(), "{} bytes", again.len());
             assert_eq!(JoinRequest::decode(&again).as_ref(), Ok(request));
             assert!(request.invite().is_some());
-            // Whatever was made up: it shows nothing.
+            // A join request carries a proof that its sender knows the invitation's secret. A proof
+            // that the fuzzer made up must never verify.
             assert!(!request.proof.shows(&hash_of(b"secret"), &[0; 32]));
             true
         }
@@ -61,11 +64,16 @@ fn check(bytes: &[u8]) -> bool {
             false
         }
     };
+
+    // A welcome (the answer that admits a node) contains a cluster.yaml. Other fuzz targets cover
+    // that parser, so a stub replaces it here.
     let parse_config = |_: &str| Ok(config());
     let is_answer = match JoinAnswer::decode(bytes, &parse_config) {
         Ok(answer) => {
             let again = JoinAnswer::decode(&answer.encode(), &parse_config);
-            // Words of somebody else's are made harmless once more.
+            // Every answer must survive being encoded and decoded again, and a `Welcome` must come
+            // back unchanged. Other answers may change, because they contain text from the peer,
+            // which each decoding sanitizes.
             let is_welcome = matches!(answer, JoinAnswer::Welcome(_));
             assert!(again.is_ok() && (!is_welcome || again == Ok(answer)));
             true
@@ -75,6 +83,7 @@ fn check(bytes: &[u8]) -> bool {
             false
         }
     };
+
     is_request || is_answer
 }
 
@@ -88,6 +97,8 @@ fn seeds() -> Vec<Vec<u8>> {
         StorageId([4; 16]),
         Proof::of(&token, &[3; 32]),
     );
+
+    // A welcome is one line of JSON, followed by the text of cluster.yaml.
     let body = b"cluster: shop\n";
     let welcome = format!(
         concat!(
@@ -96,6 +107,7 @@ fn seeds() -> Vec<Vec<u8>> {
         ),
         hash_of(body)
     );
+
     vec![
         request.encode(),
         JoinAnswer::Later("an edit waits".to_owned()).encode(),

@@ -1,14 +1,15 @@
-//! The properties of every parser, whatever the bytes, shared by tests and fuzzers.
+//! Properties that the parsers must have for any input. The unit tests and the fuzzers share them.
 //!
-//! A target is a function from bytes to a verdict. It opens no file and no socket.
+//! Each submodule defines a `Target`. Its `check` function passes bytes to a parser, and panics if
+//! a property is violated. `check` opens no files and no sockets.
 //!
-//! ```text
-//! seeds, words ──► mutation (cargo test, seeded)   ──┐
-//!              └─► libFuzzer (tests/tools/.fuzz, guided)─┴─► Target::check: panics on a broken promise
-//! ```
+//! Two drivers generate inputs from a target's `seeds` and `words`:
+//! - `cargo test` applies mutations with a fixed random seed (see the module `search`).
+//! - `tests/tools/.fuzz` runs the coverage-guided libFuzzer. That crate includes this folder as a
+//!   module, but does not run the tests in it.
 //!
-//! A check answers whether the parser took the bytes, so that a search can show that it saw both
-//! sides. `tests/tools/.fuzz` compiles this folder by its path; the tests in it stay here.
+//! `check` returns whether the parser accepted the input. `search` uses this to verify that it has
+//! tried both valid and invalid inputs.
 
 use test_common::{any, sample};
 
@@ -32,20 +33,21 @@ mod words;
 #[cfg(test)]
 mod search;
 
-/// One parser and what must hold for all bytes given to it.
+/// A fuzz target: one parser, and the properties that it must have for any input.
 #[derive(Clone, Copy)]
 pub(crate) struct Target {
     /// The fuzz target's name.
     pub(crate) name: &'static str,
-    /// Panics if a promise is broken; else says whether the parser took the bytes.
+    /// Passes an input to the parser, and returns whether the parser accepted it. Panics if a
+    /// property is violated.
     pub(crate) check: fn(&[u8]) -> bool,
-    /// Where a search begins.
+    /// Returns the initial inputs, which the fuzzer mutates.
     pub(crate) seeds: fn() -> Vec<Vec<u8>>,
-    /// What a search puts in.
+    /// The dictionary of fragments that the fuzzer inserts into inputs.
     pub(crate) words: &'static [&'static str],
 }
 
-/// Every parser of bytes that somebody else wrote.
+/// All fuzz targets. They cover every parser of external input.
 pub(crate) const TARGETS: [Target; 15] = [
     answers::TARGET,
     frames::TARGET,
@@ -64,7 +66,7 @@ pub(crate) const TARGETS: [Target; 15] = [
     member::TARGET,
 ];
 
-/// What JSON is made of.
+/// Fragments of JSON that the fuzzer inserts into its inputs.
 const JSON_WORDS: [&str; 24] = [
     "{",
     "}",
@@ -92,7 +94,8 @@ const JSON_WORDS: [&str; 24] = [
     "\u{202e}",
 ];
 
-/// What an error says is one line that changes nothing on a terminal, and is not long.
+/// Asserts that the message `error` is safe to print: one line of limited length, without control
+/// characters.
 fn assert_speakable(error: &str) {
     assert!(!error.contains(char::is_control), "{error:?}");
     assert!(error.len() < 2_500, "{} bytes: {error:?}", error.len());

@@ -1,4 +1,5 @@
-//! The state file: an accepted record is complete and consistent, and survives a round trip.
+//! Fuzz target for a node's state file. An accepted file must be complete and consistent, and must
+//! survive a round trip.
 
 use quorate_config::settings::cluster;
 use quorate_config::wire::codec::hash_of;
@@ -12,56 +13,75 @@ use super::{JSON_WORDS, Target};
 
 pub(super) const TARGET: Target = Target { name: "record", check, seeds, words: &JSON_WORDS };
 
-/// Once as it is, and once with the checksum and hashes that the content really has.
+/// Checks `bytes` twice: unchanged, and with the checksum and the hashes corrected to match the
+/// content. A fuzzer would never find the correct values by itself.
 fn check(bytes: &[u8]) -> bool {
-    let is_taken = check_file(bytes);
-    let content = bytes.iter().position(|byte| *byte == b'\n').map(|end| &bytes[end + 1..]);
-    let repaired = content.map(|content| sealed(&with_true_hashes(content)));
-    let is_taken_repaired = repaired.is_some_and(|file| check_file(&file));
-    is_taken || is_taken_repaired
+    let is_accepted = check_file(bytes);
+
+    // The first line is the header with the checksum, and the rest is the content.
+    let Some(header_end) = bytes.iter().position(|byte| *byte == b'\n') else {
+        return is_accepted;
+    };
+    let repaired = sealed(&with_true_hashes(&bytes[header_end + 1..]));
+    let is_accepted_repaired = check_file(&repaired);
+    is_accepted || is_accepted_repaired
 }
 
+/// Decodes one state file and checks its invariants. Returns whether the file was accepted.
 fn check_file(bytes: &[u8]) -> bool {
-    let read = |bytes: &[u8]| {
+    let decode_file = |bytes: &[u8]| {
         decode(bytes, &|body| {
             cluster::parse_agreed(body, "cluster.yaml").map_err(|problem| problem.to_string())
         })
     };
-    let durable = match read(bytes) {
+
+    let durable = match decode_file(bytes) {
         Ok(durable) => durable,
         Err(error) => {
             super::assert_speakable(&error.to_string());
             return false;
         }
     };
+
+    // The accepted cluster.yaml is not older than the committed one, and not from a future term.
     assert!(durable.accepted.position >= durable.committed.position);
     assert!(durable.accepted.position.term <= durable.term);
-    let again = encode(&durable);
-    assert_eq!(read(&again).as_ref(), Ok(&durable));
-    assert_eq!(encode(&durable), again);
+
+    let encoded = encode(&durable);
+    assert_eq!(decode_file(&encoded).as_ref(), Ok(&durable));
+    assert_eq!(encode(&durable), encoded);
+
+    // `may_follow` must accept the same state with the next sequence number. The exception is a
+    // number at its maximum, which `saturating_add` leaves unchanged.
     let mut next = durable.clone();
     next.sequence = next.sequence.saturating_add(1);
     assert_eq!(next.may_follow(&durable), next.sequence > durable.sequence);
-    // A checksum leaves no room for a second spelling of the same bytes.
-    assert_eq!(read(&[bytes, b"\n"].concat()), Err(RecordError::Corrupt));
-    assert!(read(&bytes[..bytes.len() - 1]).is_err());
+
+    // The checksum covers every byte, so the file is rejected if a byte is appended or removed.
+    assert_eq!(decode_file(&[bytes, b"\n"].concat()), Err(RecordError::Corrupt));
+    assert!(decode_file(&bytes[..bytes.len() - 1]).is_err());
     true
 }
 
-/// `content` below a first line that fits it.
+/// Returns a state file that consists of `content` and a header line with the correct checksum.
 pub(super) fn sealed(content: &[u8]) -> Vec<u8> {
     [format!("quorate-state 1 {}\n", hash_of(content)).as_bytes(), content].concat()
 }
 
-/// The same content with the hash of each body where a body stands.
+/// Returns the JSON `content` with the `hash` fields of `accepted` and `committed` recomputed from
+/// their `body` fields. Content that is not JSON is returned unchanged.
 fn with_true_hashes(content: &[u8]) -> Vec<u8> {
     let Ok(mut value) = serde_json::from_slice::<Value>(content) else { return content.to_vec() };
+
     let hash_in = |document: &Value| {
         let body = document.get("body")?.as_str()?;
         Some(Value::from(hash_of(body.as_bytes()).to_string()))
     };
     let accepted = hash_in(&value["accepted"]);
+    // A `committed` without a `body` field stands for the same document as `accepted`, so it gets
+    // the same hash.
     let committed = hash_in(&value["committed"]).or_else(|| accepted.clone());
+
     for (name, hash) in [("accepted", accepted), ("committed", committed)] {
         if let (Some(Value::Object(document)), Some(hash)) = (value.get_mut(name), hash) {
             document.insert("hash".to_owned(), hash);
@@ -73,7 +93,9 @@ fn with_true_hashes(content: &[u8]) -> Vec<u8> {
 fn seeds() -> Vec<Vec<u8>> {
     let mut any = Any::from_seed(2);
     any.near.documents = vec![document(SHOP), document(LATER)];
+
     let mut seeds: Vec<_> = (0..6).map(|_| encode(&any.durable())).collect();
+    // A file in an unknown format version, and a file with a valid header but no fields.
     seeds.push(b"quorate-state 2 00\n{}\n".to_vec());
     seeds.push(sealed(b"{}\n"));
     seeds

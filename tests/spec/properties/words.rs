@@ -1,5 +1,5 @@
-//! Values of settings: durations, percentages, addresses, names, ids. They survive a round trip, or
-//! are rejected with a reason.
+//! Fuzz target for the values of settings: durations, percentages, addresses, names and ids. Each
+//! value must survive a round trip or be rejected with a reason.
 
 use quorate_config::settings::address::Address;
 use quorate_config::settings::{duration, percent, suggest};
@@ -45,12 +45,18 @@ pub(super) const TARGET: Target = Target {
     ],
 };
 
+/// Passes `bytes` to the parser of each kind of value. Returns whether any of them accepted the
+/// text.
 fn check(bytes: &[u8]) -> bool {
     let Ok(word) = std::str::from_utf8(bytes) else { return false };
-    let taken = [check_duration(word), check_share(word), check_address(word), check_names(word)];
+    let accepted =
+        [check_duration(word), check_percentage(word), check_address(word), check_names(word)];
+
+    // `suggest::nearest`, which proposes a correction for a mistyped key, must also handle any
+    // word.
     let near = suggest::nearest(word, ["heartbeat", "dead_after", "stop"]);
     assert!(near.is_none_or(|near| !near.is_empty()));
-    taken.contains(&true)
+    accepted.contains(&true)
 }
 
 fn check_duration(word: &str) -> bool {
@@ -67,8 +73,9 @@ fn check_duration(word: &str) -> bool {
     }
 }
 
-fn check_share(word: &str) -> bool {
+fn check_percentage(word: &str) -> bool {
     let Some(ppm) = percent::parse(word) else { return false };
+    // The value is in parts per million.
     assert!(ppm <= 1_000_000);
     assert_eq!(percent::parse(&percent::show(ppm)), Some(ppm));
     true
@@ -77,21 +84,27 @@ fn check_share(word: &str) -> bool {
 fn check_address(word: &str) -> bool {
     let Ok(address) = Address::parse(word) else { return false };
     assert!(address.port > 0 && !address.host.is_empty());
+
+    // Format the address and parse it again. `host` has no brackets, so add them for IPv6.
     let Address { host, port } = address;
     let again =
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
     assert_eq!(Address::parse(&again), Ok(address));
+
     let is_plain = |c: char| c.is_ascii_alphanumeric() || ".:-_[]%".contains(c);
     assert!(word.chars().all(is_plain), "{word:?} would not be safe between quotes");
     true
 }
 
+/// Returns whether `word` is a valid node name. Also asserts that `word` survives a round trip if
+/// it is a node name, a cluster id or a hash.
 fn check_names(word: &str) -> bool {
     if let Some(name) = NodeId::new(word) {
         assert_eq!(name.as_str(), word);
         assert!(!word.contains(char::is_control) && word.is_ascii());
         return true;
     }
+
     let cluster = ClusterId::from_hex(word).map(|id| id.to_string());
     let hash = Hash::from_hex(word).map(|hash| hash.to_string());
     assert!(cluster.iter().chain(&hash).all(|shown| shown == word));

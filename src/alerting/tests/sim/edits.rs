@@ -1,4 +1,5 @@
-//! Edits of cluster.yaml, as the parser would present them.
+//! Simulated edits of cluster.yaml. They change the configuration as the parser would after a real
+//! edit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,16 +10,17 @@ use super::world::{World, index_of};
 use crate::config::CheckMode;
 use crate::record::identity::Definition;
 
-/// What an edit changes beside the name.
+/// The way in which a check or contact is renamed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rename {
+    /// Only the name changes, so the fingerprint stays the same.
     Plain,
-    /// Other keys too, and it has `was`.
+    /// Other settings change too, and the key `was` gives the old name.
     Stated,
 }
 
 impl World {
-    /// The present name of a check.
+    /// Returns the current name of the check at `index`.
     pub(crate) fn check(&self, index: usize) -> Name {
         self.config.checks.keys().find(|name| index_of(name) == index).unwrap().clone()
     }
@@ -45,7 +47,8 @@ impl World {
         });
     }
 
-    /// Changes a key of a check, and makes it a beat if it gets a `period`.
+    /// Simulates a change to a setting of the check at `index`. If `period` is given, the check
+    /// also becomes a heartbeat check with that period.
     pub(crate) fn change_check(&mut self, index: usize, period: Option<Duration>) {
         let name = self.check(index);
         let fingerprint = self.next_fingerprint();
@@ -53,15 +56,18 @@ impl World {
             config.definitions.checks.get_mut(&name).unwrap().fingerprint = fingerprint;
             if let Some(period) = period {
                 let check = config.checks.get_mut(&name).unwrap();
-                (check.mode, check.nodes) = (CheckMode::Beat(period), [].into());
+                check.mode = CheckMode::Beat(period);
+                check.nodes = [].into();
             }
         });
     }
 
+    /// Returns a new name that keeps the index of the entry, such as `t0000r2` for `t0000`.
     fn next_name(&self, old: &str) -> Name {
         format!("{}r{}", old.split('r').next().unwrap(), self.revision + 1).into()
     }
 
+    /// Returns a fingerprint that no check or contact has had before.
     fn next_fingerprint(&self) -> u32 {
         10_000 + self.revision as u32
     }
@@ -72,6 +78,8 @@ fn move_entry<T>(entries: &mut BTreeMap<Name, T>, old: &Name, new: &Name) {
     entries.insert(new.clone(), entry);
 }
 
+/// Moves a definition from the name `old` to `new`. With `Rename::Stated`, the definition also gets
+/// the given `fingerprint`, and records `old` as its former name.
 fn redefine(
     definitions: &mut BTreeMap<Name, Definition>,
     old: &Name,

@@ -1,5 +1,8 @@
-//! One seed of the runs that test the law of suppressions (R255). Its oracle knows what the targets
-//! really did, what people asked for, and what each contact has read. It never looks at the record.
+//! A randomized simulation which checks that no suppression hides a lasting outage (R255). Alerts
+//! can be suppressed by flapping, rate limits, failed dependencies and uplink outages.
+//!
+//! The assertions use only what the targets really did, what operators requested, and what each
+//! contact received. They never read the incident record.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,98 +16,178 @@ use crate::config::CheckMode;
 use crate::message::Notice;
 use crate::record::NoticeKind;
 
-/// The uplink, or a dependency of the shop.
+/// The index of the gateway check. Depending on the seed, it is the uplink, a dependency of the
+/// shop, or an independent check.
 const GATEWAY: usize = 0;
 const SHOP: usize = 1;
 const JOB: usize = 2;
 const TARGETS: usize = 3;
-/// The first is read by people, the second by a program.
+/// The number of contacts. The first stands for a person, and gets its notices combined into one
+/// message. The second stands for a program.
 const CONTACTS: usize = 2;
-/// In this many seconds the nodes have judged a change of a probed target, even through a handover.
+/// The time, in seconds, within which the cluster detects that a probed target has gone up or down,
+/// even if the master changes meanwhile.
 const JUDGED_WITHIN: u64 = 25;
-/// The job reports every 10 s, and is late so many seconds after its last result or its start.
+/// How many seconds the job may take to report a result before it counts as late. The time runs
+/// from its previous result, or from its reported start. A healthy job reports every 10 s.
 const BEAT_LIMIT: u64 = 15;
-/// The seconds for collecting notices and sending them.
+/// The time, in seconds, that is allowed for collecting notices and sending them.
 const SENT_WITHIN: u64 = 15;
-/// The seconds that all suppressions together may add.
+/// The maximum delay, in seconds, that all suppressions together may add to an alert.
 const BOUND: u64 = 300;
 
-/// What has really happened to one target.
+/// The relation of the gateway check to the other checks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum GatewayRole {
+    Independent,
+    DependencyOfShop,
+    Uplink,
+}
+
+/// The properties of a run that follow directly from its seed, and not from random draws.
+#[derive(Clone, Copy)]
+struct Scenario {
+    seconds: u64,
+    gateway: GatewayRole,
+    /// Whether the shop's check raises an alert even if only a minority of the nodes sees it fail.
+    shop_alerts_if_partly: bool,
+    /// The second in which the first contact becomes unreachable, if it does.
+    contact_lost_at: Option<u64>,
+}
+
+impl Scenario {
+    fn of(seed: u64) -> Self {
+        Self {
+            seconds: if seed.is_multiple_of(10) { 3000 } else { 800 },
+            gateway: match seed % 3 {
+                0 => GatewayRole::Independent,
+                1 => GatewayRole::DependencyOfShop,
+                _ => GatewayRole::Uplink,
+            },
+            shop_alerts_if_partly: seed % 7 == 3,
+            contact_lost_at: if seed % 15 == 13 { Some(300) } else { None },
+        }
+    }
+}
+
+/// The real history of one target, against which the alerts are checked.
 #[derive(Clone, Default)]
 struct Truth {
-    /// Since when most nodes have seen it fail without a break.
+    /// The second since which the target has been failing continuously for a majority of the nodes.
     failing_since: Option<u64>,
+    /// The last second in which the target was failing, or 0 if it never has.
     last_failure: u64,
-    /// Whether a person has acknowledged this very outage.
+    /// Whether an operator has acknowledged the current outage.
     is_acknowledged: bool,
-    /// For each contact, the last second in which it did not have to know.
+    /// For each contact, the last second in which no alert to that contact was required.
     excused: [u64; CONTACTS],
-    /// For each contact, the keys of which it has read "down", and no recovery.
-    known: [BTreeSet<u64>; CONTACTS],
+    /// For each contact, the numbers of the incidents for which it has received an alert but no
+    /// recovery.
+    open_alerts: [BTreeSet<u64>; CONTACTS],
+    /// The second in which the target next goes up or down.
     next_change: u64,
+}
+
+impl Truth {
+    fn has_ever_failed(&self) -> bool {
+        self.last_failure > 0
+    }
+}
+
+/// How often each tested situation has occurred in one run.
+#[derive(Default)]
+struct Counts {
+    long_outages: usize,
+    acknowledgements: usize,
+    edits: usize,
+    /// How often the host that the uplink check probes went down while the uplink itself kept
+    /// working.
+    dead_uplink_targets: usize,
 }
 
 struct Run {
     rng: Rng,
     world: World,
     truths: Vec<Truth>,
-    /// The contacts that are lost together with the gateway, if more than its own target fails.
+    /// For each contact, whether messages to it travel over the uplink. Such a contact becomes
+    /// unreachable when the uplink really fails, but not when only the host that the uplink check
+    /// probes is down.
     behind_gateway: [bool; CONTACTS],
-    counts: [usize; 4],
+    counts: Counts,
 }
 
-/// Panics if the law is broken. Returns the long outages, acknowledgements, edits and dead targets of
-/// the uplink check.
+/// Runs the simulation for one seed, and panics if an invariant is violated. Returns the fields of
+/// `Counts`, in order.
 pub(super) fn run_seed(seed: u64) -> [usize; 4] {
-    let mut run = Run::new(seed);
-    for _ in 0..if seed.is_multiple_of(10) { 3000 } else { 800 } {
+    let scenario = Scenario::of(seed);
+    let mut run = Run::new(seed, scenario);
+    for _ in 0..scenario.seconds {
         for target in 0..TARGETS {
             run.change_target(target);
             run.operate(target);
         }
+
+        // Occasionally hand mastership to a random node.
         if run.below(200) == 0 {
             let node = run.below(3) as usize;
             run.world.elect(node);
         }
-        if seed % 15 == 13 && run.world.second == 300 {
-            // The dependency may lose its only contact, after that contact was told of flapping.
+
+        if scenario.contact_lost_at == Some(run.world.second) {
+            // Make the first contact permanently unreachable. If the gateway check has no other
+            // contact, nobody learns of its later outages. The shop depends on the gateway, but
+            // such an unreported outage must not suppress the alerts about the shop. This holds
+            // even if the contact was told earlier that the gateway is flapping.
             run.world.providers[0] = Provider::Unreachable;
         }
+
         run.run_job();
         run.world.run_for(1);
         run.read_messages();
         (0..TARGETS).for_each(|target| run.check_target(target));
     }
-    run.counts
+
+    let counts = run.counts;
+    [counts.long_outages, counts.acknowledgements, counts.edits, counts.dead_uplink_targets]
 }
 
 impl Run {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, scenario: Scenario) -> Self {
         let mut rng = Rng::new(seed);
         let mut config = world::config(3, TARGETS, CONTACTS);
         config.contacts.get_mut(&contact_name(0)).unwrap().combine = Some(Duration::from_secs(10));
         for (index, check) in config.checks.values_mut().enumerate() {
-            // One check in four lacks each contact.
+            // Remove each contact from the check with a probability of one in four.
             check.notify.retain(|_| !rng.bits().is_multiple_of(4));
             if index == JOB {
                 let limit = Duration::from_secs(BEAT_LIMIT);
-                (check.mode, check.nodes) = (CheckMode::Beat(limit), [].into());
+                check.mode = CheckMode::Beat(limit);
+                check.nodes = [].into();
                 check.beat.run_max = limit;
             }
-            check.alerts_if_partly = index == SHOP && seed % 7 == 3;
-            check.needs.extend((index == SHOP && seed % 3 == 1).then(|| check_name(GATEWAY)));
+            if index == SHOP {
+                check.alerts_if_partly = scenario.shop_alerts_if_partly;
+                if scenario.gateway == GatewayRole::DependencyOfShop {
+                    check.needs.push(check_name(GATEWAY));
+                }
+            }
         }
+
         let mut world = World::new(3, config);
-        if seed % 3 == 2 {
+        if scenario.gateway == GatewayRole::Uplink {
             world.set_uplink();
         }
+
         let behind_gateway = [true, rng.bits().is_multiple_of(2)];
         let truths = vec![Truth { next_change: 15, ..Truth::default() }; TARGETS];
-        let mut run = Self { rng, world, truths, behind_gateway, counts: [0; 4] };
+        let mut run = Self { rng, world, truths, behind_gateway, counts: Counts::default() };
+
         if run.below(8) == 0 {
-            // The check is added while most nodes get an error page.
+            // In some runs, two of the three nodes get an error page from the shop from the very
+            // start.
             let shop = &mut run.world.targets[SHOP];
-            (shop.hidden_from, shop.has_error_page) = (vec![1, 2], true);
+            shop.hidden_from = vec![1, 2];
+            shop.has_error_page = true;
             run.truths[SHOP].next_change = 400;
         }
         run
@@ -114,38 +197,59 @@ impl Run {
         self.rng.bits() % limit
     }
 
-    /// Most states are as short as a restart, and some outlast every bound.
+    /// Switches the target at `index` between working and failing when its next change is due. Most
+    /// of these periods are short, like a restart. Some outages are long enough to outlast any
+    /// permitted suppression of their alert.
     fn change_target(&mut self, index: usize) {
         if self.world.second < self.truths[index].next_change {
             return;
         }
+
+        // A working target starts to fail, and a failing target recovers. In a partial outage, only
+        // nodes 1 and 2 see the failure.
         let target = &self.world.targets[index];
-        let fails = !target.is_down && target.hidden_from.is_empty();
+        let starts_failing = !target.is_down && target.hidden_from.is_empty();
         let is_partial = index == SHOP && self.below(3) == 0;
         let has_error_page = self.below(2) == 0;
         let target = &mut self.world.targets[index];
-        (target.is_down, target.has_error_page) = (fails && !is_partial, has_error_page);
-        target.hidden_from = if fails && is_partial { vec![1, 2] } else { Vec::new() };
+        target.is_down = starts_failing && !is_partial;
+        target.has_error_page = has_error_page;
+        target.hidden_from = if starts_failing && is_partial { vec![1, 2] } else { Vec::new() };
+
+        // If the gateway check represents the uplink, choose between two failures: the whole uplink
+        // is lost, or only the host that the check probes is down.
         if index == GATEWAY && self.world.config.uplink.is_some() {
-            let is_lost = fails && self.below(2) == 0;
-            self.counts[3] += usize::from(fails && !is_lost);
-            self.world.targets.iter_mut().for_each(|target| target.is_in_lan = !is_lost);
-            let provider =
-                |it| if it && is_lost { Provider::Unreachable } else { Provider::Accepts };
-            self.world.providers = self.behind_gateway.map(provider).into();
+            let is_uplink_lost = starts_failing && self.below(2) == 0;
+            self.counts.dead_uplink_targets += usize::from(starts_failing && !is_uplink_lost);
+            self.set_uplink_lost(is_uplink_lost);
         }
-        if index == JOB && fails && self.below(2) == 0 {
+
+        // In half of its failures, the job reports its start and then never reports a result.
+        if index == JOB && starts_failing && self.below(2) == 0 {
             self.world.command(MonitorCommand::JobStart(check_name(JOB)));
         }
+
+        // Choose how long the new state lasts.
         let seconds = match self.below(6) {
-            0 if fails => 380 + self.below(100),
+            0 if starts_failing => 380 + self.below(100),
             1 => 40 + self.below(200),
             _ => 20 + self.below(20),
         };
         self.truths[index].next_change = self.world.second + seconds;
     }
 
-    /// An operator acknowledges whatever is open, edits the target, or begins or ends planned work.
+    /// Simulates the loss or the return of the uplink. Without it, all targets and the contacts in
+    /// `behind_gateway` are unreachable.
+    fn set_uplink_lost(&mut self, is_lost: bool) {
+        self.world.targets.iter_mut().for_each(|target| target.is_in_lan = !is_lost);
+        let provider = |is_behind| {
+            if is_behind && is_lost { Provider::Unreachable } else { Provider::Accepts }
+        };
+        self.world.providers = self.behind_gateway.map(provider).into();
+    }
+
+    /// Occasionally simulates an operator, who acknowledges an open incident, edits the target of
+    /// the check, or begins or ends a maintenance window.
     fn operate(&mut self, index: usize) {
         let name = check_name(index);
         match self.below(1000) {
@@ -153,13 +257,13 @@ impl Run {
                 let command = MonitorCommand::Acknowledge { name, by: "anna".into() };
                 if self.world.try_command(command).is_ok() {
                     self.truths[index].is_acknowledged = true;
-                    self.counts[1] += 1;
+                    self.counts.acknowledgements += 1;
                 }
             }
             3..5 if index == SHOP => {
                 let target = Some(self.world.revision as u32 + 1);
                 self.world.edit(|config| config.checks.get_mut(&name).unwrap().target = target);
-                self.counts[2] += 1;
+                self.counts.edits += 1;
             }
             5 => _ = self.world.windows.insert(name),
             6..26 => _ = self.world.windows.remove(&name),
@@ -167,6 +271,7 @@ impl Run {
         }
     }
 
+    /// Sends the job's heartbeat every 10 s while the job is healthy, and at once when it recovers.
     fn run_job(&mut self) {
         let has_failed = self.truths[JOB].failing_since.is_some();
         if !self.is_failing(JOB) && (has_failed || self.world.second.is_multiple_of(10)) {
@@ -174,6 +279,7 @@ impl Run {
         }
     }
 
+    /// Returns whether the target at `index` fails for a majority of the three nodes.
     fn is_failing(&self, index: usize) -> bool {
         (0..3).filter(|node| self.world.fails_for(index, *node)).count() >= 2
     }
@@ -186,64 +292,89 @@ impl Run {
         }
     }
 
+    /// Checks a notice that `contact` has received against the real history of the target.
     fn read(&mut self, contact: usize, Notice { kind, incident, .. }: &Notice) {
         let Some(index) = incident.subject.check().map(|name| index_of(name)) else { return };
         let truth = &mut self.truths[index];
         match kind {
-            // Such a notice has another verb than "down".
+            // A notice about flapping does not claim that the target is down.
             NoticeKind::Down | NoticeKind::StillDown if incident.is_flapping => {}
             NoticeKind::Down | NoticeKind::StillDown => {
                 let is_recent = self.world.second <= truth.last_failure + TRUE_FOR;
-                assert!(truth.last_failure > 0, "what has never failed is not called down");
-                assert!(is_recent || incident.ended.is_some(), "what works is not called down");
-                truth.known[contact].insert(incident.number);
+                assert!(truth.has_ever_failed(), "alert for a target that never failed");
+                assert!(is_recent || incident.ended.is_some(), "alert for a working target");
+                truth.open_alerts[contact].insert(incident.number);
             }
             NoticeKind::Acknowledged => {}
             NoticeKind::Up => {
-                let judged = truth.failing_since.map(|it| true_time(it + decided_within(index)));
-                assert!(judged.is_none() || incident.ended < judged, "a recovery needs a success");
-                truth.known[contact].remove(&incident.number);
+                // The target may be failing again when this recovery notice arrives. That is
+                // acceptable if the cluster ended the incident before it had to notice the new
+                // failure. `detected_by` is the deadline for noticing it.
+                if let Some(failing_since) = truth.failing_since {
+                    let detected_by = true_time(failing_since + decided_within(index));
+                    let has_ended_earlier = incident.ended.is_none_or(|ended| ended < detected_by);
+                    assert!(has_ended_earlier, "recovery of a failing target");
+                }
+                truth.open_alerts[contact].remove(&incident.number);
             }
         }
     }
 
+    /// Updates the history of the target at `index`, and panics if an alert about it is overdue.
     fn check_target(&mut self, index: usize) {
         let now = self.world.second;
         let name = check_name(index);
         let is_failing = self.is_failing(index);
+
+        // No alert is required if the check's dependency is down and operators know that: the
+        // dependency's outage was reported, acknowledged or planned.
         let world = &self.world;
         let gateway = &self.truths[GATEWAY];
         let check = &world.config.checks[&name];
         let is_explained = !check.needs.is_empty()
             && gateway.failing_since.is_some()
-            && (gateway.known.iter().any(|keys| !keys.is_empty())
+            && (gateway.open_alerts.iter().any(|keys| !keys.is_empty())
                 || gateway.is_acknowledged
                 || world.windows.contains(&check_name(GATEWAY)));
+
         let truth = &mut self.truths[index];
         if !is_failing {
             truth.failing_since = None;
-            // The nodes may miss a shorter break.
+            // The target works again, but an acknowledgement lasts until the incident ends. The
+            // cluster may miss a very short recovery and keep the incident open. So clear
+            // `is_acknowledged` only once the target has worked for half of `JUDGED_WITHIN`.
             truth.is_acknowledged &= now < truth.last_failure + JUDGED_WITHIN / 2;
             truth.excused.fill(now);
             return;
         }
+
         truth.last_failure = now;
         let limit = decided_within(index) + SENT_WITHIN + BOUND;
-        self.counts[0] += usize::from(*truth.failing_since.get_or_insert(now) + limit == now);
-        let is_asked_for = truth.is_acknowledged || world.windows.contains(&name) || is_explained;
+        let failing_since = *truth.failing_since.get_or_insert(now);
+        if now == failing_since + limit {
+            self.counts.long_outages += 1;
+        }
+
+        // Each contact must be alerted within `limit` seconds. The time counts from `excused`, the
+        // last second in which the alert could legitimately be suppressed or could not be
+        // delivered.
+        let may_be_suppressed =
+            truth.is_acknowledged || world.windows.contains(&name) || is_explained;
         for contact in (0..CONTACTS).filter(|it| check.notify.contains(&contact_name(*it))) {
-            if is_asked_for || world.providers[contact] != Provider::Accepts {
+            if may_be_suppressed || world.providers[contact] != Provider::Accepts {
                 truth.excused[contact] = now;
             }
+            let is_alerted = !truth.open_alerts[contact].is_empty();
             assert!(
-                now < truth.excused[contact] + limit || !truth.known[contact].is_empty(),
-                "a contact that can be reached hears that {name} is down"
+                now < truth.excused[contact] + limit || is_alerted,
+                "a reachable contact was not alerted that {name} is down"
             );
         }
     }
 }
 
-/// A new master grants the job another period.
+/// Returns how many seconds the cluster may take to detect that the target at `index` has failed.
+/// The job gets two heartbeat periods more, because a new master restarts the wait for a heartbeat.
 fn decided_within(index: usize) -> u64 {
     JUDGED_WITHIN + if index == JOB { 2 * BEAT_LIMIT } else { 0 }
 }

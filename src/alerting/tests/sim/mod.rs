@@ -1,9 +1,15 @@
-//! The simulator of monitoring: targets, nodes and providers that fail at random, around the real
-//! rules. Election and register are reduced to what the other simulator shows of them: one master
-//! at a time, and a committed record that is never lost.
+//! The monitoring simulator. It runs the real monitoring code against simulated targets, nodes and
+//! providers that fail at random.
 //!
-//! `tests/tools/sim/sweep 1..200001 --monitor` runs many seeds; `MONITOR_SEEDS=7..8` selects seeds for
-//! `cargo test every_seed`.
+//! Elections and replication are not simulated here. This simulator assumes the guarantees that the
+//! protocol simulator tests: there is one master at a time, and a committed record is never lost.
+//!
+//! Each submodule with a `run_seed` function is one simulation, and has two tests here. The first
+//! test checks the invariants for every seed. The second test disables rules one at a time, and
+//! requires that some seed then fails. A rule for which no seed fails is a "survivor".
+//!
+//! To run many seeds, use `tests/tools/sim/sweep 1..200001 --monitor`. To select seeds, set
+//! `MONITOR_SEEDS=7..8` for `cargo test every_seed`.
 
 pub(crate) mod edits;
 mod faults;
@@ -27,10 +33,10 @@ use std::panic::catch_unwind;
 
 use crate::mutant::{DISABLED, MonitorRule};
 
-/// The seeds of every `cargo test`.
+/// The seeds that `cargo test` runs by default.
 const SEEDS: Range<u64> = 1..501;
 
-/// Whether `scene` fails without `rule`.
+/// Runs `scene` with `rule` disabled, and returns whether it panics.
 pub(crate) fn misses(rule: MonitorRule, scene: fn()) -> bool {
     DISABLED.set(Some(rule));
     let outcome = catch_unwind(scene);
@@ -38,6 +44,7 @@ pub(crate) fn misses(rule: MonitorRule, scene: fn()) -> bool {
     outcome.is_err()
 }
 
+/// Returns the range of seeds from `MONITOR_SEEDS`, or the default range.
 fn seeds() -> Range<u64> {
     env::var("MONITOR_SEEDS").map_or(SEEDS, |text| {
         let (first, end) = text.split_once("..").expect("MONITOR_SEEDS is FIRST..END");
@@ -45,11 +52,13 @@ fn seeds() -> Range<u64> {
     })
 }
 
-/// Runs all seeds, and prints the sums of what `run_seed` has `counted`.
+/// Calls `run_seed` for every seed, and fails if any seed panics. Prints the totals of the counters
+/// that `run_seed` returns, each with its label from `counted`.
 fn sweep<const N: usize>(run_seed: fn(u64) -> [usize; N], counted: [&str; N]) {
     let mut totals = [0; N];
     let mut broken = Vec::new();
     world::SECONDS.set(0);
+
     for seed in seeds() {
         match catch_unwind(|| run_seed(seed)) {
             Ok(counts) => totals.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count),
@@ -59,11 +68,15 @@ fn sweep<const N: usize>(run_seed: fn(u64) -> [usize; N], counted: [&str; N]) {
             }
         }
     }
+
     let sums: Vec<_> = totals.iter().zip(counted).map(|(sum, it)| format!("{sum} {it}")).collect();
     let hours = world::SECONDS.get() as f64 / 3600.0;
     println!("seeds {:?}: {}, {hours:.1} cluster-hours", seeds(), sums.join(", "));
+
     assert!(broken.is_empty(), "{} seeds broke an invariant: {broken:?}", broken.len());
-    assert!(!totals.contains(&0) || seeds().count() < 100, "everything happens");
+    // A counter that stays zero over at least 100 seeds means that the simulation never reaches
+    // that situation.
+    assert!(!totals.contains(&0) || seeds().count() < 100, "a counted event never occurred");
 }
 
 /// M13, M14, M16
@@ -80,7 +93,7 @@ fn every_seed_keeps_verdicts_times_and_identities_stable() {
 }
 
 #[test]
-fn random_faults_alone_show_that_the_rules_of_stability_are_needed() {
+fn random_faults_detect_each_disabled_stability_rule() {
     let rules = [
         MonitorRule::IsolationNeedsMost,
         MonitorRule::MissingNode,
@@ -91,6 +104,7 @@ fn random_faults_alone_show_that_the_rules_of_stability_are_needed() {
         MonitorRule::RenameKeepsKeys,
         MonitorRule::BeatsStartAnew,
     ];
+
     let sweep = || (1..3001).for_each(|seed| _ = stability::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
@@ -103,7 +117,7 @@ fn every_seed_reports_lost_voters_lost_quorums_and_unwatched_checks() {
 }
 
 #[test]
-fn random_faults_alone_show_that_the_rules_of_watching_are_needed() {
+fn random_faults_detect_each_disabled_self_monitoring_rule() {
     let rules = [
         MonitorRule::SilentVoter,
         MonitorRule::CleanStop,
@@ -116,6 +130,7 @@ fn random_faults_alone_show_that_the_rules_of_watching_are_needed() {
         MonitorRule::UnwatchedCheck,
         MonitorRule::UnseenIsNotUp,
     ];
+
     let sweep = || SEEDS.for_each(|seed| _ = watching_faults::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
@@ -129,7 +144,7 @@ fn every_seed_keeps_warnings_outages_and_planned_work_apart() {
 }
 
 #[test]
-fn random_faults_alone_show_that_the_rules_of_warnings_are_needed() {
+fn random_faults_detect_each_disabled_warning_rule() {
     let rules = [
         MonitorRule::WarningIsUp,
         MonitorRule::WarningMajority,
@@ -142,6 +157,7 @@ fn random_faults_alone_show_that_the_rules_of_warnings_are_needed() {
         MonitorRule::PlannedIncident,
         MonitorRule::Overrun,
     ];
+
     let sweep = || SEEDS.for_each(|seed| _ = warnings::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
@@ -149,13 +165,13 @@ fn random_faults_alone_show_that_the_rules_of_warnings_are_needed() {
 
 /// M5, M27, M28, N4, N17
 #[test]
-fn every_seed_reports_news_at_once_and_noise_once() {
+fn every_seed_reports_new_outages_promptly_and_flapping_only_once() {
     let counted = ["first alerts", "flapping devices", "backlogs", "lost uplinks", "hiccups"];
     sweep(household::run_seed, counted);
 }
 
 #[test]
-fn random_faults_alone_show_that_the_rules_against_noise_are_needed() {
+fn random_faults_detect_each_disabled_noise_reduction_rule() {
     let rules = [
         MonitorRule::LimitPerSubject,
         MonitorRule::SlowFlapping,
@@ -165,6 +181,7 @@ fn random_faults_alone_show_that_the_rules_against_noise_are_needed() {
         MonitorRule::WayOut,
         MonitorRule::NeverReached,
     ];
+
     let sweep = || SEEDS.for_each(|seed| _ = household::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
@@ -172,12 +189,12 @@ fn random_faults_alone_show_that_the_rules_against_noise_are_needed() {
 
 /// R255
 #[test]
-fn every_seed_tells_each_lasting_outage_whatever_suppresses_it() {
+fn every_seed_reports_each_lasting_outage_despite_suppressions() {
     sweep(law::run_seed, ["long outages", "acknowledgements", "edits", "dead uplink targets"]);
 }
 
 #[test]
-fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
+fn random_faults_detect_each_disabled_limit_on_suppressions() {
     let rules = [
         MonitorRule::OneOutage,
         MonitorRule::RecoveryNeedsSuccess,
@@ -185,6 +202,7 @@ fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
         MonitorRule::AnyAnswer,
         MonitorRule::VotesLast,
     ];
+
     let sweep = || SEEDS.for_each(|seed| _ = law::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
@@ -195,16 +213,17 @@ fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
 fn every_seed_pages_for_each_real_outage_and_for_nothing_else() {
     let mut errors = 0;
     for (index, situation) in pages::SITUATIONS.iter().enumerate() {
-        let own = seeds().filter(|seed| *seed as usize % pages::SITUATIONS.len() == index);
-        let counts = situation.count(own);
+        // Distribute the seeds over the situations in round-robin order.
+        let own_seeds = seeds().filter(|seed| *seed as usize % pages::SITUATIONS.len() == index);
+        let counts = situation.count(own_seeds);
         println!("{}: {counts:?}", situation.name);
         errors += counts.errors();
     }
-    assert_eq!(errors, 0, "no outage is missed, and no page is false");
+    assert_eq!(errors, 0, "an outage was missed, or an alert was false");
 }
 
 #[test]
-fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
+fn random_faults_detect_each_disabled_rule_about_probe_evidence() {
     let rules = [
         MonitorRule::FailureAfterReturn,
         MonitorRule::FailingInterval,
@@ -218,6 +237,7 @@ fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
         MonitorRule::FirstStartCounts,
         MonitorRule::BadLine,
     ];
+
     let sweep = || {
         for seed in SEEDS {
             assert!(pages::SITUATIONS.iter().all(|it| it.count(seed..seed + 1).errors() == 0));
@@ -233,9 +253,11 @@ fn every_seed_reports_each_incident_once() {
     sweep(faults::run_seed, ["masters", "incidents", "notices", "marked repetitions"]);
 }
 
-/// The parent module has a scene for every rule. The invariants rest on these.
+/// Disables each listed rule in turn, and expects the simulation to fail for some seed. Only the
+/// rules that this simulation's invariants depend on are listed. The scenario tests in the parent
+/// module cover all rules.
 #[test]
-fn random_faults_alone_show_that_the_rules_behind_the_invariants_are_needed() {
+fn random_faults_detect_each_disabled_rule_that_the_invariants_depend_on() {
     let rules = [
         MonitorRule::TwoWitnesses,
         MonitorRule::Dependencies,
@@ -252,6 +274,7 @@ fn random_faults_alone_show_that_the_rules_behind_the_invariants_are_needed() {
         MonitorRule::LostSender,
         MonitorRule::NoticesApart,
     ];
+
     let sweep = || SEEDS.for_each(|seed| _ = faults::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);

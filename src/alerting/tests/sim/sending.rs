@@ -1,5 +1,9 @@
-//! The senders and providers of the simulated cluster: what the daemon does with an attempt on
-//! any voter, the route from each voter to the providers, and what these do with a message.
+//! Simulates the delivery of alerts: the part of each voter's daemon that sends messages, the
+//! network route from each voter to the providers, and the providers' responses.
+//!
+//! A send attempt passes through three lists of a `Sender`. It waits in `outgoing` until it is
+//! written to the provider, which decides its outcome at once. It then stays in `running` for its
+//! simulated duration. Finally its outcome moves to `receipts`, where the master collects it.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -21,69 +25,81 @@ pub(crate) const RETRY_AFTER: u64 = 20;
 const TIMEOUT: u64 = 10;
 /// How long [`Provider::Dawdles`] takes to confirm a message, in seconds.
 const DAWDLE: u64 = 100;
+/// A send attempt makes one request per notice. If the first request takes longer than this many
+/// seconds, the attempt makes no further ones.
+const FURTHER_REQUESTS_WITHIN: u64 = 5;
 
-/// What the provider of the contact at the same index does with a message.
+/// How a simulated provider responds to a message. Each contact has its own provider.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Provider {
     Accepts,
-    /// It accepts the first request of an attempt, and fails at the others.
+    /// The provider accepts the first request of an attempt, and fails the later ones.
     AcceptsOne,
+    /// Every request fails with a temporary error.
     Fails,
-    /// No connection to its server is established.
+    /// No connection to the provider's server can be established.
     Unreachable,
+    /// The provider applies a rate limit, and asks the sender to retry later.
     Limits,
+    /// The provider rejects every request with a permanent error.
     Rejects,
-    /// It accepts every request, and answers none.
+    /// The provider accepts every request, but never responds.
     Hangs,
-    /// It accepts, and says so after a long time.
+    /// The provider accepts the message, but responds only after a long delay.
     Dawdles,
-    /// It fails at every request with a recovery in it.
+    /// Every request that contains a recovery notice fails.
     FailsAtRecoveries,
-    /// It fails at every request that is about the target at this index.
+    /// Every request that contains a notice about the target with this index fails.
     FailsAbout(usize),
-    /// It accepts a mail for all addresses but one.
+    /// The provider accepts a mail for all addresses except one, which gets a temporary error.
     Defers,
 }
 
-/// How a voter reaches providers.
+/// The state of a voter's network route to the providers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Route {
     #[default]
     Works,
-    /// It has no route, no DNS, or lacks a file.
+    /// Sending fails at once, as it does when a route, DNS or a required file is missing.
     Missing,
-    /// Its connections are never established.
+    /// Connection attempts time out.
     Dropped,
-    /// Its connections wait, and are established if the route returns before their timeout.
+    /// Connection attempts hang, but succeed if the route recovers before they time out.
     Stalled,
-    /// Its requests are read by something that neither passes them on nor answers.
+    /// Something on the route reads the requests, but neither forwards them nor responds.
     Swallowed,
 }
 
-/// A message, as far as its provider has accepted it.
+/// A message that has reached its provider. It contains only the notices that the provider
+/// accepted.
 pub(crate) struct Arrival {
     pub(crate) second: u64,
     pub(crate) node: usize,
     pub(crate) attempt: AttemptId,
-    /// Whether its attempt was committed, and its master held the lease.
+    /// Whether the node was entitled to send this message. This requires that the send attempt was
+    /// committed, and that the master which assigned it still held the lease.
     pub(crate) is_authorized: bool,
+    /// Whether the provider responded to the sender.
     pub(crate) is_answered: bool,
     pub(crate) message: ContactMessage,
 }
 
-/// The part of a daemon that sends.
+/// The part of a simulated daemon that sends messages.
 #[derive(Default)]
 pub(crate) struct Sender {
     pub(crate) route: Route,
-    /// It runs a release that does not send for others.
+    /// Whether the daemon runs an old release that cannot send messages on behalf of the master.
     pub(crate) is_old: bool,
-    /// Begun, and written in the next second.
+    /// The attempts that have begun, and will be written to the provider in the next second.
     outgoing: Vec<(SendAttempt, ContactMessage)>,
-    /// For how many seconds those have waited for a stalled route.
+    /// For how many seconds the attempts in `outgoing` have waited for a stalled route.
     stalled_for: u64,
-    /// Written, and ended at this second.
+    /// The attempts that have been written to the provider, each with the second in which it will
+    /// finish.
     running: Vec<(u64, Receipt)>,
+    /// The attempts for which this daemon has already requested the master's permission.
     claimed: BTreeSet<AttemptId>,
+    /// The results of finished attempts, which the master collects.
     pub(super) receipts: Vec<Receipt>,
 }
 
@@ -97,9 +113,18 @@ impl Sender {
     }
 }
 
+/// The simulated result of sending the notices of one message.
+struct Transmission {
+    /// The outcome as the sender sees it.
+    outcome: SendOutcome,
+    /// The notices that the provider has really accepted.
+    accepted: Vec<Notice>,
+}
+
 impl World {
+    /// Gives a random provider a random fault, or repairs it.
     pub(super) fn strike_provider(&mut self, rng: &mut Rng) {
-        let all = [
+        let faults = [
             Provider::AcceptsOne,
             Provider::Fails,
             Provider::Limits,
@@ -110,16 +135,22 @@ impl World {
             Provider::Defers,
             Provider::Unreachable,
         ];
-        let provider = all.get(rng.bits() as usize % 14).copied();
-        let place = rng.bits() as usize % self.providers.len();
-        self.providers[place] = provider.unwrap_or(Provider::Accepts);
+
+        // If the random index is beyond the end of `faults` (a chance of 5 in 14), repair the
+        // provider.
+        let provider = faults.get(rng.bits() as usize % 14).copied();
+        let index = rng.bits() as usize % self.providers.len();
+        self.providers[index] = provider.unwrap_or(Provider::Accepts);
     }
 
-    /// Half of these faults strike the master.
+    /// Injects or repairs a random sending fault on one node. Half of the time the master is
+    /// chosen, and otherwise any node.
     pub(super) fn strike_route(&mut self, rng: &mut Rng) {
-        let master =
-            self.master.as_ref().map(|it| it.node).filter(|_| rng.bits().is_multiple_of(2));
-        let node = master.unwrap_or_else(|| rng.bits() as usize % self.machines.len());
+        let node = match &self.master {
+            Some(master) if rng.bits().is_multiple_of(2) => master.node,
+            _ => rng.bits() as usize % self.machines.len(),
+        };
+
         let sender = &mut self.machines[node].sender;
         match rng.bits() % 8 {
             0 | 1 => sender.route = Route::Missing,
@@ -130,13 +161,16 @@ impl World {
         }
     }
 
-    /// One second of every sender.
+    /// Advances the sender of every running node by one second.
     pub(super) fn send(&mut self) {
         for node in 0..self.machines.len() {
             if self.machines[node].is_stopped {
                 continue;
             }
+
             self.claim(node);
+
+            // Finish the attempts that are due, and renew the master's permission for the others.
             for (end, receipt) in mem::take(&mut self.machines[node].sender.running) {
                 if end <= self.second {
                     self.machines[node].sender.receipts.push(receipt);
@@ -145,21 +179,26 @@ impl World {
                     self.machines[node].sender.running.push((end, receipt));
                 }
             }
+
             for (attempt, message) in self.take_outgoing(node) {
                 let (seconds, outcome) = self.write(node, &attempt, &message);
                 let receipt = Receipt { attempt: attempt.id, outcome };
                 self.machines[node].sender.running.push((self.second + seconds, receipt));
             }
+
+            // Keep only the newest receipts.
             let receipts = &mut self.machines[node].sender.receipts;
             receipts.drain(..receipts.len().saturating_sub(MESSAGES_MAX * self.providers.len()));
         }
     }
 
-    /// The attempts that `node` writes in this second, or that fail now.
+    /// Removes and returns the queued attempts that `node` writes to the providers in this second.
+    /// While the node's route is stalled, the attempts stay queued until they time out.
     fn take_outgoing(&mut self, node: usize) -> Vec<(SendAttempt, ContactMessage)> {
         let sender = &mut self.machines[node].sender;
         let waiting: Vec<_> = sender.outgoing.iter().map(|(attempt, _)| attempt.id).collect();
-        if sender.route != Route::Stalled || sender.stalled_for >= TIMEOUT || waiting.is_empty() {
+        let keeps_waiting = sender.route == Route::Stalled && sender.stalled_for < TIMEOUT;
+        if !keeps_waiting || waiting.is_empty() {
             sender.stalled_for = 0;
             return mem::take(&mut sender.outgoing);
         }
@@ -175,6 +214,7 @@ impl World {
         self.master.as_ref().is_some_and(|master| master.node == node)
     }
 
+    /// Asks the master whether `node` may send. Returns false if the node cannot reach a master.
     fn permit(&mut self, node: usize, request: PermitRequest) -> bool {
         let Some(now) = self.master.as_ref().map(|master| self.now(master.node)) else {
             return false;
@@ -184,12 +224,14 @@ impl World {
         machine.is_connected() && coordinator.permit(&machine.name, request, now)
     }
 
-    /// A voter finds its attempts in the committed record.
+    /// Makes the follower `node` ask the master for permission to send each new attempt that the
+    /// committed record assigns to it. The permitted attempts are queued for sending.
     fn claim(&mut self, node: usize) {
         let machine = &self.machines[node];
         if self.is_master(node) || machine.sender.is_old || machine.is_lagging {
             return;
         }
+
         let record = self.committed.clone();
         for (state, open, attempt) in record.attempts() {
             let machine = &mut self.machines[node];
@@ -202,37 +244,66 @@ impl World {
         }
     }
 
-    /// Returns how many seconds it takes, and the outcome.
+    /// Writes `message` to its provider. Returns the duration of the attempt in seconds, and its
+    /// outcome.
     fn write(
         &mut self,
         node: usize,
         attempt: &SendAttempt,
         message: &ContactMessage,
     ) -> (u64, SendOutcome) {
-        let is_permitted = match self.is_master(node) {
-            true => attempt.id.0 == self.term,
-            false => self.permit(node, PermitRequest::Renew(attempt.id)),
+        // Check that the node may still send. The master may send only the attempts of its own
+        // term. Any other node must renew its permit from the master.
+        let (attempt_term, _) = attempt.id;
+        let is_permitted = if self.is_master(node) {
+            attempt_term == self.term
+        } else {
+            self.permit(node, PermitRequest::Renew(attempt.id))
         };
-        let place = self.config.contacts.keys().position(|name| *name == message.contact);
-        let Some(place) = place.filter(|_| is_permitted) else {
-            return (0, SendOutcome::of_all(Err(failure(SendFailureKind::LeaseEnded))));
+        // Send nothing if the attempt is not permitted, or if its contact has been renamed or
+        // removed.
+        let index = match self.config.contacts.keys().position(|name| *name == message.contact) {
+            Some(index) if is_permitted => index,
+            _ => return (0, SendOutcome::of_all(Err(failure(SendFailureKind::LeaseEnded)))),
         };
-        let provider = self.providers[place];
+
+        // Simulate an unreachable provider as `Route::Dropped`, because in both cases the sender's
+        // connections time out.
+        let provider = self.providers[index];
         let route = self.machines[node].sender.route;
         let is_unreachable = provider == Provider::Unreachable && route != Route::Missing;
         let route = if is_unreachable { Route::Dropped } else { route };
         if message.only_connects && matches!(route, Route::Works | Route::Swallowed) {
             return (1, SendOutcome::CONNECTED);
         }
-        let timeout = |limit_ms: Option<u64>| limit_ms.map_or(TIMEOUT, |ms| TIMEOUT.min(ms / 1000));
-        let seconds = match (route, provider) {
-            (Route::Dropped, _) => timeout(attempt.reach_within_ms),
-            (Route::Swallowed, _) | (Route::Works, Provider::Hangs) => {
-                timeout(attempt.answer_within_ms)
-            }
-            (Route::Works, Provider::Dawdles) => DAWDLE,
-            (Route::Works | Route::Missing | Route::Stalled, _) => 1,
-        };
+
+        let seconds = attempt_seconds(attempt, route, provider);
+        let Transmission { outcome, accepted } = self.transmit(message, route, provider, seconds);
+
+        if route == Route::Works {
+            let is_committed = self.committed.attempts().any(|(.., it)| it.id == attempt.id);
+            self.arrivals.push(Arrival {
+                second: self.second,
+                node,
+                attempt: attempt.id,
+                is_authorized: is_committed && self.master.is_some() && attempt_term == self.term,
+                is_answered: provider != Provider::Hangs,
+                message: ContactMessage { notices: accepted, ..message.clone() },
+            });
+        }
+
+        (seconds, outcome)
+    }
+
+    /// Simulates the requests that carry `message`. `seconds` is the duration of the attempt.
+    fn transmit(
+        &self,
+        message: &ContactMessage,
+        route: Route,
+        provider: Provider,
+        seconds: u64,
+    ) -> Transmission {
+        // `request` simulates one request, and collects the notices that the provider accepts.
         let mut accepted = Vec::new();
         let mut requests = 0;
         let mut request = |notices: &[Notice]| {
@@ -249,37 +320,36 @@ impl World {
             }
             answer
         };
+
+        // A contact that combines notices gets one request. Any other contact gets one per notice.
         let is_deferred = provider == Provider::Defers;
         let mut outcome = match self.config.contacts[&message.contact].combine {
+            // This mail is a retry for the one address that the provider refused with a temporary
+            // error. That address fails again.
             Some(_) if is_deferred && message.only.is_some() => {
                 SendOutcome::of_all(Err(failure(SendFailureKind::Temporary)))
             }
             Some(_) => SendOutcome::of_all(request(&message.notices).map(|()| Vec::new())),
-            None => SendOutcome::of_each(
-                &message.notices,
-                |it| request(std::slice::from_ref(it)),
-                || seconds > 5,
-            ),
+            None => {
+                let is_late = || seconds > FURTHER_REQUESTS_WITHIN;
+                SendOutcome::of_each(
+                    &message.notices,
+                    |it| request(std::slice::from_ref(it)),
+                    is_late,
+                )
+            }
         };
+
         if is_deferred && outcome.rest == NoticeOutcome::Delivered {
             let failure = failure(SendFailureKind::Temporary);
             outcome.refused.push(RefusedAddress { address: "ann@example.net".into(), failure });
         }
-        if route == Route::Works {
-            let is_committed = self.committed.attempts().any(|(.., it)| it.id == attempt.id);
-            self.arrivals.push(Arrival {
-                second: self.second,
-                node,
-                attempt: attempt.id,
-                is_authorized: is_committed && self.master.is_some() && attempt.id.0 == self.term,
-                is_answered: provider != Provider::Hangs,
-                message: ContactMessage { notices: accepted, ..message.clone() },
-            });
-        }
-        (seconds, outcome)
+
+        Transmission { outcome, accepted }
     }
 
-    /// The answer to one request, which is number `count` of its attempt.
+    /// Returns the provider's response to one request. `count` is the number of this request within
+    /// its attempt, starting at 1.
     pub(super) fn answer(
         &self,
         provider: Provider,
@@ -289,6 +359,7 @@ impl World {
         let is_about = |target: usize, notice: &Notice| {
             notice.incident.subject.check() == self.config.checks.keys().nth(target)
         };
+
         let fails = match provider {
             Provider::Accepts | Provider::Dawdles | Provider::Defers => false,
             Provider::AcceptsOne => count > 1,
@@ -302,7 +373,21 @@ impl World {
                 return Err(SendFailure { retry_after_ms, ..failure(SendFailureKind::Temporary) });
             }
         };
+
         if fails { Err(failure(SendFailureKind::Temporary)) } else { Ok(()) }
+    }
+}
+
+/// Returns how many seconds `attempt` takes until it succeeds, fails or times out.
+fn attempt_seconds(attempt: &SendAttempt, route: Route, provider: Provider) -> u64 {
+    let timeout = |limit_ms: Option<u64>| limit_ms.map_or(TIMEOUT, |ms| TIMEOUT.min(ms / 1000));
+    match (route, provider) {
+        (Route::Dropped, _) => timeout(attempt.reach_within_ms),
+        (Route::Swallowed, _) | (Route::Works, Provider::Hangs) => {
+            timeout(attempt.answer_within_ms)
+        }
+        (Route::Works, Provider::Dawdles) => DAWDLE,
+        (Route::Works | Route::Missing | Route::Stalled, _) => 1,
     }
 }
 

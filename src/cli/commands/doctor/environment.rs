@@ -1,4 +1,5 @@
-//! Advice about clocks, disk, releases and limits: what works now, but with little margin.
+//! The checks of `quorate doctor` for clocks, disk speed, releases and resource limits. They mostly
+//! find conditions that still work, but leave little safety margin.
 
 use quorate_config::settings::names;
 use quorate_config::wire::codes::Code;
@@ -10,20 +11,27 @@ use quorate_system::installation::with_paths;
 
 use crate::terminal::style::{round_trip, span};
 
-/// Older alarms are not reported.
-const ALARM_LATELY_MS: u64 = 60 * 60 * 1_000;
-/// Each peer, incoming connection and local client needs some.
-const FILES_LEAST: u64 = 256;
-/// The supervisors of hooks and programs lock about this much memory.
-const LOCKED_LEAST: u64 = 8 << 20;
+/// The maximum age, in milliseconds, of an alarm that the doctor still reports: one hour.
+const ALARM_AGE_MAX_MS: u64 = 60 * 60 * 1_000;
+/// The lowest acceptable limit on open files. Every peer, incoming connection and local client
+/// needs file descriptors.
+const OPEN_FILES_MIN: u64 = 256;
+/// The lowest acceptable limit on locked memory, in bytes. The processes that supervise hooks and
+/// programs lock about this much.
+const LOCKED_BYTES_MIN: u64 = 8 << 20;
 
+/// Returns the findings about the daemon's report. The checks that need `timing` are skipped if it
+/// is unknown.
 pub(super) fn findings(report: &FactsReport, timing: Option<&Timing>) -> Vec<Finding> {
     let mut found = Vec::new();
     for peer in &report.status.peers {
         found.extend(address(peer));
-        found.extend(timing.and_then(|timing| clock(peer, timing)));
-        found.extend(timing.and_then(|timing| distance(peer, timing)));
+        if let Some(timing) = timing {
+            found.extend(clock(peer, timing));
+            found.extend(distance(peer, timing));
+        }
     }
+
     found.extend(disk(report, timing));
     found.extend(releases(report));
     found.extend(report.status.forced.as_deref().map(recovered));
@@ -35,27 +43,36 @@ pub(super) fn findings(report: &FactsReport, timing: Option<&Timing>) -> Vec<Fin
         let advice = "remove it, or choose the policy that uses it: quorate edit";
         Finding::new(Weight::Notice, Code::SettingIgnored, message, advice)
     }));
+
     found
 }
 
+/// Returns a finding if `peer` advertises an address that differs from its entry in cluster.yaml.
 fn address(peer: &PeerReport) -> Option<Finding> {
     let PeerReport { id, address, .. } = peer;
     let reported = peer.said.address.as_ref()?;
     let works = peer.link_state == LinkState::Connected && peer.heard;
     let weight = if works { Weight::Notice } else { Weight::Warning };
+
     let message = format!("{id} reports the address {reported}, but cluster.yaml has {address}");
     let advice =
         "use the same address in both: `address` in cluster.yaml, and `advertise` in its node.yaml";
     Some(Finding::new(weight, Code::OtherAddress, message, advice))
 }
 
+/// Returns a finding if the clock rates of `peer` and of this node differ by more than half of the
+/// allowed drift, even allowing for measurement error. Returns `None` if the daemon already reports
+/// that peer's clock as deviant.
 fn clock(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
     let rate = peer.clock?;
-    let surely = rate.off_ppm.unsigned_abs().saturating_sub(rate.within_ppm);
-    let is_off = surely > timing.drift_ppm() / 2;
+    // `off_ppm` is the measured difference between the two clock rates, and `within_ppm` is the
+    // possible error. Subtracting the error gives a lower bound for the true difference.
+    let off_at_least_ppm = rate.off_ppm.unsigned_abs().saturating_sub(rate.within_ppm);
+    let is_off = off_at_least_ppm > timing.drift_ppm() / 2;
     if !is_off || peer.clock_deviant {
         return None;
     }
+
     let PeerReport { id, .. } = peer;
     let message = format!(
         "the clock of {id} is {} ppm off this node's, with an uncertainty of {}; drift allows {} \
@@ -68,14 +85,17 @@ fn clock(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
     Some(Finding::new(Weight::Warning, Code::ClockOff, message, advice))
 }
 
+/// Returns a finding if the round-trip time to `peer` is more than half of the maximum that the
+/// timing settings allow.
 fn distance(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
     let trip_us = u128::from(peer.round_trip_us?);
-    let borne_us = timing.slack().as_micros();
+    let tolerated_us = timing.slack().as_micros();
     let weight = match trip_us {
-        trip if trip > borne_us => Weight::Problem,
-        trip if trip > borne_us / 2 => Weight::Warning,
+        trip if trip > tolerated_us => Weight::Problem,
+        trip if trip > tolerated_us / 2 => Weight::Warning,
         _ => return None,
     };
+
     let trip = round_trip(peer.round_trip_us?);
     let message = format!(
         "the round trip to {} takes {trip}; this timing tolerates {} ms",
@@ -86,15 +106,20 @@ fn distance(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
     Some(Finding::new(weight, Code::FarApart, message, advice))
 }
 
+/// Returns a finding if a write to the state directory takes more than a quarter of the
+/// `dead_after` timeout. It is a warning if the median write is that slow, and a notice if only the
+/// slowest one is.
 fn disk(report: &FactsReport, timing: Option<&Timing>) -> Option<Finding> {
     let writes = &report.writes;
     let limit = timing?.dead_after().as_micros();
-    let [median, worst] = [writes.median_us, writes.worst_us].map(u128::from);
-    let weight = match () {
-        () if median > limit / 4 => Weight::Warning,
-        () if worst > limit / 4 => Weight::Notice,
-        () => return None,
+    let weight = if u128::from(writes.median_us) > limit / 4 {
+        Weight::Warning
+    } else if u128::from(writes.worst_us) > limit / 4 {
+        Weight::Notice
+    } else {
+        return None;
     };
+
     let message = format!(
         "of the last {} writes of the state, half took more than {}, and the slowest {}; \
          dead_after is {} ms",
@@ -108,6 +133,8 @@ fn disk(report: &FactsReport, timing: Option<&Timing>) -> Option<Finding> {
     Some(Finding::new(weight, Code::DiskSlow, message, advice))
 }
 
+/// Returns findings about peers that run a different release, or that send messages which this
+/// release does not understand.
 fn releases(report: &FactsReport) -> Vec<Finding> {
     let mut found = Vec::new();
     let ours = &report.status.version;
@@ -121,6 +148,7 @@ fn releases(report: &FactsReport) -> Vec<Finding> {
         let advice = with_paths("finish the upgrade: upgrade.md");
         found.push(Finding::new(Weight::Notice, Code::ReleasesDiffer, message, advice));
     }
+
     for peer in report.status.peers.iter().filter(|peer| peer.said.passed_over > 0) {
         let kind = peer.said.unknown.as_deref().unwrap_or_default();
         let message = format!(
@@ -131,11 +159,12 @@ fn releases(report: &FactsReport) -> Vec<Finding> {
         let advice = "upgrade this node too";
         found.push(Finding::new(Weight::Notice, Code::NewerWords, message, advice));
     }
+
     found
 }
 
-/// The cluster was created by a forced recovery. The document says so until an edit removes that
-/// note.
+/// Returns the finding that the cluster was created by a forced recovery. `forced` is the note
+/// about the recovery, which stays in cluster.yaml until an operator removes it.
 pub(super) fn recovered(forced: &str) -> Finding {
     let message = format!("this cluster was recovered by force: {forced}");
     let advice = "make sure that every old node has rejoined or is gone; then remove `forced` with \
@@ -143,7 +172,10 @@ pub(super) fn recovered(forced: &str) -> Finding {
     Finding::new(Weight::Notice, Code::Recovered, message, advice)
 }
 
-/// Only the acting master arms it, and a node that cannot is unfit.
+/// Returns a finding if the daemon reports a problem with the hardware watchdog.
+///
+/// Only the master arms the watchdog. On a follower the finding is therefore just a notice: it
+/// matters only when that node is to become master.
 fn watchdog(status: &StatusReport) -> Option<Finding> {
     if status.watchdog_armed {
         return None;
@@ -154,9 +186,10 @@ fn watchdog(status: &StatusReport) -> Option<Finding> {
     Some(Finding::new(weight, Code::HeldBack, format!("hardware watchdog: {message}"), advice))
 }
 
+/// Returns a finding that lists the alarms which the daemon has raised within the last hour.
 fn alarms(report: &FactsReport) -> Option<Finding> {
-    let lately = report.alarms.iter().filter(|(_, alarm)| alarm.last_ms < ALARM_LATELY_MS);
-    let lately: Vec<String> = lately
+    let recent = report.alarms.iter().filter(|(_, alarm)| alarm.last_ms < ALARM_AGE_MAX_MS);
+    let recent: Vec<String> = recent
         .map(|(code, alarm)| {
             let ago = span(alarm.last_ms);
             match alarm.count {
@@ -165,31 +198,36 @@ fn alarms(report: &FactsReport) -> Option<Finding> {
             }
         })
         .collect();
-    if lately.is_empty() {
+    if recent.is_empty() {
         return None;
     }
+
     let advice = "look up each code with quorate explain CODE; quorate events shows the events";
-    Some(Finding::new(Weight::Warning, Code::AlarmsLately, lately.join("; "), advice))
+    Some(Finding::new(Weight::Warning, Code::AlarmsLately, recent.join("; "), advice))
 }
 
+/// Returns findings about resource limits of the daemon that are too low.
 fn limits(report: &FactsReport) -> Vec<Finding> {
     let mut found = Vec::new();
-    if let Some(files) = report.files_max.filter(|files| *files < FILES_LEAST) {
+    if let Some(files) = report.files_max.filter(|files| *files < OPEN_FILES_MIN) {
         let message = format!("this daemon may open only {files} files");
         let advice = "raise LimitNOFILE or `ulimit -n` of its service to 1024";
         found.push(Finding::new(Weight::Warning, Code::LimitsLow, message, advice));
     }
-    if let Some(bytes) = report.locked_max.filter(|bytes| *bytes < LOCKED_LEAST) {
+
+    if let Some(bytes) = report.locked_max.filter(|bytes| *bytes < LOCKED_BYTES_MIN) {
         let message =
             format!("programs of this daemon may lock only {} KiB of memory", bytes >> 10);
         let advice = "raise LimitMEMLOCK or `ulimit -l` of its service, so that the supervisor of \
                       hooks is not swapped out";
         found.push(Finding::new(Weight::Notice, Code::LimitsLow, message, advice));
     }
+
     found
 }
 
-/// Programs whose processes the kernel does not keep together.
+/// Returns a finding that lists the programs which run without a cgroup. The kernel does not track
+/// the child processes of such programs as a group.
 fn uncontained(report: &FactsReport) -> Option<Finding> {
     if report.uncontained.is_empty() {
         return None;

@@ -1,4 +1,5 @@
-//! Everything that `quorate doctor` examines, from the daemon, the files and the system.
+//! The facts that `quorate doctor` examines. They come from the daemon, the node's files and the
+//! operating system.
 
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::wire::control::{FactsReport, TimingReport};
@@ -6,36 +7,39 @@ use quorate_config::wire::findings::Finding;
 use quorate_node::setup::inspect::{FileFacts, Space, Start};
 use quorate_protocol::timing::Timing;
 
-/// All facts.
+/// Everything that `quorate doctor` has collected about this node.
 #[derive(Debug)]
 pub struct Facts {
-    /// The daemon's report.
+    /// The daemon's report, or the reason why there is none.
     pub daemon: Daemon,
-    /// The node's files.
+    /// The state of each of the node's files.
     pub files: Vec<FileFacts>,
-    /// The contents of node.yaml, or what is wrong with it.
+    /// The parsed node.yaml, or the error message if it could not be loaded.
     pub settings: Result<NodeSettings, String>,
-    /// Programs in node.yaml that would not be run: the key, and the reason.
+    /// The programs in node.yaml that the daemon would refuse to run, as `(configuration key,
+    /// reason)`.
     pub refused_programs: Vec<(String, String)>,
-    /// Findings about this machine, such as outdated processes or a state in memory.
+    /// Findings about this machine, such as outdated processes or a state directory that is only in
+    /// memory.
     pub machine: Vec<Finding>,
-    /// Free space for the state, or why it is unknown.
+    /// The free space for the state directory, or the reason why it could not be determined.
     pub space: Result<Space, String>,
 }
 
-/// The result of asking the daemon.
+/// The result of querying the daemon.
 #[derive(Debug)]
 pub enum Daemon {
-    /// It answered.
+    /// The daemon responded with this report.
     Up(Box<FactsReport>),
-    /// Nothing listens there. What a daemon would find at its start.
+    /// No daemon is listening on the control socket. Contains the error message, and the results of
+    /// the checks that a daemon would make at startup.
     Down(String, Box<Start>),
-    /// There may be one, but it did not answer as expected.
+    /// A daemon may be running, but it did not respond as expected. Contains the error message.
     Unexpected(String),
 }
 
 impl Facts {
-    /// The daemon's report, if it answered.
+    /// Returns the daemon's report, if the daemon responded.
     pub fn report(&self) -> Option<&FactsReport> {
         match &self.daemon {
             Daemon::Up(report) => Some(report),
@@ -43,7 +47,7 @@ impl Facts {
         }
     }
 
-    /// The timing in force, if it is known.
+    /// Returns the timing settings that are in effect, if they are known.
     pub fn timing(&self) -> Option<Timing> {
         match &self.daemon {
             Daemon::Up(report) => timing(&report.timing),
@@ -53,7 +57,8 @@ impl Facts {
     }
 }
 
-/// The timing in a daemon's report is always valid.
+/// Converts the daemon's timing report to a `Timing`. Returns `None` for invalid values, which a
+/// daemon never reports.
 fn timing(report: &TimingReport) -> Option<Timing> {
     let us = core::time::Duration::from_micros;
     let TimingReport { heartbeat_us, dead_after_us, stop_us, drift_ppm, stagger_us, adapt_us } =
@@ -61,5 +66,9 @@ fn timing(report: &TimingReport) -> Option<Timing> {
     let timing =
         Timing::new(us(heartbeat_us), us(dead_after_us), us(stop_us), drift_ppm, us(stagger_us))
             .ok()?;
-    adapt_us.map_or(Some(timing), |memory| timing.adapting(us(memory)).ok())
+
+    match adapt_us {
+        Some(memory) => timing.adapting(us(memory)).ok(),
+        None => Some(timing),
+    }
 }

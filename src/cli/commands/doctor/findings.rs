@@ -1,5 +1,8 @@
-//! Diagnosis of `quorate doctor`: the findings of the daemon's assessment, and those that only the
-//! doctor has, about files and settings that no promise depends on at the moment.
+//! The diagnosis of `quorate doctor`.
+//!
+//! It combines the findings that the daemon reports with the results of the doctor's own checks.
+//! The doctor looks for problems in files and settings that have not affected the running cluster
+//! yet.
 
 use quorate_config::assessment::connectivity::Connectivity;
 use quorate_config::assessment::what_if::{Consequence, consequences};
@@ -14,15 +17,17 @@ use super::facts::{Daemon, Facts};
 use super::{environment, files};
 use crate::timing::Budget;
 
+/// The conclusions that `quorate doctor` draws from the collected `Facts`.
 #[derive(Debug)]
 pub struct Diagnosis {
-    /// The findings: causes first, the most severe at the top.
+    /// All findings. Root causes come first, with the most severe at the top.
     pub findings: Vec<Finding>,
-    /// Which node hears which, if the daemon answers.
+    /// Which nodes receive messages from which other nodes. `None` if the daemon did not answer.
     pub connectivity: Option<Connectivity>,
-    /// The consequences of each single failure.
+    /// What would happen to the cluster if any one node or link failed.
     pub outlook: Vec<Consequence>,
-    /// What the timing results in, if it is known.
+    /// The durations that follow from the timing settings, such as the failover time. `None` if the
+    /// settings are unknown.
     pub budget: Option<Budget>,
 }
 
@@ -38,27 +43,35 @@ impl Diagnosis {
                 budget,
             };
         }
+
         let mut findings = files::findings(facts);
         findings.extend(facts.machine.iter().cloned());
         let mut connectivity = None;
         let mut outlook = Vec::new();
+
         match &facts.daemon {
             Daemon::Up(report) => {
                 let status = &report.status;
-                let heard = Connectivity::of(status);
+                let links = Connectivity::of(status);
                 let failover_ms = budget.map_or(0, |budget| budget.failover_ms);
-                outlook = consequences(status, &heard, failover_ms);
+                outlook = consequences(status, &links, failover_ms);
                 findings.extend(environment::findings(report, facts.timing().as_ref()));
-                let is_new =
-                    |it: &Finding| status.findings.iter().all(|own| own.message != it.message);
-                let obstacles = report.obstacles.iter().map(alerts::finding).filter(is_new);
-                findings
-                    .extend(obstacles.map(|it| Finding { advice: with_paths(&it.advice), ..it }));
+
+                // `obstacles` are the problems that prevent probing or alerting. Add a finding for
+                // each one that is not in `status.findings` already.
+                for finding in report.obstacles.iter().map(alerts::finding) {
+                    if status.findings.iter().all(|listed| listed.message != finding.message) {
+                        findings.push(Finding { advice: with_paths(&finding.advice), ..finding });
+                    }
+                }
+
+                // Give the doctor's own findings unique ids, then put the daemon's findings before
+                // them.
                 for (index, finding) in findings.iter_mut().enumerate() {
                     finding.id = format!("{}/doctor-{index}", finding.code);
                 }
                 findings.splice(..0, status.findings.iter().cloned());
-                connectivity = Some(heard);
+                connectivity = Some(links);
             }
             Daemon::Down(why, _) => findings.push(Finding::new(
                 Weight::Problem,
@@ -73,49 +86,47 @@ impl Diagnosis {
                 "run quorate doctor as root or as the daemon's user, from the same release",
             )),
         }
+
         assessment::sort(&mut findings);
         Self { findings, connectivity, outlook, budget }
     }
 
-    /// Whether nothing needs attention.
-    pub fn is_well(&self) -> bool {
+    /// Returns whether nothing needs attention, which means that all findings are mere notices.
+    pub fn is_healthy(&self) -> bool {
         self.findings.iter().all(|finding| finding.weight == Weight::Notice)
     }
 
-    /// The state of the cluster and of this node in one sentence, and how severe it is. Problems of
-    /// the cluster come before those that only the doctor sees.
+    /// Returns a one-sentence summary of the state of the cluster and this node, with its severity.
+    /// A warning or alarm from the daemon takes precedence over the doctor's own findings.
     pub(crate) fn conclusion(&self, facts: &Facts) -> SummaryReport {
         let summary = facts.report().and_then(|report| report.status.summary.as_ref());
-        let grave = [SummaryLevel::Warning.into(), SummaryLevel::Alarm.into()];
-        if let Some(summary) = summary.filter(|summary| grave.contains(&summary.level)) {
+        let severe_levels = [SummaryLevel::Warning.into(), SummaryLevel::Alarm.into()];
+        if let Some(summary) = summary.filter(|summary| severe_levels.contains(&summary.level)) {
             return summary.clone();
         }
-        match self.causes().next() {
-            Some(Finding { weight, message, advice, .. }) => SummaryReport {
-                level: if *weight == Weight::Problem {
-                    SummaryLevel::Alarm
-                } else {
-                    SummaryLevel::Warning
-                }
-                .into(),
-                text: format!("{message}; {advice}"),
-                headline: None,
-            },
-            None => summary.cloned().unwrap_or_else(SummaryReport::all_is_well),
-        }
+
+        let Some(Finding { weight, message, advice, .. }) = self.causes().next() else {
+            return summary.cloned().unwrap_or_else(SummaryReport::all_is_well);
+        };
+        let level =
+            if *weight == Weight::Problem { SummaryLevel::Alarm } else { SummaryLevel::Warning };
+        SummaryReport { level: level.into(), text: format!("{message}; {advice}"), headline: None }
     }
 
-    /// The causes that need attention.
+    /// Returns the warnings and problems that are root causes, and not consequences of another
+    /// finding.
     pub fn causes(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|it| it.cause.is_none() && it.weight > Weight::Notice)
     }
 
-    /// The notices that are printed as warnings even without `--all`.
+    /// Returns the notices that are printed even without `--all`. There is only one: that the state
+    /// directory may not survive a reboot.
     pub(super) fn prominent_notices(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|it| it.is(Code::StateVolatile))
     }
 
-    /// Whether there is evidence for all that "all is well" means.
+    /// Returns whether all findings are only advice and have no effect on the cluster. Only then
+    /// may the headline read "all is well".
     pub(crate) fn has_no_effect(&self) -> bool {
         self.findings.iter().all(|it| it.effect == Effect::None)
     }

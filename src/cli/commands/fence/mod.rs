@@ -1,5 +1,8 @@
-//! `fence-check`: decides whether a term may still write, by the highest term seen before. It needs
-//! no daemon and no configuration, so it also works on other machines.
+//! `quorate fence-check` protects a resource from a former master. It rejects a term that is lower
+//! than the highest term seen so far, which it stores in a file.
+//!
+//! The command needs no daemon and no configuration, so it also works on machines outside the
+//! cluster.
 
 mod token_file;
 
@@ -16,8 +19,9 @@ use crate::command::CommandGroup::Fence;
 use crate::command::{CommandSpec, Operand, Parsed, action, option, spec};
 use crate::terminal::console::Outcome;
 
-/// Elections do not leave a larger gap between one master's term and the next.
-const BEYOND_ELECTIONS: u64 = 1 << 16;
+/// Normal elections raise the term number by at most this much from one master to the next. A
+/// larger jump indicates a forced recovery of the cluster.
+const ELECTION_GAP_MAX: u64 = 1 << 16;
 
 pub(super) const FENCE_CHECK: CommandSpec = CommandSpec {
     operand: Operand::OneOrTwo("FILE", "TERM"),
@@ -50,6 +54,7 @@ fn parse(args: &mut Args) -> Parsed {
         })?),
     };
     let timeout = args.duration("timeout", Duration::from_secs(30))?;
+
     match args.operands.first() {
         Some(file) if !file.is_empty() => {
             let file = PathBuf::from(file);
@@ -62,39 +67,50 @@ fn parse(args: &mut Args) -> Parsed {
 
 /// Parses a term: a positive integer without sign, blanks or leading zeros.
 pub fn token(text: &str) -> Option<Term> {
+    // Formatting the number again must give the same text, which excludes a sign and leading zeros.
     let number = text.parse().ok().filter(|number| *number > 0 && u64::to_string(number) == text);
     number.map(Term)
 }
 
-/// Succeeds only if no higher term than `term`, or than the one in `variable`, was seen before.
-/// From then on every lower term is stale.
+/// Checks that `term` is not lower than the term stored in `file`, and then stores it there. Later
+/// checks therefore reject all lower terms.
+///
+/// If `term` is `None`, it is parsed from `variable`, the value of `QUORATE_TERM`.
 ///
 /// # Errors
-/// The term is stale or missing, or the file cannot be used. Only success allows writing.
+/// Fails if the term is stale or missing, or if the file cannot be used. The caller may write to
+/// the protected resource only after a success.
 pub fn check(
     file: &Path,
     term: Option<Term>,
     variable: Option<OsString>,
     timeout: Duration,
 ) -> Outcome {
-    let term = term.map_or_else(|| term_in(variable), Ok)?;
-    let highest = token_file::raise(file, term, timeout)?;
+    let term = term.map_or_else(|| term_from_variable(variable), Ok)?;
+    let highest = token_file::record_term(file, term, timeout)?;
+
     if highest > term {
         let mut message = format!(
             "stale: term {term} may no longer write, {} has seen term {highest}",
             file.display()
         );
-        // Elections do not raise the term that fast: the higher one comes from another generation.
-        if highest.0 - term.0 > BEYOND_ELECTIONS {
-            message.push_str(&beyond(highest));
+        // Elections never raise the term by this much, so the higher term must come from a forced
+        // recovery.
+        if highest.0 - term.0 > ELECTION_GAP_MAX {
+            message.push_str(&recovery_advice(highest));
         }
         return Err(Failure::new(Exit::No, message));
     }
+
     Ok(Exit::Done)
 }
 
-/// What to do if the current master is refused, not a former one.
-fn beyond(highest: Term) -> String {
+/// Returns advice for a file whose term, `highest`, comes from a forced recovery.
+///
+/// A forced recovery raises the term by a large amount. If the recovery is undone, the cluster goes
+/// back to low terms, but the file keeps `highest`. The legitimate master is then rejected as
+/// stale.
+fn recovery_advice(highest: Term) -> String {
     format!(
         ". The higher term comes from a forced recovery. If that was a mistake and has been \
          corrected, run `quorate set term={highest}`: the next master then has a higher \
@@ -102,12 +118,13 @@ fn beyond(highest: Term) -> String {
     )
 }
 
-fn term_in(variable: Option<OsString>) -> Result<Term, Failure> {
+fn term_from_variable(variable: Option<OsString>) -> Result<Term, Failure> {
     let advice = "pass the term of this mastership, a positive integer";
     let Some(text) = variable else {
         let message = format!("TERM is missing, and ${TERM} is not set: {advice}");
         return Err(Failure::new(Exit::Usage, message));
     };
+
     let text = text.to_string_lossy();
     token(&text).ok_or_else(|| {
         let message = format!("${TERM} is `{}`: {advice}", text.escape_debug());

@@ -1,4 +1,5 @@
-//! The events that `quorate run` waits for: signals, its supervisor, the daemon, and time.
+//! The event source of `quorate run`. It waits for signals, for messages from the daemon or from
+//! the supervisor of the user's program (CMD), and for timeouts.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -17,56 +18,68 @@ use signal_hook::consts::{
 
 use crate::client::{Client, ClientError};
 
-/// A reply that has begun to arrive must be complete within this time.
+/// The time limit for receiving the rest of a daemon message whose first bytes have arrived.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-/// The signals that are passed on to CMD.
+/// The signals that are forwarded to the user's program.
 const PASSED_ON: [i32; 7] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH];
 
-/// Whether the signal asks the run to end.
-pub(super) fn ends(number: i32) -> bool {
+/// Returns whether the signal `number` asks `quorate run` to exit.
+pub(super) fn is_exit_signal(number: i32) -> bool {
     [SIGTERM, SIGINT, SIGHUP, SIGQUIT].contains(&number)
 }
 
-/// The exit code of a program that this signal killed.
-pub(super) fn code(number: i32) -> u8 {
+/// Returns the exit code of a program that was killed by the signal `number`, by the shell's
+/// convention.
+pub(super) fn signal_exit_code(number: i32) -> u8 {
     u8::try_from(128 + number).unwrap_or(u8::MAX)
 }
 
+/// An event that `quorate run` has to handle.
 #[derive(Debug)]
 pub(super) enum RunEvent {
-    /// A signal arrived.
+    /// This process received the signal with this number.
     Signal(i32),
     /// A message from the supervisor.
     Supervisor(SupervisorEvent),
     /// A message from the daemon.
     Daemon(Response),
-    /// The daemon accepts no more clients, with its message.
+    /// The daemon refused the request or is too busy for another client. Contains its error
+    /// message.
     Refused(String),
-    /// The connection to the daemon has ended.
+    /// The connection to the daemon was closed or has failed.
     DaemonGone,
-    /// Time has passed, or the state of a child process changed.
+    /// The wait ended without a message, because the timer expired or a child process changed
+    /// state.
     Time,
 }
 
+/// Combines signals, the timer and incoming messages into one sequence of events.
 #[derive(Debug)]
 pub(super) struct EventSource {
+    /// The flags that the signal handlers set. `SignalFlags` also has a file descriptor that
+    /// becomes readable on a signal, which wakes `poll`.
     flags: SignalFlags,
+    /// Signals that have been received but not yet returned as events.
     pending: Vec<i32>,
+    /// The timer that interrupts the wait for the next event when its deadline is reached.
     alarm: BootTimer,
     /// All descendants of this process.
     pub(super) tree: ProcessTree,
-    /// Whether CMD gets the terminal's keys directly.
+    /// Whether the user's program runs in the foreground of a terminal. If so, keyboard signals
+    /// such as Ctrl-C reach the program directly.
     pub(super) is_terminal: bool,
 }
 
 impl EventSource {
-    /// Opens the sources. From now on signals only arrive here, and have no other effect.
+    /// Installs the signal handlers and creates the timer. From then on, the handled signals only
+    /// produce events instead of having their default effect.
     pub(super) fn open(is_terminal: bool) -> io::Result<Self> {
         let mut numbers = PASSED_ON.to_vec();
-        // Ctrl-Z must not suspend this process: it would hear neither the daemon nor its
-        // supervisor.
+        // Catch SIGTSTP so that Ctrl-Z does not suspend this process. While suspended, it could not
+        // handle messages from the daemon or the supervisor.
         numbers.extend([SIGCHLD, SIGTSTP]);
         let flags = SignalFlags::unless_ignored(&numbers)?;
+
         Ok(Self {
             flags,
             pending: Vec::new(),
@@ -83,52 +96,64 @@ impl EventSource {
         supervisor: Option<&RunSupervisorHandle>,
         wake: Option<Moment>,
     ) -> RunEvent {
-        if let Some(event) = self.at_once(supervisor) {
+        if let Some(event) = self.pending_event(supervisor) {
             return event;
         }
+
         self.alarm.arm(wake.map(|wake| expiry_for(quorate_supervisor::now(), wake)));
-        let mut all =
+        let mut poll_fds =
             vec![PollFd::new(&self.flags, PollFlags::IN), PollFd::new(&self.alarm, PollFlags::IN)];
-        all.extend(
-            supervisor
-                .map(|supervisor| PollFd::from_borrowed_fd(supervisor.as_fd(), PollFlags::IN)),
-        );
+        if let Some(supervisor) = supervisor {
+            poll_fds.push(PollFd::from_borrowed_fd(supervisor.as_fd(), PollFlags::IN));
+        }
+
+        // The daemon's descriptor comes last, where `is_daemon_readable` looks for it.
         let stream = daemon.as_ref().map(|client| client.stream());
-        all.extend(stream.map(|stream| PollFd::from_borrowed_fd(stream.as_fd(), PollFlags::IN)));
-        // An error, mostly EINTR, only means that this check is too early.
-        let _ = poll(&mut all, None);
-        let daemon_speaks =
-            stream.is_some() && all.last().is_some_and(|fd| !fd.revents().is_empty());
-        drop(all);
-        if let Some(event) = self.at_once(supervisor) {
+        if let Some(stream) = stream {
+            poll_fds.push(PollFd::from_borrowed_fd(stream.as_fd(), PollFlags::IN));
+        }
+
+        // Ignore errors, which are mostly EINTR. This function then returns `RunEvent::Time` too
+        // early, and the caller simply waits again.
+        let _ = poll(&mut poll_fds, None);
+        let is_daemon_readable =
+            stream.is_some() && poll_fds.last().is_some_and(|fd| !fd.revents().is_empty());
+        drop(poll_fds);
+
+        if let Some(event) = self.pending_event(supervisor) {
             return event;
         }
-        if daemon_speaks && let Some(client) = daemon {
-            return answer(client);
+        if is_daemon_readable && let Some(client) = daemon {
+            return receive_from_daemon(client);
         }
+
         RunEvent::Time
     }
 
-    /// An event that has already happened. Signals come first, then what concerns CMD.
-    fn at_once(&mut self, supervisor: Option<&RunSupervisorHandle>) -> Option<RunEvent> {
+    /// Returns an event that has already happened, without blocking. Signals take precedence over
+    /// messages from the supervisor.
+    fn pending_event(&mut self, supervisor: Option<&RunSupervisorHandle>) -> Option<RunEvent> {
         self.pending.extend(self.flags.take());
+        // SIGCHLD and SIGTSTP only wake this thread up. They are not in `PASSED_ON`, so they are
+        // dropped here instead of being returned as events.
         self.pending.retain(|number| PASSED_ON.contains(number));
         if !self.pending.is_empty() {
             return Some(RunEvent::Signal(self.pending.remove(0)));
         }
+
         supervisor.and_then(RunSupervisorHandle::next_report).map(RunEvent::Supervisor)
     }
 }
 
-fn answer(client: &mut Client) -> RunEvent {
-    let heard = client.set_read_timeout(Some(ANSWER_WITHIN)).and_then(|()| client.receive());
-    match heard {
+fn receive_from_daemon(client: &mut Client) -> RunEvent {
+    let received = client.set_read_timeout(Some(ANSWER_WITHIN)).and_then(|()| client.receive());
+    match received {
         Ok(response) => RunEvent::Daemon(response),
         Err(ClientError::Refused(message) | ClientError::Busy(message)) => {
             RunEvent::Refused(message)
         }
-        Err(trouble) => {
-            log::debug!("{trouble}");
+        Err(error) => {
+            log::debug!("{error}");
             RunEvent::DaemonGone
         }
     }

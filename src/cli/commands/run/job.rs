@@ -1,5 +1,13 @@
-//! `quorate run --once`: waits until some node has started the slot, and runs CMD if that is this
-//! one. See [`quorate_config::wire::jobs`].
+//! `quorate run --once` runs the user's program (CMD) as a job: once per time slot, on one node.
+//!
+//! Cron starts this command on every node. Each process repeatedly asks its daemon for permission
+//! to run the job in the current slot. This request is called a *claim*.
+//!
+//! On the master, the daemon has the cluster commit the job's start, and then lets the process run
+//! CMD. On the other nodes, the process waits for that start. If it does not come in time, the
+//! process reports the slot as missed.
+//!
+//! See [`quorate_config::wire::jobs`] for the protocol.
 
 use std::time::Duration;
 
@@ -21,33 +29,39 @@ use quorate_system::{clock, time_zone};
 use super::events::{self, RunEvent};
 use super::mastership::MasterRun;
 use super::output::OutputTail;
-use super::{Next, OTHER_CLOCKS, RunClient, TRY_AGAIN, may_pass, print, refuse};
+use super::{Next, OTHER_CLOCKS, RunClient, TRY_AGAIN, may_be_temporary, print, report_error};
 use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
 use crate::commands::jobs::CHANGE_LIMIT;
 
+/// The default of `--wait` for a job: how long to wait before reporting the slot as missed.
 pub(super) const WAIT_DEFAULT: Duration = Duration::from_secs(600);
+/// The default of `--grace` for a job.
 pub(super) const GRACE_DEFAULT: Duration = Duration::from_secs(90);
+/// The shortest slot that `--per` accepts.
 const PER_MIN: Duration = Duration::from_secs(1);
+/// The longest slot that `--per` accepts.
 const PER_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
-/// How long a master may take to commit a start or a result, however short `--wait` is.
+/// The minimum time that the master gets to commit the start or the result of a job. It applies
+/// even if `--wait` is shorter.
 pub(super) const COMMIT_WITHIN: Duration = Duration::from_secs(10);
-/// The shortest pause between two questions to the daemon.
+/// The minimum interval between two requests to the daemon.
 pub(super) const ASK_AGAIN: Duration = Duration::from_millis(10);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JobOptions {
     pub name: Name,
-    /// The length of a slot.
+    /// The length of a time slot (`--per`). The job runs once in each slot.
     pub per: Duration,
-    /// Whether an interrupted run starts again.
+    /// Whether an interrupted run is started again (`--again`).
     pub repeats: bool,
-    /// Whether the last lines of a failed run go into its record.
+    /// Whether the last output lines of a failed run are stored in the job's record
+    /// (`--publish-output`).
     pub publishes_output: bool,
 }
 
 impl JobOptions {
-    /// None without `--once`.
+    /// Parses `--once` and its related flags. Returns `None` if `--once` is not given.
     pub(super) fn parse(args: &mut Args) -> Result<Option<Self>, UsageError> {
         let Some(name) = args.text("once")? else {
             return match ["per", "again", "publish-output"].into_iter().find(|flag| args.has(flag))
@@ -56,14 +70,18 @@ impl JobOptions {
                 None => Ok(None),
             };
         };
+
         jobs::check_name(&name).map_err(|why| args.error(format!("--once: {why}")))?;
-        if let Some(flag) = ["restart", "while", "no-wait"].into_iter().find(|it| args.has(it)) {
+        if let Some(flag) = ["restart", "while", "no-wait"].into_iter().find(|flag| args.has(flag))
+        {
             return Err(args.error(format!("use either --once or --{flag}")));
         }
+
         let per = args.duration("per", Duration::from_secs(60))?;
         if !(PER_MIN..=PER_MAX).contains(&per) || per.subsec_nanos() != 0 {
             return Err(args.error("--per takes whole seconds from 1s to 366d"));
         }
+
         Ok(Some(Self {
             name: name.into(),
             per,
@@ -73,38 +91,65 @@ impl JobOptions {
     }
 }
 
-/// The wait of this process for one slot.
+/// Why this process stops asking the daemon for permission to run the job, without having run it.
+enum ClaimEnd {
+    /// The deadline has passed, so the slot has to be reported as missed.
+    Overdue,
+    /// Exit or reconnect, as `Next` says, without reporting the job's time slot as missed.
+    Proceed(Next),
+}
+
+/// The state of a `quorate run --once` process. The process runs the job for one time slot if this
+/// node is master. Otherwise it waits until another node has started the job.
 pub(super) struct JobClient<'a> {
+    /// The state that a job shares with plain `quorate run`, such as the options and events.
     run: RunClient<'a>,
+    /// The job and the slot that this process asks the daemon for.
     claim: Claim,
     publishes_output: bool,
+    /// The value of `--wait`.
     wait: Duration,
-    began: Moment,
-    give_up: Moment,
+    /// When this process began to wait, or when this node last became master. The pause between two
+    /// requests to the daemon grows with the time that has passed since then.
+    backoff_since: Moment,
+    /// The time at which this process stops waiting for the job to start, and reports its time slot
+    /// as missed. It is initially `wait` after the start of this process, and is postponed in these
+    /// cases:
+    ///
+    /// - While the job is running, and after an interrupted run, the `wait` starts over.
+    /// - When this node becomes master, the deadline moves to at least `COMMIT_WITHIN` from then.
+    deadline: Moment,
 }
 
 impl<'a> JobClient<'a> {
-    /// The slot is the present one.
+    /// Creates a client for the job's time slot that contains the current time.
     pub(super) fn new(run: RunClient<'a>, options: &JobOptions, wait: Duration) -> Self {
+        // `WallTime` counts milliseconds since 1970, so convert from nanoseconds.
         let now = WallTime(clock::read().wall_ns / 1_000_000);
         let claim = Claim {
             job: options.name.clone(),
             slot: Slot::containing(now, options.per),
             repeats: options.repeats,
+            // When daylight saving time ends, a local time such as 02:30 occurs twice, and cron may
+            // start the job both times. If this is the second 02:30, `first_pass` is the timestamp
+            // of the first one. At all other times it is `None`.
             first_pass: time_zone::first_pass(now.0 / 1000).map(|unix_s| WallTime(unix_s * 1000)),
         };
+
         let began = quorate_supervisor::now();
         Self {
             run,
             claim,
             publishes_output: options.publishes_output,
             wait,
-            began,
-            give_up: began.after(wait),
+            backoff_since: began,
+            deadline: began.after(wait),
         }
     }
 
-    /// Returns the exit code. A daemon that is not running may be restarting, and is waited for.
+    /// Runs the job if this node is master, and otherwise waits for another node to start it.
+    /// Returns the exit code. Connecting is retried until the deadline, because the daemon may be
+    /// restarting.
     pub(super) fn run(&mut self) -> u8 {
         loop {
             match self.connect() {
@@ -115,142 +160,212 @@ impl<'a> JobClient<'a> {
                 }
                 Err(ClientError::Refused(why)) => {
                     let message = format!("the daemon refuses jobs: {why}");
-                    return self.refuse(&message, exec::FAILED);
+                    return self.report_error(&message, exec::FAILED);
                 }
-                Err(error) if may_pass(&error) && !self.is_overdue() => {}
+                // The error may be temporary, so try again after the pause.
+                Err(error) if may_be_temporary(&error) && !self.is_overdue() => {}
                 Err(error) => {
                     let failure = Failure::from(error);
-                    return self.refuse(&failure.message, failure.exit.code());
+                    return self.report_error(&failure.message, failure.exit.code());
                 }
             }
+
             if let Err(code) = self.run.pause(TRY_AGAIN, None) {
                 return code;
             }
         }
     }
 
-    /// A daemon that does not know jobs would only close the connection that holds mastership.
+    /// Connects to the daemon. First checks with a harmless request that the daemon supports jobs.
+    /// An older daemon would react to the real job request by closing the connection without an
+    /// explanation.
     fn connect(&self) -> Result<Client, ClientError> {
         client::ask::<JobsReport>(self.run.socket_path, &Request::Jobs {}, ANSWER_LIMIT)?;
         self.run.try_connect()
     }
 
-    /// Uses one connection to the daemon, through any number of masterships.
+    /// Asks the daemon repeatedly whether to run the job in this slot, until there is a decision or
+    /// the connection is lost. This node may gain and lose mastership several times meanwhile.
     fn serve(&mut self, client: Client) -> Next {
+        // `run_command` sets `client` to `None` if the connection is lost.
         let mut client = Some(client);
         let mut grant = None;
+
         loop {
             let Some(connection) = &mut client else { return Next::Reconnect };
-            let next = match self.ask(connection, &mut grant) {
+
+            let end = match self.claim_slot(connection, &mut grant) {
                 Ok(JobVerdict::Start) => {
-                    // Without a grant, mastership has just ended: the run counts as interrupted.
-                    let code = grant.take().and_then(|grant| self.start(&mut client, grant));
-                    // A repetition begins on a new connection, where no answer is outstanding.
+                    // The cluster has committed the job's start, so run the program. If mastership
+                    // has just ended, the daemon has withdrawn its permission (`grant` is `None`).
+                    // The program is then not started, and the run counts as interrupted.
+                    let code = grant.take().and_then(|grant| self.run_command(&mut client, grant));
+                    // If the run was interrupted (`code` is `None`), try again on a new connection.
+                    // On the old one, a late reply to an earlier request might still arrive.
                     return code.map_or(Next::Reconnect, Next::Exit);
                 }
+                // Another process is running the job for this time slot. With `--again`, this
+                // process must take over if that run is interrupted, so it keeps waiting. Restart
+                // the `--wait` timeout, so that it does not expire while the job runs.
                 Ok(JobVerdict::Running) => {
-                    self.give_up = quorate_supervisor::now().after(self.wait);
+                    self.restart_wait();
                     continue;
                 }
                 Ok(JobVerdict::Wait) if !self.is_overdue() => continue,
-                Ok(JobVerdict::Wait) => None,
-                Ok(JobVerdict::Done) => Some(Next::Exit(0)),
+                Ok(JobVerdict::Wait) => ClaimEnd::Overdue,
+                Ok(JobVerdict::Done) => ClaimEnd::Proceed(Next::Exit(0)),
                 Ok(JobVerdict::Refused(why)) => {
-                    Some(Next::Exit(self.refuse(&why, Exit::TryAgain.code())))
+                    ClaimEnd::Proceed(Next::Exit(self.report_error(&why, Exit::TryAgain.code())))
                 }
-                Err(Next::Reconnect) if self.is_overdue() => None,
-                Err(next) => Some(next),
+                Err(Next::Reconnect) if self.is_overdue() => ClaimEnd::Overdue,
+                Err(next) => ClaimEnd::Proceed(next),
             };
+
             if let Some(grant) = grant {
-                // If this fails, the daemon sees for itself that nothing was started.
+                // This process has permission to run the program (`grant`), but will not use it.
+                // Tell the daemon that the program is not running (`Gone`). Ignore a send error,
+                // because the daemon notices a broken connection by itself.
                 connection.send(&Request::Gone { term: grant.span.term }).ok();
             }
             drop(client);
-            return next.unwrap_or_else(|| Next::Exit(self.miss()));
+
+            return match end {
+                ClaimEnd::Overdue => Next::Exit(self.report_missed()),
+                ClaimEnd::Proceed(next) => next,
+            };
         }
     }
 
-    /// Pauses, sends the claim, and returns the answer. Keeps `grant` up to date meanwhile.
-    fn ask(
+    /// Pauses briefly, asks the daemon whether to run the job in this slot, and returns the
+    /// daemon's verdict. The error tells the caller whether to exit or to reconnect.
+    ///
+    /// `grant` is the daemon's permission to run a program as master. This function updates it
+    /// whenever the daemon issues, extends or withdraws that permission.
+    fn claim_slot(
         &mut self,
         client: &mut Client,
         grant: &mut Option<GrantReport>,
     ) -> Result<JobVerdict, Next> {
         let now = quorate_supervisor::now();
-        let pause = (now.waited_since(self.began) / 10).clamp(ASK_AGAIN, TRY_AGAIN);
-        let mut wake = now.after(pause);
-        let mut is_sent = false;
+        // The pause before the next request is a tenth of the time waited so far, but at least
+        // `ASK_AGAIN` and at most `TRY_AGAIN`.
+        let pause = (now.waited_since(self.backoff_since) / 10).clamp(ASK_AGAIN, TRY_AGAIN);
+        let send_at = now.after(pause);
+        while !quorate_supervisor::now().has_surely_reached(send_at) {
+            // Handle events until the pause is over. The request has not been sent yet, so any
+            // verdict that arrives meanwhile is not its answer, and is discarded.
+            self.handle_next_event(client, grant, send_at)?;
+        }
+
+        let grace_ms = self.run.grace().map_or(0, as_ms);
+        let step = JobStep::Claim { claim: self.claim.clone(), grace_ms };
+        client.send(&Request::Job { step }).map_err(|_| Next::Reconnect)?;
+
+        let reply_deadline = quorate_supervisor::now().after(COMMIT_WITHIN);
         loop {
-            if quorate_supervisor::now().has_surely_reached(wake) {
-                let grace_ms = self.run.grace().map_or(0, as_ms);
-                let step = JobStep::Claim { claim: self.claim.clone(), grace_ms };
-                if is_sent || client.send(&Request::Job { step }).is_err() {
-                    return Err(Next::Reconnect);
-                }
-                (wake, is_sent) = (quorate_supervisor::now().after(COMMIT_WITHIN), true);
+            if let Some(verdict) = self.handle_next_event(client, grant, reply_deadline)? {
+                return Ok(verdict);
             }
-            match self.run.event_source.next_event(Some(client), None, Some(wake)) {
-                RunEvent::Daemon(Response::Job { verdict }) if is_sent => return Ok(verdict),
-                RunEvent::Daemon(Response::Granted(new)) if !is_by_our_clocks(&new) => {
-                    *grant = Some(*new);
-                    return Err(Next::Exit(refuse(OTHER_CLOCKS, exec::FAILED)));
-                }
-                RunEvent::Daemon(Response::Granted(new)) => {
-                    self.began = quorate_supervisor::now();
-                    self.give_up = self.give_up.latest(self.began.after(COMMIT_WITHIN));
-                    *grant = Some(*new);
-                }
-                RunEvent::Daemon(Response::Extended(span)) => {
-                    let current = grant.iter_mut().filter(|grant| grant.span.term == span.term);
-                    current.for_each(|grant| grant.span = span);
-                }
-                RunEvent::Daemon(Response::Stop { term, .. }) => {
-                    *grant = None;
-                    client.send(&Request::Gone { term }).map_err(|_| Next::Reconnect)?;
-                }
-                RunEvent::DaemonGone | RunEvent::Refused(_) => return Err(Next::Reconnect),
-                RunEvent::Signal(number) if events::ends(number) => {
-                    return Err(Next::Exit(events::code(number)));
-                }
-                RunEvent::Daemon(_)
-                | RunEvent::Supervisor(_)
-                | RunEvent::Signal(_)
-                | RunEvent::Time => {}
+            if quorate_supervisor::now().has_surely_reached(reply_deadline) {
+                return Err(Next::Reconnect);
             }
         }
     }
 
-    /// Runs CMD. Returns the exit code, or none if the slot has to start again.
-    fn start(&mut self, client: &mut Option<Client>, grant: GrantReport) -> Option<u8> {
+    /// Handles one event, waiting for it until `wake` at the latest. Returns the daemon's verdict
+    /// on whether to run the job, if that is the event.
+    ///
+    /// `grant` is the daemon's permission to run the program. It is updated if the event issues,
+    /// extends or withdraws that permission.
+    fn handle_next_event(
+        &mut self,
+        client: &mut Client,
+        grant: &mut Option<GrantReport>,
+        wake: Moment,
+    ) -> Result<Option<JobVerdict>, Next> {
+        match self.run.event_source.next_event(Some(client), None, Some(wake)) {
+            RunEvent::Daemon(Response::Job { verdict }) => return Ok(Some(verdict)),
+            RunEvent::Daemon(Response::Granted(new)) if !is_by_our_clocks(&new) => {
+                // This process and the daemon read different clocks, for example because of a time
+                // namespace. The deadlines in the daemon's permission to run (`grant`) are then
+                // meaningless, so exit. Store the permission first, so that the caller returns it
+                // to the daemon.
+                *grant = Some(*new);
+                return Err(Next::Exit(report_error(OTHER_CLOCKS, exec::FAILED)));
+            }
+            RunEvent::Daemon(Response::Granted(new)) => {
+                // This node has become master. Reset the pause between requests to its minimum,
+                // and extend the deadline so that the daemon has time to commit the job's start.
+                self.backoff_since = quorate_supervisor::now();
+                self.deadline = self.deadline.latest(self.backoff_since.after(COMMIT_WITHIN));
+                *grant = Some(*new);
+            }
+            RunEvent::Daemon(Response::Extended(span)) => {
+                if let Some(grant) = grant.as_mut()
+                    && grant.span.term == span.term
+                {
+                    grant.span = span;
+                }
+            }
+            RunEvent::Daemon(Response::Stop { term, .. }) => {
+                *grant = None;
+                client.send(&Request::Gone { term }).map_err(|_| Next::Reconnect)?;
+            }
+            RunEvent::DaemonGone | RunEvent::Refused(_) => return Err(Next::Reconnect),
+            RunEvent::Signal(number) if events::is_exit_signal(number) => {
+                return Err(Next::Exit(events::signal_exit_code(number)));
+            }
+            RunEvent::Daemon(_)
+            | RunEvent::Supervisor(_)
+            | RunEvent::Signal(_)
+            | RunEvent::Time => {}
+        }
+
+        Ok(None)
+    }
+
+    /// Runs the job's program. Returns the exit code, or `None` if the run was interrupted and has
+    /// to be repeated.
+    fn run_command(&mut self, client: &mut Option<Client>, grant: GrantReport) -> Option<u8> {
+        // `run_spec` computes how much of the lease is left at the time `grant.at`. The grant may
+        // have arrived a while ago, so set that field to the current time.
         let grant = GrantReport { at: quorate_supervisor::now().into(), ..grant };
         let mut run_spec = self.run.run_spec(&grant);
         run_spec.environment.push((environment::JOB.to_owned(), self.claim.job.to_string()));
         run_spec.environment.push((environment::SLOT.to_owned(), self.slot()));
         let capture = self.capture_output();
-        // No warning about the control group: cron would mail it after every run.
+
+        // Suppress the warning about a missing control group. Jobs are usually started by cron,
+        // which would send the warning by email after every run.
+        let may_warn = false;
         let mut mastership =
-            MasterRun::new(&mut self.run.event_source, run_spec, grant.span, None, false);
+            MasterRun::new(&mut self.run.event_source, run_spec, grant.span, None, may_warn);
         let exit = mastership.run_job(client, capture);
         if !exit.is_interrupted {
             return Some(exit.code);
         }
+
         let message = format!("the run of {} was interrupted", self.slot());
+        // Repeat the run only with `--again`, and not if a signal has asked this process to exit.
         if !self.claim.repeats || exit.was_asked {
-            return Some(self.refuse(&message, exit.code));
+            return Some(self.report_error(&message, exit.code));
         }
+
         print(
             Level::Warn,
             &format!("job {}: {message}; waiting to start it again", self.claim.job),
         );
-        self.give_up = quorate_supervisor::now().after(self.wait);
+        self.restart_wait();
         None
     }
 
-    /// The job matters more than its last lines, so it also runs if they cannot be captured.
+    /// Starts capturing the job's output if `--publish-output` is given. If that fails, only a
+    /// warning is printed, because running the job matters more than recording its output.
     fn capture_output(&self) -> Option<(OutputTail, RunOutput)> {
         if !self.publishes_output {
             return None;
         }
+
         match OutputTail::start(self.run.socket_path) {
             Ok(capture) => Some(capture),
             Err(error) => {
@@ -260,17 +375,20 @@ impl<'a> JobClient<'a> {
         }
     }
 
-    /// Reports the slot as missed (R129). This node may lack the newest record, so only the master's
-    /// answer tells whether the slot has started.
-    fn miss(&self) -> u8 {
+    /// Asks the master to record the job's time slot as missed (R129), and returns the exit code.
+    /// This node's copy of the job records may be outdated, so the master may reply that the job
+    /// has been started after all.
+    fn report_missed(&self) -> u8 {
         let request = Request::ChangeJobs { change: JobChange::Missed(self.claim.clone()) };
         let slot = self.slot();
         let wait = humantime::format_duration(self.wait);
+
         let message = match client::ask::<()>(self.run.socket_path, &request, CHANGE_LIMIT) {
             Ok(()) => format!(
                 "no master started the run of {slot} within {wait}; the master has to run the \
                  same cron line at the same time, and maintenance must not stop it"
             ),
+            // Another node has started this slot's run. Without `--again`, that counts as success.
             Err(ClientError::Refused(why)) if why == SLOT_STARTED && !self.claim.repeats => {
                 return 0;
             }
@@ -284,18 +402,25 @@ impl<'a> JobClient<'a> {
                  master shows the result"
             ),
         };
-        self.refuse(&message, Exit::TryAgain.code())
+
+        self.report_error(&message, Exit::TryAgain.code())
+    }
+
+    fn restart_wait(&mut self) {
+        self.deadline = quorate_supervisor::now().after(self.wait);
     }
 
     fn is_overdue(&self) -> bool {
-        quorate_supervisor::now().has_surely_reached(self.give_up)
+        quorate_supervisor::now().has_surely_reached(self.deadline)
     }
 
+    /// Formats the start time of the slot.
     fn slot(&self) -> String {
         clock::wall_text_of_seconds(self.claim.slot.from.0)
     }
 
-    fn refuse(&self, message: &str, code: u8) -> u8 {
-        refuse(&format!("job {}: {message}", self.claim.job), code)
+    /// Prints an error message with the job's name, and returns `code`.
+    fn report_error(&self, message: &str, code: u8) -> u8 {
+        report_error(&format!("job {}: {message}", self.claim.job), code)
     }
 }

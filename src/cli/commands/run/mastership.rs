@@ -1,6 +1,27 @@
-//! One mastership of `quorate run`: runs CMD under its supervisor, and restarts it if requested.
+//! This module runs the user's program (CMD) for `quorate run` during one period of mastership, and
+//! restarts it if requested.
 //!
-//! The daemon is told that CMD is gone only when none of its processes is left.
+//! A separate supervisor process starts CMD and enforces the deadlines of the lease. `MasterRun`
+//! forwards signals to that supervisor, along with the daemon's new deadlines and stop requests. It
+//! sends `Request::Gone` to the daemon only when none of CMD's processes is left.
+//!
+//! Two fields decide what happens once the program is gone. `is_lost` is set when mastership has
+//! ended, and `exit_signal` when a signal has asked this process to exit. Any method that handles
+//! events may set them, and they are never reset.
+//!
+//! | `is_lost` | `exit_signal` | what `MasterRun::run` does next |
+//! |---|---|---|
+//! | no | none | restarts the program with `--restart`, and otherwise exits with its code |
+//! | no | set | exits |
+//! | yes | none | returns `Outcome::Again` with `--restart`, and otherwise exits with 75 |
+//! | yes | set | exits |
+//!
+//! The `client` parameter of the methods is the connection to the daemon. It is set to `None` when
+//! that connection is lost.
+//!
+//! The module `job_run` runs the program as a job (`--once`), and records its result.
+
+mod job_run;
 
 use std::io;
 use std::path::Path;
@@ -8,10 +29,8 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_config::wire::control::{Request, Response};
-use quorate_config::wire::jobs::{JobStep, JobVerdict};
 use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::run_session::{KeptRun, SpanReport};
-use quorate_protocol::jobs::RunEnd;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{
@@ -23,73 +42,66 @@ use quorate_system::failure::Exit;
 use quorate_system::installation::with_paths;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
 
-use super::job::{ASK_AGAIN, COMMIT_WITHIN};
-use super::output::OutputTail;
 use crate::client::Client;
 use crate::commands::run::events::{self, EventSource, RunEvent};
-use crate::commands::run::restarts::{After, Restarts};
-use crate::commands::run::{Ending, print, refuse};
+use crate::commands::run::restarts::{RestartDecision, Restarts};
+use crate::commands::run::{Ending, print, report_error};
 
-/// How long a start is retried if the machine is too busy for it.
+/// How long to keep trying to start the program if the machine is so overloaded that each attempt
+/// misses its deadline.
 const START_WITHIN: Duration = Duration::from_secs(10);
-/// The interval between checks whether mastership lasts.
+/// The polling interval while waiting for the daemon to extend or end mastership.
 const POLL_AGAIN: Duration = Duration::from_millis(20);
 
-/// How long a job's output is still waited for after a signal has asked this process to end.
-const OUTPUT_WITHIN: Duration = Duration::from_secs(1);
-
-/// How CMD ended.
+/// How one execution of the user's program ended.
 enum CommandEnd {
-    /// By itself, or by a signal that was passed on.
-    Own {
+    /// The program exited by itself, or because of a signal that was forwarded to it.
+    Exited {
         /// The exit code.
         code: u8,
-        /// Whether it left other processes behind, which were killed.
+        /// Whether the program left other processes behind, which were then killed.
         leaves: bool,
     },
-    /// It was stopped because its time was over. Mastership may continue.
+    /// The supervisor stopped the program, for example because its deadline was not extended in
+    /// time. This node may still be master.
     Late,
-    /// It was never started, because its time was already over.
+    /// The program was not started, because its deadline had passed, mastership had ended, or a
+    /// signal had asked this process to exit.
     NotBegun,
-    /// It was never started, or its supervisor failed, for this reason.
+    /// The program could not be started, or its supervisor failed. Contains the error message.
     Failed(String),
 }
 
-/// How a mastership ended.
+/// The result of `MasterRun::run`, which tells the caller how to continue.
 pub(super) enum Outcome {
-    /// The whole run ends, with this exit code.
+    /// `quorate run` exits with this code.
     Over(u8),
-    /// The run waits for mastership again.
+    /// Mastership was lost, and `quorate run` waits to regain it (`--restart`).
     Again,
-    /// CMD keeps failing on this node. The connection to the daemon is closed.
+    /// The program keeps failing on this node. The connection to the daemon has been closed.
     KeepsFailing,
 }
 
-/// How the run of a job ended.
-pub(super) struct JobExit {
-    /// The exit code of `quorate run`.
-    pub(super) code: u8,
-    pub(super) is_interrupted: bool,
-    /// Whether a signal asked `quorate run` to end.
-    pub(super) was_asked: bool,
-}
-
-/// One mastership.
+/// Runs the user's program during one period in which this node is master.
 pub(super) struct MasterRun<'a> {
     event_source: &'a mut EventSource,
     run_spec: RunSpec,
+    /// The term, and the most recently received deadlines for stopping and for killing the program.
     span: SpanReport,
-    /// Whether the warning that CMD has no control group is still to be printed.
+    /// Whether to print a warning if the program gets no control group. It is set to false after
+    /// the first warning.
     may_warn: bool,
-    /// A supervisor that is ready for the first start.
-    waiting: Option<ReadySupervisor>,
-    /// Where the output of a job goes with `--publish-output`.
+    /// A supervisor that was started in advance, and is used for the first start of the program.
+    prestarted: Option<ReadySupervisor>,
+    /// The pipe that receives a job's output with `--publish-output`.
     output: Option<RunOutput>,
-    /// Whether mastership is over, or has to be treated as over.
+    /// Whether mastership has ended. A lost connection to the daemon counts as such an end.
     is_lost: bool,
-    /// The signal by which this run was asked to end.
-    asked: Option<i32>,
-    terms: u32,
+    /// The signal that has asked `quorate run` to exit, if any.
+    exit_signal: Option<i32>,
+    /// The number of SIGTERM signals received while the program was running. The second one kills
+    /// it.
+    sigterm_count: u32,
 }
 
 impl<'a> MasterRun<'a> {
@@ -97,7 +109,7 @@ impl<'a> MasterRun<'a> {
         event_source: &'a mut EventSource,
         run_spec: RunSpec,
         span: SpanReport,
-        waiting: Option<ReadySupervisor>,
+        prestarted: Option<ReadySupervisor>,
         may_warn: bool,
     ) -> Self {
         Self {
@@ -105,240 +117,123 @@ impl<'a> MasterRun<'a> {
             run_spec,
             span,
             may_warn,
-            waiting,
+            prestarted,
             output: None,
             is_lost: false,
-            asked: None,
-            terms: 0,
+            exit_signal: None,
+            sigterm_count: 0,
         }
     }
 
-    /// Runs CMD until it has ended for good, or mastership has.
+    /// Runs the program, and restarts it after each exit if `ending` is `Restart`. Returns when
+    /// mastership has ended, or when no further restart is due.
     pub(super) fn run(
         &mut self,
         client: &mut Option<Client>,
         ending: Ending,
         restarts: &mut Restarts,
     ) -> Outcome {
+        // When the current series of failed attempts to start the program began.
         let mut tried_since = None;
         let code = loop {
             let started = quorate_supervisor::now();
-            let end = self.once(client, ending);
+            let end = self.run_once(client, ending);
             if self.is_lost {
                 break Exit::TryAgain.code();
             }
-            let tried_since = match end {
-                CommandEnd::NotBegun => *tried_since.get_or_insert(started),
-                CommandEnd::Own { .. } | CommandEnd::Late | CommandEnd::Failed(_) => {
-                    tried_since = None;
-                    started
+
+            // If the program was not started because its deadline had passed, retry for up to
+            // `START_WITHIN`.
+            if matches!(end, CommandEnd::NotBegun) {
+                let first_attempt = *tried_since.get_or_insert(started);
+                if self.may_retry_start(first_attempt) {
+                    continue;
                 }
-            };
-            let may_try =
-                !quorate_supervisor::now().has_surely_reached(tried_since.after(START_WITHIN));
-            if matches!(end, CommandEnd::NotBegun) && self.asked.is_none() && may_try {
-                continue;
+            } else {
+                tried_since = None;
             }
-            let has_failed = !matches!(end, CommandEnd::Own { code: 0, leaves: false });
+
+            // A program that leaves processes behind counts as failed, even with the exit code 0.
+            let has_failed = !matches!(end, CommandEnd::Exited { code: 0, leaves: false });
             let code = self.report_end(end);
-            if ending == Ending::Leave || self.asked.is_some() {
+            if ending == Ending::Leave || self.exit_signal.is_some() {
                 break code;
             }
-            match restarts.ended(quorate_supervisor::now().waited_since(started), has_failed) {
-                After::Pause(pause) => self.pause(client, pause),
-                After::GiveAway => {
+
+            match restarts.record_exit(quorate_supervisor::now().waited_since(started), has_failed)
+            {
+                RestartDecision::Pause(pause) => self.pause(client, pause),
+                RestartDecision::GiveAway => {
+                    // Close the connection, so that the daemon cannot grant another run of the
+                    // program.
                     self.report_gone(client);
                     *client = None;
                     return Outcome::KeepsFailing;
                 }
             }
-            if let Some(number) = self.asked {
-                break events::code(number);
+
+            // A signal or the end of mastership may have cut the pause short.
+            if let Some(number) = self.exit_signal {
+                break events::signal_exit_code(number);
             }
             if self.is_lost {
                 break Exit::TryAgain.code();
             }
         };
+
         self.report_gone(client);
-        if let (Ending::Restart, true, None) = (ending, self.is_lost, self.asked) {
+        if ending == Ending::Restart && self.is_lost && self.exit_signal.is_none() {
             return Outcome::Again;
         }
+
         if self.is_lost {
             print(Level::Warn, "mastership is lost");
         }
         Outcome::Over(code)
     }
 
-    /// Runs CMD as a job whose start is committed, and has its result recorded. Without `capture`,
-    /// CMD writes to the descriptors of this process.
-    pub(super) fn run_job(
-        &mut self,
-        client: &mut Option<Client>,
-        capture: Option<(OutputTail, RunOutput)>,
-    ) -> JobExit {
-        let started = quorate_supervisor::now();
-        let mut tail;
-        (tail, self.output) = capture.unzip();
-        let end = loop {
-            let end = self.once(client, Ending::Leave);
-            let may_try =
-                !quorate_supervisor::now().has_surely_reached(started.after(START_WITHIN));
-            if !matches!(end, CommandEnd::NotBegun)
-                || self.is_lost
-                || self.asked.is_some()
-                || !may_try
-            {
-                break end;
-            }
-        };
-        let own_code = match end {
-            // A signal, as at a reboot, is no failure of the job.
-            CommandEnd::Own { code, .. } => {
-                Some(code).filter(|code| *code == 0 || self.asked.is_none())
-            }
-            CommandEnd::Late | CommandEnd::NotBegun | CommandEnd::Failed(_) => None,
-        };
-        let took_ms = milliseconds(quorate_supervisor::now().waited_since(started));
-        let mut ended = RunEnd { code: own_code, took_ms, output: Vec::new() };
-        if let Some(tail) = &mut tail {
-            tail.close();
-            self.add_output(client, tail, &mut ended);
-        }
-        let job_code = ended.code;
-        let is_recorded = self.record_end(client, ended.bounded());
-        self.report_gone(client);
-        let was_asked = self.asked.is_some();
-        if let Some(tail) = &tail {
-            self.listen_until(&mut None, |_| tail.is_drained());
-            if let Some(loss) = tail.loss() {
-                print(Level::Error, &loss);
-            }
-        }
-        if !is_recorded && job_code.is_some() {
-            print(
-                Level::Warn,
-                "the result could not be recorded: the run may count as interrupted",
-            );
-        }
-        let code = match end {
-            CommandEnd::Own { .. } if job_code != own_code => {
-                job_code.unwrap_or(Exit::TryAgain.code())
-            }
-            CommandEnd::Own { .. } | CommandEnd::Failed(_) => self.report_end(end),
-            CommandEnd::Late | CommandEnd::NotBegun => Exit::TryAgain.code(),
-        };
-        JobExit { code, is_interrupted: job_code.is_none(), was_asked }
+    /// Returns whether to try again to start the program. `first_attempt` is the time of the first
+    /// attempt that missed its deadline.
+    fn may_retry_start(&self, first_attempt: Moment) -> bool {
+        !self.is_ending()
+            && !quorate_supervisor::now().has_surely_reached(first_attempt.after(START_WITHIN))
     }
 
-    /// A job has succeeded only if all its output was written. A failed job gets its last lines.
-    fn add_output(&mut self, client: &mut Option<Client>, tail: &OutputTail, ended: &mut RunEnd) {
-        let Some(code) = ended.code else { return };
-        self.listen_until(client, |run| run.is_lost || tail.is_drained());
-        let is_drained = tail.is_drained();
-        let loss = tail.loss();
-        if code == 0 && loss.is_none() {
-            if !is_drained {
-                ended.code = None;
-            }
-            return;
-        }
-        if code == 0 {
-            ended.code = Some(exec::FAILED);
-        }
-        ended.output = self.masked_lines(client, tail).unwrap_or_else(|why| {
-            vec![format!("quorate: the output is withheld, because it cannot be masked: {why}")]
-        });
-        if let Some(loss) = loss {
-            ended.output.push(format!("quorate: {loss}"));
-        }
+    /// Returns whether mastership has ended, or a signal has asked this process to exit.
+    fn is_ending(&self) -> bool {
+        self.is_lost || self.exit_signal.is_some()
     }
 
-    fn masked_lines(
-        &mut self,
-        client: &mut Option<Client>,
-        tail: &OutputTail,
-    ) -> Result<Vec<String>, String> {
-        let masking = tail.mask().map_err(|error| error.to_string())?;
-        self.listen_until(client, |run| run.is_lost || masking.is_finished());
-        if !masking.is_finished() {
-            return Err("the run had to end before the daemon answered".to_owned());
-        }
-        masking.join().expect("the thread does not panic").map_err(|error| error.to_string())
+    /// Returns whether the user has sent a second SIGTERM, which kills the program.
+    fn is_kill_requested(&self) -> bool {
+        self.sigterm_count >= 2
     }
 
-    /// Handles events until `is_over`, but after a signal for at most [`OUTPUT_WITHIN`].
-    fn listen_until(&mut self, client: &mut Option<Client>, is_over: impl Fn(&Self) -> bool) {
-        let mut limit = None;
-        while !is_over(self) {
-            let now = quorate_supervisor::now();
-            if self.asked.is_some() {
-                let limit = *limit.get_or_insert(now.after(OUTPUT_WITHIN));
-                if now.may_have_reached(limit) {
-                    return;
-                }
-            }
-            self.listen(client, now.after(ASK_AGAIN));
-        }
-    }
-
-    /// Returns whether `end` was committed. The daemon goes on trying afterwards, but an end of
-    /// mastership no longer waits for that.
-    fn record_end(&mut self, client: &mut Option<Client>, end: RunEnd) -> bool {
-        let limit = quorate_supervisor::now().after(COMMIT_WITHIN);
-        let request = Request::Job { step: JobStep::Ended(end) };
-        let mut next_question = Some(quorate_supervisor::now());
-        while let Some(connection) = client {
-            let now = quorate_supervisor::now();
-            if next_question.take_if(|at| now.has_surely_reached(*at)).is_some()
-                && connection.send(&request).is_err()
-            {
-                *client = None;
-                break;
-            }
-            let limit = limit.earliest(self.span.kill.into());
-            if self.is_lost || now.may_have_reached(limit) {
-                break;
-            }
-            let wake = next_question.map_or(limit, |at| at.earliest(limit));
-            match self.event_source.next_event(client.as_mut(), None, Some(wake)) {
-                RunEvent::Daemon(Response::Job { verdict: JobVerdict::Done }) => return true,
-                RunEvent::Daemon(Response::Job { .. }) => {
-                    next_question = Some(quorate_supervisor::now().after(ASK_AGAIN));
-                }
-                event @ (RunEvent::Signal(_)
-                | RunEvent::Supervisor(_)
-                | RunEvent::Daemon(_)
-                | RunEvent::Refused(_)
-                | RunEvent::DaemonGone
-                | RunEvent::Time) => self.handle_idle(event, client),
-            }
-        }
-        false
-    }
-
-    /// Prints what CMD's own exit code does not tell, and returns the exit code of the run.
+    /// Returns the exit code of `quorate run` for `end`. Also prints an error message if something
+    /// went wrong that the program's own exit code does not show.
     fn report_end(&self, end: CommandEnd) -> u8 {
-        match (end, self.asked) {
-            (CommandEnd::Own { code: 0, leaves: true }, None) => refuse(
+        match (end, self.exit_signal) {
+            (CommandEnd::Exited { code: 0, leaves: true }, None) => report_error(
                 "CMD exited and left processes behind, which were stopped: run it in the \
                  foreground",
                 0,
             ),
-            (CommandEnd::Own { code, .. }, _) => code,
-            (CommandEnd::NotBegun, Some(number)) => events::code(number),
-            (CommandEnd::NotBegun, None) => refuse(
+            (CommandEnd::Exited { code, .. }, _) => code,
+            (CommandEnd::NotBegun, Some(number)) => events::signal_exit_code(number),
+            (CommandEnd::NotBegun, None) => report_error(
                 "this node is master, but too busy to start CMD in time",
                 Exit::TryAgain.code(),
             ),
             (CommandEnd::Late, Some(_)) => Exit::TryAgain.code(),
-            (CommandEnd::Late, None) => refuse(
+            (CommandEnd::Late, None) => report_error(
                 "CMD was stopped: this node is too busy to extend its lease in time",
                 Exit::TryAgain.code(),
             ),
-            (CommandEnd::Failed(message), _) => refuse(&message, exec::FAILED),
+            (CommandEnd::Failed(message), _) => report_error(&message, exec::FAILED),
         }
     }
 
+    /// Tells the daemon that no process of the program is left in this term.
     fn report_gone(&self, client: &mut Option<Client>) {
         let gone = Request::Gone { term: self.span.term };
         if client.as_mut().is_some_and(|client| client.send(&gone).is_err()) {
@@ -346,80 +241,101 @@ impl<'a> MasterRun<'a> {
         }
     }
 
-    /// Runs CMD once, from its start until none of its processes is left.
-    fn once(&mut self, client: &mut Option<Client>, ending: Ending) -> CommandEnd {
-        self.await_time(client);
-        if self.is_lost || self.asked.is_some() {
+    /// Starts the program, and returns when none of its processes is left.
+    fn run_once(&mut self, client: &mut Option<Client>, ending: Ending) -> CommandEnd {
+        self.await_fresh_deadline(client);
+        if self.is_ending() {
             return CommandEnd::NotBegun;
         }
-        let mut supervisor = match self.begin() {
+
+        let mut supervisor = match self.start_command() {
             Ok(supervisor) => supervisor,
             Err(error) => {
-                self.clear(client, &Leftovers::default());
+                self.kill_leftovers(client, &Leftovers::default());
                 return CommandEnd::Failed(format!("cannot start the supervisor of CMD: {error}"));
             }
         };
+
+        // Tell the daemon that the program runs under a supervisor. A program with `--restart` is
+        // meant to run on the master at all times. Send its name too, so that the cluster can warn
+        // if some master does not run it.
         let name = self.run_spec.cmd.first().and_then(|program| Path::new(program).file_name());
         let restarted = if ending == Ending::Restart { name } else { None };
         let kept = Request::Kept(KeptRun {
-            restarted: restarted.map(|it| it.display().to_string()),
+            restarted: restarted.map(|name| name.display().to_string()),
             grace_ms: self.run_spec.grace.map(milliseconds),
             is_service_runner: false,
         });
-        // A closed connection is noticed where messages are received.
-        if let Some(trouble) = client.as_mut().and_then(|client| client.send(&kept).err()) {
-            log::debug!("{trouble}");
+
+        // A send error is only logged. The event loop notices the closed connection when it next
+        // reads from it.
+        if let Some(error) = client.as_mut().and_then(|client| client.send(&kept).err()) {
+            log::debug!("{error}");
         }
+
         let end = self.watch(&mut supervisor, client);
-        let rest = supervisor.leftovers();
+        let leftovers = supervisor.leftovers();
         drop(supervisor);
-        self.clear(client, &rest);
+        self.kill_leftovers(client, &leftovers);
         end
     }
 
-    /// If the daemon's last message is old, waits until it says whether mastership lasts.
-    fn await_time(&mut self, client: &mut Option<Client>) {
-        while !self.is_lost
-            && self.asked.is_none()
+    /// Makes sure that the program is not started after its lease deadline. If that deadline has
+    /// passed, waits until the daemon extends it or ends mastership.
+    fn await_fresh_deadline(&mut self, client: &mut Option<Client>) {
+        while !self.is_ending()
             && quorate_supervisor::now().may_have_reached(self.span.until.into())
         {
             self.listen(client, quorate_supervisor::now().after(POLL_AGAIN));
         }
     }
 
-    /// Starts CMD with the prepared supervisor if that is still alive, otherwise with a new one.
-    fn begin(&mut self) -> io::Result<RunSupervisorHandle> {
-        let ready = self.waiting.take().filter(ReadySupervisor::shares_cgroup);
-        if let Some(Ok(supervisor)) = ready.map(|ready| ready.begin(&self.run_spec, &self.span)) {
+    /// Starts the program. The supervisor that was started in advance is used if it is still alive
+    /// and in the same control group as this process. Otherwise a new supervisor is started.
+    fn start_command(&mut self) -> io::Result<RunSupervisorHandle> {
+        if let Some(ready) = self.prestarted.take()
+            && ready.shares_cgroup()
+            && let Ok(supervisor) = ready.begin(&self.run_spec, &self.span)
+        {
             return Ok(supervisor);
         }
         ReadySupervisor::start_into(&self.run_spec.cmd, None, self.output.as_ref())?
             .begin(&self.run_spec, &self.span)
     }
 
-    /// Handles events until the supervisor has ended.
+    /// Handles events until the supervisor has exited, and returns how the program ended.
     fn watch(
         &mut self,
         supervisor: &mut RunSupervisorHandle,
         client: &mut Option<Client>,
     ) -> CommandEnd {
+        // `end` records why the run ended. The supervisor may report first that it is stopping the
+        // program (`Ending`), and then that the program has exited (`Ended`). The first report is
+        // kept. Only `TooLate` and `Failed` overwrite an earlier value.
         let mut end = None;
-        let mut is_given_up = false;
+        let mut is_supervisor_killed = false;
+
         loop {
-            if !is_given_up && quorate_supervisor::now().may_have_reached(supervisor.given_up_at())
+            // Kill a supervisor that is still running after the program's kill deadline.
+            if !is_supervisor_killed
+                && quorate_supervisor::now().may_have_reached(supervisor.given_up_at())
             {
-                is_given_up = true;
+                is_supervisor_killed = true;
                 supervisor.give_up();
             }
-            let wake = (!is_given_up).then(|| supervisor.given_up_at());
+
+            let wake = (!is_supervisor_killed).then(|| supervisor.given_up_at());
             match self.event_source.next_event(client.as_mut(), Some(supervisor), wake) {
                 RunEvent::Supervisor(SupervisorEvent::Ended { code, leaves }) => {
-                    end = end.or(Some(CommandEnd::Own { code, leaves }))
+                    end = end.or(Some(CommandEnd::Exited { code, leaves }))
                 }
                 RunEvent::Supervisor(SupervisorEvent::Uncontained(why)) => {
                     self.warn_of_cgroup(&why)
                 }
-                RunEvent::Supervisor(SupervisorEvent::Ending) if self.terms < 2 => {
+                // The supervisor has begun to stop the program, although the user has not asked for
+                // that with a second SIGTERM. The only other cause is that the program's deadline
+                // has passed.
+                RunEvent::Supervisor(SupervisorEvent::Ending) if !self.is_kill_requested() => {
                     end = end.or(Some(CommandEnd::Late))
                 }
                 RunEvent::Supervisor(SupervisorEvent::TooLate) => end = Some(CommandEnd::NotBegun),
@@ -427,14 +343,18 @@ impl<'a> MasterRun<'a> {
                     end = Some(CommandEnd::Failed(message))
                 }
                 RunEvent::Supervisor(SupervisorEvent::Closed) => break,
-                RunEvent::Signal(number) => self.pass_on(number, supervisor),
+                RunEvent::Signal(number) => self.forward_signal(number, supervisor),
                 RunEvent::Supervisor(SupervisorEvent::Ending) | RunEvent::Time => {}
-                heard @ (RunEvent::Daemon(_) | RunEvent::DaemonGone | RunEvent::Refused(_)) => {
-                    self.execute(heard, client, Some(supervisor));
+                event @ (RunEvent::Daemon(_) | RunEvent::DaemonGone | RunEvent::Refused(_)) => {
+                    self.handle_daemon_event(event, client, Some(supervisor));
                 }
             }
         }
-        if is_given_up {
+
+        // `end` is `None` if the supervisor was killed before it could report how the program
+        // ended. If the loop above killed it for missing the deadline, the result is `Late`. If
+        // another process killed it, the result is `Failed`.
+        if is_supervisor_killed {
             return end.unwrap_or(CommandEnd::Late);
         }
         end.unwrap_or_else(|| {
@@ -442,6 +362,8 @@ impl<'a> MasterRun<'a> {
         })
     }
 
+    /// Warns that the program has no control group, if `may_warn` is set. Clears that flag, so that
+    /// the warning is printed only once.
     fn warn_of_cgroup(&mut self, why: &str) {
         if std::mem::take(&mut self.may_warn) {
             let advice = with_paths(
@@ -452,25 +374,36 @@ impl<'a> MasterRun<'a> {
         }
     }
 
-    /// Handles a message of the daemon, while CMD is running or between two starts.
-    fn execute(
+    /// Handles a message from the daemon, or the loss of the connection. `supervisor` is `None`
+    /// while the program is not running.
+    fn handle_daemon_event(
         &mut self,
-        heard: RunEvent,
+        event: RunEvent,
         client: &mut Option<Client>,
         supervisor: Option<&mut RunSupervisorHandle>,
     ) {
-        match heard {
+        match event {
+            // The daemon has extended the deadlines. An extension for any other term is outdated,
+            // and is ignored.
             RunEvent::Daemon(Response::Extended(span)) if span.term == self.span.term => {
                 if self.is_lost {
-                    supervisor.into_iter().for_each(|it| it.postpone(span.kill.into()));
+                    // Mastership is lost and the program is already being stopped. The extension
+                    // only gives it more time before it is killed.
+                    if let Some(supervisor) = supervisor {
+                        supervisor.postpone(span.kill.into());
+                    }
                 } else {
                     self.span = span;
-                    supervisor.into_iter().for_each(|supervisor| supervisor.extend(&span));
+                    if let Some(supervisor) = supervisor {
+                        supervisor.extend(&span);
+                    }
                 }
             }
             RunEvent::Daemon(Response::Stop { term, kill }) if term == self.span.term => {
                 self.is_lost = true;
-                supervisor.into_iter().for_each(|supervisor| supervisor.stop(kill.into()));
+                if let Some(supervisor) = supervisor {
+                    supervisor.stop(kill.into());
+                }
             }
             RunEvent::Daemon(_)
             | RunEvent::Signal(_)
@@ -479,35 +412,47 @@ impl<'a> MasterRun<'a> {
             RunEvent::DaemonGone | RunEvent::Refused(_) => {
                 *client = None;
                 self.is_lost = true;
-                // CMD gets its stop time, not the rest of the lease: the next daemon waits for it.
-                let stop = Moment::from(self.span.kill).waited_since(self.span.until.into());
-                let kill = quorate_supervisor::now().after(stop);
-                supervisor.into_iter().for_each(|supervisor| supervisor.stop(kill));
+
+                // The connection to the daemon is lost, so stop the program now, even if the lease
+                // has time left. If the daemon restarts, it has to wait until the program is gone.
+                // Allow only the program's usual time to stop, which is the interval from
+                // `span.until` to `span.kill`.
+                let stop_time = Moment::from(self.span.kill).waited_since(self.span.until.into());
+                let kill = quorate_supervisor::now().after(stop_time);
+                if let Some(supervisor) = supervisor {
+                    supervisor.stop(kill);
+                }
             }
         }
     }
 
-    /// Passes a signal on, unless it came from the terminal's keys, which reach CMD directly. A
-    /// second TERM kills CMD.
-    fn pass_on(&mut self, number: i32, supervisor: &RunSupervisorHandle) {
-        // Without a terminal, SIGHUP is a signal to CMD, which may reload its configuration.
-        let is_over = self.event_source.is_terminal && number == SIGHUP;
-        if [SIGTERM, SIGINT, SIGQUIT].contains(&number) || is_over {
-            self.asked = Some(number);
+    /// Forwards a signal to the program. Keyboard signals are not forwarded if the program shares
+    /// the terminal, because it receives them directly. A second SIGTERM kills the program.
+    fn forward_signal(&mut self, number: i32, supervisor: &RunSupervisorHandle) {
+        // On a terminal, SIGHUP makes `quorate run` exit. Without a terminal, SIGHUP is only
+        // forwarded, because many programs use it to reload their configuration.
+        let is_hangup = self.event_source.is_terminal && number == SIGHUP;
+        if [SIGTERM, SIGINT, SIGQUIT].contains(&number) || is_hangup {
+            self.exit_signal = Some(number);
         }
-        self.terms += u32::from(number == SIGTERM);
-        let is_from_keys = [SIGINT, SIGQUIT, SIGWINCH].contains(&number);
-        if number == SIGTERM && self.terms > 1 {
+
+        if number == SIGTERM {
+            self.sigterm_count += 1;
+        }
+
+        let is_keyboard_signal = [SIGINT, SIGQUIT, SIGWINCH].contains(&number);
+        let reaches_program_directly = self.event_source.is_terminal && is_keyboard_signal;
+        if number == SIGTERM && self.is_kill_requested() {
             supervisor.kill();
-        } else if !(self.event_source.is_terminal && is_from_keys) {
+        } else if !reaches_program_directly {
             supervisor.signal(number);
         }
     }
 
-    /// Waits until nothing is left of the processes that a supervisor left behind.
-    fn clear(&mut self, client: &mut Option<Client>, rest: &Leftovers) {
+    /// Kills the processes that a supervisor has left behind, and waits until all of them are gone.
+    fn kill_leftovers(&mut self, client: &mut Option<Client>, leftovers: &Leftovers) {
         let mut backoff = KillBackoff::default();
-        while rest.sweep(&self.event_source.tree) == Left::Something {
+        while leftovers.sweep(&self.event_source.tree) == Left::Something {
             let now = quorate_supervisor::now();
             if backoff.is_report_due(now) {
                 let names = self.event_source.tree.names();
@@ -518,29 +463,31 @@ impl<'a> MasterRun<'a> {
         }
     }
 
-    /// Waits for `span` while nothing is running, unless the run ends in the meantime.
+    /// Waits for `span` before a restart. Returns early if mastership is lost or a signal asks this
+    /// process to exit.
     fn pause(&mut self, client: &mut Option<Client>, span: Duration) {
         let end = quorate_supervisor::now().after(span);
-        while !quorate_supervisor::now().has_surely_reached(end)
-            && !self.is_lost
-            && self.asked.is_none()
-        {
+        while !quorate_supervisor::now().has_surely_reached(end) && !self.is_ending() {
             self.listen(client, end);
         }
     }
 
-    /// Handles one event, or the passing of time, while nothing is running.
+    /// Waits for one event until `wake` at the latest, and handles it. This is used only while the
+    /// program is not running.
     fn listen(&mut self, client: &mut Option<Client>, wake: Moment) {
         let event = self.event_source.next_event(client.as_mut(), None, Some(wake));
         self.handle_idle(event, client);
     }
 
+    /// Handles an event that arrives while the program is not running.
     fn handle_idle(&mut self, event: RunEvent, client: &mut Option<Client>) {
         match event {
-            RunEvent::Signal(number) if events::ends(number) => self.asked = Some(number),
+            RunEvent::Signal(number) if events::is_exit_signal(number) => {
+                self.exit_signal = Some(number)
+            }
             RunEvent::Signal(_) | RunEvent::Supervisor(_) | RunEvent::Time => {}
-            heard @ (RunEvent::Daemon(_) | RunEvent::DaemonGone | RunEvent::Refused(_)) => {
-                self.execute(heard, client, None);
+            event @ (RunEvent::Daemon(_) | RunEvent::DaemonGone | RunEvent::Refused(_)) => {
+                self.handle_daemon_event(event, client, None);
             }
         }
     }

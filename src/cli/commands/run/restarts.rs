@@ -1,56 +1,71 @@
-//! Decides when a program is restarted, and when its node gives up mastership instead (F104).
+//! The restart policy of `quorate run --restart`. It decides when the program is restarted, and
+//! when the node gives up mastership instead (F104).
 
 use core::time::Duration;
 
 use quorate_protocol::backoff::{Backoff, restart_pause};
 
-/// A program that ends earlier than this after its start has failed quickly.
+/// A program that exits within this time after its start counts as having exited quickly.
 const QUICK: Duration = Duration::from_secs(10);
-/// The number of quick failures in a row, in one mastership, after which the node gives up.
+/// The node gives up mastership after this many quick failures of the program in a row. A failure
+/// is quick if the program ran for less than `QUICK`. Each mastership starts a new count.
 const QUICK_MAX: u32 = 5;
-/// How long this node does not stand after it has given up mastership.
+/// How long this node stays out of elections after it has given up mastership. The time starts at
+/// 60 seconds, and doubles with each repetition, up to 600 seconds.
 const AWAY: Backoff = Backoff::from_secs(60, 600);
 
 /// What to do after the program has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum After {
-    /// Restart it after this pause.
+pub(super) enum RestartDecision {
+    /// Restart the program after this pause.
     Pause(Duration),
     /// Give up mastership, so that another node can try.
     GiveAway,
 }
 
-/// The restarts so far.
+/// Counters that track how the program has recently exited. They determine whether and when it is
+/// restarted.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Restarts {
-    quick: u32,
-    deaths: u32,
+    /// How many times in a row the program has exited after running for less than `QUICK`, with any
+    /// exit code. The count determines the pause before a restart.
+    quick_exits: u32,
+    /// How many times in a row the program has failed after running for less than `QUICK`.
+    quick_failures: u32,
+    /// How often this node has given up mastership since the program last ran for at least `QUICK`.
     given_away: u32,
 }
 
 impl Restarts {
-    /// A new mastership begins. A program that failed in the last one may work now.
+    /// Resets the exit counters for a new mastership, because a program that failed in the previous
+    /// one may work this time.
     pub(super) fn begin(&mut self) {
-        (self.quick, self.deaths) = (0, 0);
+        self.quick_exits = 0;
+        self.quick_failures = 0;
     }
 
-    /// The program ended by itself after `lived`. `has_failed` if that counts as a failure.
-    pub(super) fn ended(&mut self, lived: Duration, has_failed: bool) -> After {
+    /// Records that the program has exited after running for `lived`, and returns what to do next.
+    /// `has_failed` is whether that exit counts as a failure.
+    pub(super) fn record_exit(&mut self, lived: Duration, has_failed: bool) -> RestartDecision {
+        // After a long run, forget all earlier exits, and use the shortest pause.
         if lived >= QUICK {
             *self = Self::default();
-            return After::Pause(restart_pause(1));
+            return RestartDecision::Pause(restart_pause(1));
         }
-        self.deaths = if has_failed { self.deaths + 1 } else { 0 };
-        if self.deaths >= QUICK_MAX {
+
+        self.quick_failures = if has_failed { self.quick_failures + 1 } else { 0 };
+        if self.quick_failures >= QUICK_MAX {
             self.begin();
-            return After::GiveAway;
+            return RestartDecision::GiveAway;
         }
-        self.quick += 1;
-        After::Pause(restart_pause(self.quick))
+
+        self.quick_exits += 1;
+        RestartDecision::Pause(restart_pause(self.quick_exits))
     }
 
-    /// How long this node must not stand, now that it gives up mastership.
-    pub(super) fn away(&mut self) -> Duration {
+    /// Records that this node gives up mastership, and returns how long it should avoid running for
+    /// election.
+    pub(super) fn record_give_away(&mut self) -> Duration {
         let away = AWAY.pause(self.given_away);
         self.given_away += 1;
         away

@@ -1,5 +1,10 @@
-//! Changes from a form: each names one value by its path. They are merged with what others have
-//! changed since the form was filled, and an error names the path of its field.
+//! Applies the changes from a web form to cluster.yaml.
+//!
+//! Each change addresses one value by its path. The changes are merged with any edits that others
+//! have made since the form was loaded. An error carries the path of the form field at fault.
+//!
+//! The form sees placeholders (masks) instead of secrets, so the changes are applied to the masked
+//! text:
 //!
 //! ```text
 //! newest text ─ mask ─► changes ─► restore secrets ─► no secret uncovered or moved? ─► valid? ─► text
@@ -16,11 +21,14 @@ use crate::settings::spans::{Spans, Step};
 use crate::settings::yaml::{self, YamlNode};
 use crate::settings::{cluster, destination, masks};
 
-/// Most changes at once: one for each check that a cluster can have.
+/// The maximum number of changes in one request: one for each check that a cluster can have.
 const CHANGES_MAX: usize = 1000;
-/// Each change costs a pass over the document. This allows 100 passes over the largest one.
-const PASSED_BYTES_MAX: usize = 100 << 20;
-/// The keys that say who belongs to the cluster, who has access, and what is suspended.
+/// The maximum number of bytes that one request may process, 100 MiB. Each change takes a pass over
+/// the whole file, so this allows 100 changes to a file of the maximum size, 1 MiB.
+const PROCESSED_BYTES_MAX: usize = 100 << 20;
+/// The top-level keys that keep their current values when an earlier revision of cluster.yaml is
+/// restored. Restoring must not change the cluster's members, who has access, or what an operator
+/// has stopped (`maintenance`, `stopped_services`).
 const ACCESS_KEYS: [&str; 9] = [
     "generation",
     "forced",
@@ -33,7 +41,8 @@ const ACCESS_KEYS: [&str; 9] = [
     "web",
 ];
 
-/// Sets the value at `path`, adds an item to the list there, or else removes the value.
+/// One change from a form. `set` sets the value at `path`, and `add` appends an item to the list at
+/// `path`. With neither, the value is removed.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PathChange {
@@ -42,28 +51,32 @@ pub struct PathChange {
     add: Option<YamlValue>,
 }
 
-/// A key, or an entry of a list: by its name, or by its index if it has none.
+/// One step of a path. `Name` is a mapping key or the name of a list entry. `Index` is the position
+/// of a list entry that has no name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PathStep {
     Name(String),
     Index(u64),
 }
 
-/// Why nothing was changed.
+/// The reason why the changes were rejected.
 #[derive(Debug)]
 pub struct ChangeError {
-    /// Whether the value is fine, and another edit or the layout of the text is in the way.
+    /// True if the submitted value is valid, but a concurrent edit or the layout of the file
+    /// prevents the change.
     pub is_conflict: bool,
-    /// Empty if no single field is at fault.
+    /// The path of the field at fault. It is empty if the error does not concern a single field.
     pub path: Vec<PathStep>,
     pub message: String,
     pub hint: Option<String>,
 }
 
-/// `now` with `changes`, which were made by somebody who saw `base` with masks.
+/// Applies `changes` to `now`, the current text of cluster.yaml, and validates the result. `base`
+/// is the text that the user saw when making the changes, with its secrets masked.
 pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText, ChangeError> {
     let before = yaml::read(now, FILE)?;
     let masked = yaml::read(&masks::masked(now), FILE)?;
+    // Apply the changes to the masked text, and remove references to removed entries.
     let followed = references::follow_removals(&masked, merged(changes, base, now)?);
     let EditedText { text, effects } = followed.map_err(|error| match error {
         YamlEditError::Wrong(problem) => problem.into(),
@@ -71,8 +84,14 @@ pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText
             ChangeError { is_conflict: true, ..ChangeError::new(&[], error.to_string()) }
         }
     })?;
+
     let restored = masks::restored(&text, now);
-    // The usual spelling may move a part of a value to a key that is shown.
+    // The user may have moved a secret's placeholder (its mask) to a key that is not secret. After
+    // restoring, the real secret would be shown there. Detect this by masking `restored` again: the
+    // result equals the masked `text` unless a secret has stayed visible.
+    //
+    // Normalize both texts first, because normalization can also move part of a secret to a key
+    // that is not masked.
     let shown = |text: &str| {
         as_json(&masks::masked(cluster::with_usual_entries(text, FILE).as_deref().unwrap_or(text)))
     };
@@ -80,10 +99,14 @@ pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText
         let message = "this would put a stored secret where it is shown: enter the value itself";
         return Err(ChangeError::new(&[], message.to_owned()));
     }
+
+    // Make sure that no stored secret would be sent to another host.
     destination::refuse_moved_masks(&text, now, FILE).map_err(|problem| ChangeError {
         path: path_at(&text, &problem).unwrap_or_default(),
         ..problem.into()
     })?;
+
+    // Validate the result, and convert it to the canonical spelling.
     let text = cluster::usual_spelling(&restored, FILE).map_err(|problem| ChangeError {
         path: path_at(&restored, &problem).unwrap_or_default(),
         ..places::name_if_unchanged(&before, &restored, problem).into()
@@ -91,46 +114,64 @@ pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText
     Ok(EditedText { text, effects })
 }
 
-/// The first half of [`apply`]: its result still has masks, and is not validated.
+/// Performs the first half of [`apply`]: checks for conflicts and applies the changes. The result
+/// still has its secrets masked, and is not validated.
 pub fn merged(changes: &[PathChange], base: &str, now: &str) -> Result<String, ChangeError> {
     if changes.len() > CHANGES_MAX {
         return Err(ChangeError::new(&[], format!("make at most {CHANGES_MAX} changes at once")));
     }
-    let seen = yaml::read(base, FILE)?;
-    let present = yaml::read(now, FILE)?;
+
+    let base_tree = yaml::read(base, FILE)?;
+    let current_tree = yaml::read(now, FILE)?;
     let mut text = masks::masked(now);
-    let mut passed_bytes = 0;
+    let mut processed_bytes = 0;
     for (done, change) in changes.iter().enumerate() {
-        passed_bytes += text.len();
-        if passed_bytes > PASSED_BYTES_MAX {
+        processed_bytes += text.len();
+        if processed_bytes > PROCESSED_BYTES_MAX {
             return Err(ChangeError::new(&[], format!("make at most {done} changes at once")));
         }
-        // An index means the same entry only while that is unchanged.
-        let index = change.path.iter().position(|step| matches!(step, PathStep::Index(_)));
-        let compared = words(&change.path[..index.map_or(change.path.len(), |at| at + 1)]);
-        let [before, after] =
-            [&seen, &present].map(|tree| tree.at(&resolve(tree, &compared).ok()?));
+
+        // Detect a conflict with another user's edit: the value at this path has changed between
+        // `base`, which the user saw, and `now`. Adding an item to a list never conflicts.
+        let compared = step_names(up_to_first_index(&change.path));
+        let before = resolve(&base_tree, &compared).ok().and_then(|path| base_tree.at(&path));
+        let after = resolve(&current_tree, &compared).ok().and_then(|path| current_tree.at(&path));
         let conflict =
             |why| ChangeError { is_conflict: true, ..ChangeError::new(&change.path, why) };
         if change.add.is_none() && before != after {
             return Err(conflict("another edit has changed this meanwhile".to_owned()));
         }
+
         let edit = change.edit()?;
         text = apply_edit(&text, &edit).map_err(|error| conflict(error.to_string()))?;
     }
     Ok(text)
 }
 
-/// The earlier text `old`, with the members, operators and overrides of `now`, as they are written
-/// there.
+/// Returns the part of `path` that must be checked for concurrent edits: everything up to and
+/// including the first list index, or the whole path if it has no index.
+///
+/// For example, a change to `checks[2].every` requires all of `checks[2]` to be unchanged, because
+/// another edit may have moved a different check to index 2.
+fn up_to_first_index(path: &[PathStep]) -> &[PathStep] {
+    match path.iter().position(|step| matches!(step, PathStep::Index(_))) {
+        Some(at) => &path[..=at],
+        None => path,
+    }
+}
+
+/// Returns the earlier revision `old`, but with the entries in `ACCESS_KEYS` (members, operators
+/// and overrides) copied verbatim from the current text `now`.
 pub fn with_access_of(old: &str, now: &str) -> Result<String, YamlEditError> {
     const UNUSUAL: YamlEditError = YamlEditError::ByHand("its layout is unusual");
     let read = |text: &str| yaml::read(text, FILE).map_err(YamlEditError::Wrong);
-    let entry = |text: &str, key: &[Step]| {
+    // Returns the byte range of a top-level entry, from its key to the end of its value.
+    let entry_range = |text: &str, key: &[Step]| {
         let tree = read(text)?;
         let spans = Spans::scan(text, &tree).ok_or(UNUSUAL)?;
         Ok(spans.key(key).ok_or(UNUSUAL)?.start..spans.value(key).ok_or(UNUSUAL)?.end)
     };
+
     let mut text = old.to_owned();
     let before = read(old)?;
     let present = read(now)?;
@@ -140,10 +181,15 @@ pub fn with_access_of(old: &str, now: &str) -> Result<String, YamlEditError> {
             (earlier, wanted) if earlier == wanted => {}
             (_, None) => text = apply_edit(&text, &YamlEdit::at(&[name], None))?,
             (earlier, wanted) => {
+                // The old text lacks this key. Add it with the dummy value 0, so that the code
+                // below has an entry to overwrite.
                 if earlier.is_none() {
                     text = apply_edit(&text, &YamlEdit::at(&[name], Some(YamlValue::Whole(0))))?;
                 }
-                text.replace_range(entry(&text, &key)?, &now[entry(now, &key)?]);
+
+                // Copy the entry's text from the current file into the old revision. Then verify
+                // that it still parses to the same value there.
+                text.replace_range(entry_range(&text, &key)?, &now[entry_range(now, &key)?]);
                 if read(&text)?.at(&key) != wanted {
                     return Err(UNUSUAL);
                 }
@@ -153,8 +199,8 @@ pub fn with_access_of(old: &str, now: &str) -> Result<String, YamlEditError> {
     Ok(text)
 }
 
-/// A document as JSON, with its keys in their order; null if it cannot be parsed. A fraction or a
-/// negative number becomes text, as a form sends it.
+/// Converts YAML text to JSON with the same key order, or to `null` if it cannot be parsed.
+/// Fractions and negative numbers become strings, which is how a form sends them.
 pub fn as_json(text: &str) -> String {
     let tree = yaml::read(text, FILE).unwrap_or(YamlNode::Nothing);
     let mut shown = tree.clone();
@@ -164,6 +210,8 @@ pub fn as_json(text: &str) -> String {
     json(&shown)
 }
 
+/// Replaces each `YamlNode::Number` in `node`, which is at `path`, by a string with its source
+/// text.
 fn spell_numbers(node: &mut YamlNode, path: &[Step], spans: &Spans<'_>) {
     let below = |step, child: &mut _| spell_numbers(child, &[path, &[step]].concat(), spans);
     match node {
@@ -173,15 +221,20 @@ fn spell_numbers(node: &mut YamlNode, path: &[Step], spans: &Spans<'_>) {
             }
         }
         YamlNode::List(items) => {
-            items.iter_mut().enumerate().for_each(|(index, item)| below(Step::Item(index), item));
+            for (index, item) in items.iter_mut().enumerate() {
+                below(Step::Item(index), item);
+            }
         }
         YamlNode::Table(entries) => {
-            entries.iter_mut().for_each(|(key, value)| below(Step::Key(key.clone()), value));
+            for (key, value) in entries.iter_mut() {
+                below(Step::Key(key.clone()), value);
+            }
         }
         YamlNode::Nothing | YamlNode::Switch(_) | YamlNode::Whole(_) | YamlNode::Text(_) => {}
     }
 }
 
+/// Formats `tree` as JSON, with the keys in their original order.
 pub fn json(tree: &YamlNode) -> String {
     let string = |text: &str| serde_json::Value::from(text).to_string();
     match tree {
@@ -193,25 +246,28 @@ pub fn json(tree: &YamlNode) -> String {
             format!("[{}]", items.iter().map(json).collect::<Vec<_>>().join(","))
         }
         YamlNode::Table(entries) => {
-            let entries = entries.iter().map(|(key, it)| format!("{}:{}", string(key), json(it)));
+            let entries =
+                entries.iter().map(|(key, value)| format!("{}:{}", string(key), json(value)));
             format!("{{{}}}", entries.collect::<Vec<_>>().join(","))
         }
     }
 }
 
-/// The path of the value at which `problem` is located.
+/// Returns the path of the value in `text` at which `problem` is located.
 fn path_at(text: &str, problem: &ConfigError) -> Option<Vec<PathStep>> {
     let (tree, path) = places::locate(text, problem)?;
     let name = tree.at(places::entry_of(&path)).map_or("", entries::name_of);
     let steps = path.into_iter().enumerate().map(|(depth, step)| match step {
         Step::Key(key) | Step::Name(key) => PathStep::Name(key),
+        // The web form identifies an entry of a top-level list by its name, if it has one.
         Step::Item(_) if depth == 1 && !name.is_empty() => PathStep::Name(name.to_owned()),
         Step::Item(index) => PathStep::Index(index as u64),
     });
     Some(steps.collect())
 }
 
-fn words(path: &[PathStep]) -> Vec<String> {
+/// Converts `path` to the strings that `YamlEdit::At` and `resolve` take.
+fn step_names(path: &[PathStep]) -> Vec<String> {
     let word = |step: &PathStep| match step {
         PathStep::Name(name) => name.clone(),
         PathStep::Index(index) => index.to_string(),
@@ -220,14 +276,17 @@ fn words(path: &[PathStep]) -> Vec<String> {
 }
 
 impl PathChange {
+    /// Converts this change to an edit. A change either sets a value (the field `set`), or appends
+    /// an item to a top-level list (the field `add`). Any other use of `add` is an error.
     fn edit(&self) -> Result<YamlEdit, ChangeError> {
-        let path = words(&self.path);
+        let path = step_names(&self.path);
         let top = path.first().and_then(|name| cluster::file().top.get(name)).map(|key| key.name);
         match (top, self.add.clone(), self.set.clone()) {
             (Some(_), None, value) => Ok(YamlEdit::At(path, value)),
             (Some(list), Some(entry @ YamlValue::Table(_)), None) if path.len() == 1 => {
                 Ok(YamlEdit::AddItem(list, entry))
             }
+            // A plain value, such as a name, is added only if the list does not contain it yet.
             (Some(list), Some(word), None) if path.len() == 1 => Ok(YamlEdit::PutEntry(list, word)),
             _ => {
                 let rule = "a path begins with a key of cluster.yaml, and `add` takes only that";

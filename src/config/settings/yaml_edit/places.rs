@@ -1,4 +1,5 @@
-//! Places in cluster.yaml, for somebody who edits it without seeing its lines.
+//! Describes locations in cluster.yaml by entry rather than by line number, for users who edit the
+//! file through commands or forms and do not see its text.
 
 use super::FILE;
 use super::entries::named;
@@ -6,28 +7,39 @@ use crate::settings::ConfigError;
 use crate::settings::spans::{Spans, Step};
 use crate::settings::yaml::{self, YamlNode};
 
-/// The keys by which people recognize an entry, the best first.
+/// The keys whose value can identify an entry in a message, in order of preference.
 const LABELS: [&str; 7] = ["name", "id", "title", "monthly", "weekly", "daily", "from"];
 
-/// The part of `path` that leads to an entry of a top-level list, or else to a top-level key.
+/// Shortens `path` to the top-level entry that contains it. For example, `checks[2].expect` becomes
+/// `checks[2]`, and `timing.drift` becomes `timing`.
 pub(super) fn entry_of(path: &[Step]) -> &[Step] {
     let is_in_list = matches!(path.get(1), Some(Step::Item(_)));
-    &path[..path.len().min(1 + usize::from(is_in_list))]
+    let length = if is_in_list { 2 } else { path.len().min(1) };
+    &path[..length]
 }
 
-/// The result of [`entry_of`] in words, such as "the check `shop`".
+/// Describes `entry`, a path returned by [`entry_of`], in words such as "the check `shop`".
 pub(super) fn describe(tree: &YamlNode, entry: &[Step]) -> String {
     let Some(Step::Key(list)) = entry.first() else { return FILE.to_owned() };
-    let label = |key: &&str| Some(named(tree.at(entry)?, key).first()?.0);
-    let label = if entry.len() > 1 { LABELS.iter().find_map(label) } else { None };
+    let is_list_entry = entry.len() > 1;
+    let label = if is_list_entry { tree.at(entry).and_then(label_of) } else { None };
     let Some(label) = label else {
         return format!("`{list}`");
     };
+
     let noun = if list == "silences" { "maintenance window" } else { list.trim_end_matches('s') };
     format!("the {noun} `{label}`")
 }
 
-/// Names the entry of `text` in which `problem` is, if the edit has left it as it was `before`.
+/// Returns the value of the first key of `LABELS` that `entry` has.
+fn label_of(entry: &YamlNode) -> Option<&str> {
+    LABELS.iter().find_map(|key| named(entry, key).first().map(|(text, _)| *text))
+}
+
+/// If `problem` lies in an entry that the edit did not touch, adds that entry's name to the error
+/// message. The user would otherwise look for the error in the entry that they edited.
+///
+/// `before` is the tree before the edit, and `text` is the edited file.
 pub(super) fn name_if_unchanged(
     before: &YamlNode,
     text: &str,
@@ -36,30 +48,47 @@ pub(super) fn name_if_unchanged(
     let Some((tree, path)) = locate(text, &problem) else { return problem };
     let entry = entry_of(&path);
     let is_unchanged = match entry {
-        [Step::Key(list), _] => named(before, list).iter().any(|it| Some(it.1) == tree.at(entry)),
+        // Check whether the entry was in the list before the edit. The edit may have moved it to
+        // another index, so compare it with every old entry.
+        [Step::Key(list), _] => {
+            named(before, list).iter().any(|(_, old)| Some(*old) == tree.at(entry))
+        }
         [_] => before.at(entry) == tree.at(entry),
         _ => false,
     };
     if !is_unchanged {
         return problem;
     }
+
     ConfigError {
         message: format!("in {}: {}", describe(&tree, entry), problem.message),
         ..problem
     }
 }
 
-/// The tree of `text`, and the path of the value at which `problem` is located. A mapping without
-/// brackets begins where its first key does; that location is taken for the mapping.
+/// Parses `text`, and returns its tree and the path of the value at which `problem` is located.
+///
+/// A mapping without braces starts at the same position as its first key. If `problem` points
+/// there, the result is the path of the mapping, not that of the key.
 pub(super) fn locate(text: &str, problem: &ConfigError) -> Option<(YamlNode, Vec<Step>)> {
-    let lines = text.split_inclusive('\n').take(problem.line? - 1).map(str::len).sum::<usize>();
-    let offset = lines + text[lines..].char_indices().nth(problem.column? - 1)?.0;
+    // Convert the line and column, which count from 1, to a byte offset.
+    let line_start =
+        text.split_inclusive('\n').take(problem.line? - 1).map(str::len).sum::<usize>();
+    let (offset_in_line, _) = text[line_start..].char_indices().nth(problem.column? - 1)?;
+    let offset = line_start + offset_in_line;
+
     let tree = yaml::read(text, FILE).ok()?;
     let spans = Spans::scan(text, &tree)?;
+
+    // Descend to the innermost value that contains `offset`. In each list or mapping, that is the
+    // first child that does not end before `offset`. Stop at a scalar, or when `offset` is at or
+    // before the start of the current value.
     let mut path = Vec::new();
     while spans.value(&path)?.start < offset {
         let children: Vec<Step> = match tree.at(&path)? {
-            YamlNode::Table(entries) => entries.iter().map(|it| Step::Key(it.0.clone())).collect(),
+            YamlNode::Table(entries) => {
+                entries.iter().map(|(key, _)| Step::Key(key.clone())).collect()
+            }
             YamlNode::List(items) => (0..items.len()).map(Step::Item).collect(),
             YamlNode::Nothing
             | YamlNode::Switch(_)
@@ -67,11 +96,11 @@ pub(super) fn locate(text: &str, problem: &ConfigError) -> Option<(YamlNode, Vec
             | YamlNode::Number
             | YamlNode::Text(_) => break,
         };
-        let reaches = |step: &Step| {
+        let ends_at_or_after_offset = |step: &Step| {
             let value = spans.value(&[&path[..], std::slice::from_ref(step)].concat());
             value.is_some_and(|range| range.end >= offset)
         };
-        let step = children.into_iter().find(reaches)?;
+        let step = children.into_iter().find(ends_at_or_after_offset)?;
         path.push(step);
     }
     Some((tree, path))

@@ -1,5 +1,7 @@
-//! Edits a text until it says what another tree says, and keeps its layout and comments. Each round
-//! makes one change in every mapping that differs, so the time does not grow with their number.
+//! Edits YAML text until it parses to a given tree, and preserves its layout and comments.
+//!
+//! The text is edited in rounds. Each round makes one change in every mapping that still differs,
+//! so even a file with many mappings needs only a few rounds.
 
 use super::apply::{self, Edit};
 use super::{TextChange, YamlValue, value};
@@ -7,10 +9,12 @@ use crate::settings::error::ConfigError;
 use crate::settings::spans::{Spans, Step};
 use crate::settings::yaml::{self, YamlNode};
 
-/// More than the keys of a mapping and of those within it can need.
+/// The maximum number of editing rounds, which ensures that the loop ends. Each round changes one
+/// key of each mapping, and real files need far fewer rounds.
 const ROUNDS_MAX: usize = 200;
 
-/// `text` changed into `wanted`.
+/// Edits `text` so that it parses to the tree `wanted`. If one key must be removed from a mapping
+/// and another added, the old key is renamed in place, and so keeps its line and comment.
 pub(in crate::settings) fn rewrite(
     text: &str,
     file: &str,
@@ -19,48 +23,58 @@ pub(in crate::settings) fn rewrite(
     let problem =
         ConfigError::new(file, "earlier releases do not accept the spelling of this entry")
             .hint("write its keys and values as the manual does, or remove the comments within it");
+
     let mut text = text.to_owned();
     for _ in 0..ROUNDS_MAX {
         let Ok(tree) = yaml::read(&text, file) else { break };
         let Some(spans) = Spans::scan(&text, &tree) else { break };
+
         let mut path = Vec::new();
         let mut edits = Vec::new();
-        if collect(&spans, &mut path, wanted, &mut edits).is_none() {
+        if collect_edits(&spans, &mut path, wanted, &mut edits).is_none() {
             return Err(problem.at(spans.location(&path)));
         }
         if edits.is_empty() {
             return Ok(text);
         }
+
+        // Apply the edits. They are in the order of the text.
         let mut after = String::with_capacity(text.len());
-        let mut done = 0;
+        let mut copied_up_to = 0;
         for Edit { place, text: new } in &edits {
-            after.extend([text.get(done..place.start).unwrap_or_default(), new]);
-            done = place.end;
+            after.extend([text.get(copied_up_to..place.start).unwrap_or_default(), new]);
+            copied_up_to = place.end;
         }
-        text = after + &text[done..];
+        text = after + &text[copied_up_to..];
     }
     Err(problem)
 }
 
-/// [`rewrite`] where a new key is not another spelling of a removed key, and so must not inherit its
-/// line and comment. None if the layout does not allow the change.
+/// Edits `text` so that it parses to `wanted`. Returns `None` if the layout of the text does not
+/// allow that.
+///
+/// When one key is removed and another added, [`rewrite`] renames the old key, so the new key
+/// inherits its comment. This function avoids that: it adds the new keys in a first pass, and
+/// removes the old keys in a second.
 pub(in crate::settings) fn update(text: &str, wanted: &YamlNode) -> Option<String> {
-    let mut both = wanted.clone();
-    restore_keys(&mut both, &yaml::read(text, "").ok()?);
-    rewrite(&rewrite(text, "", &both).ok()?, "", wanted).ok()
+    let mut with_old_keys = wanted.clone();
+    restore_keys(&mut with_old_keys, &yaml::read(text, "").ok()?);
+    rewrite(&rewrite(text, "", &with_old_keys).ok()?, "", wanted).ok()
 }
 
-/// Adds the keys that only `old` has to `new`, at every depth.
+/// Copies into `new` the keys that only `old` has, at every depth.
 fn restore_keys(new: &mut YamlNode, old: &YamlNode) {
     match (new, old) {
         (YamlNode::List(new), YamlNode::List(old)) if new.len() == old.len() => {
-            new.iter_mut().zip(old).for_each(|(new, old)| restore_keys(new, old));
+            for (new_item, old_item) in new.iter_mut().zip(old) {
+                restore_keys(new_item, old_item);
+            }
         }
         (YamlNode::Table(new), YamlNode::Table(old)) if !new.is_empty() => {
-            for entry in old {
-                match new.iter_mut().find(|it| it.0 == entry.0) {
-                    Some((_, value)) => restore_keys(value, &entry.1),
-                    None => new.push(entry.clone()),
+            for (key, old_value) in old {
+                match new.iter_mut().find(|(new_key, _)| *new_key == *key) {
+                    Some((_, new_value)) => restore_keys(new_value, old_value),
+                    None => new.push((key.clone(), old_value.clone())),
                 }
             }
         }
@@ -68,63 +82,86 @@ fn restore_keys(new: &mut YamlNode, old: &YamlNode) {
     }
 }
 
-/// Adds the edits towards `wanted` at `path`, in the order of the text. If there is a value that
-/// cannot be edited, `path` then leads to it.
-fn collect(
+/// Collects one round of edits that bring the value at `path` closer to `wanted`. The edits are
+/// appended to `edits` in the order of their positions in the text. Further rounds may be needed.
+///
+/// If a value cannot be edited, returns `None` and leaves `path` pointing at that value.
+fn collect_edits(
     spans: &Spans<'_>,
     path: &mut Vec<Step>,
     wanted: &YamlNode,
     edits: &mut Vec<Edit>,
 ) -> Option<()> {
-    let written = |node| YamlValue::of(node).map(YamlValue::without_needless_quotes);
-    let mut below = |path: &mut Vec<Step>, step, wanted| {
-        path.push(step);
-        collect(spans, path, wanted, edits).and_then(|()| path.pop())
-    };
+    let to_value = |node| YamlValue::of(node).map(YamlValue::without_needless_quotes);
+
     let change = match (spans.tree.at(path)?, wanted) {
         (old, new) if old == new => return Some(()),
+        // Lists of the same length are compared item by item.
         (YamlNode::List(old), YamlNode::List(new)) if old.len() == new.len() => {
             for (index, item) in new.iter().enumerate() {
-                below(path, Step::Item(index), item)?;
+                collect_child_edits(spans, path, Step::Item(index), item, edits)?;
             }
             return Some(());
         }
+        // The new list starts with all items of the old list. Append the first item that is
+        // missing.
         (YamlNode::List(old), YamlNode::List(new)) if !old.is_empty() && new.starts_with(old) => {
-            TextChange::Append(path.clone(), written(&new[old.len()])?)
+            TextChange::Append(path.clone(), to_value(&new[old.len()])?)
         }
         (YamlNode::Table(old), YamlNode::Table(new)) if !new.is_empty() => {
-            let gone = old.iter().find(|(key, _)| new.iter().all(|it| it.0 != *key));
-            let fresh = new.iter().find(|(key, _)| old.iter().all(|it| it.0 != *key));
-            match (gone, fresh) {
-                (Some((key, _)), Some((name, _))) => {
+            let removed = old.iter().find(|(key, _)| new.iter().all(|(other, _)| other != key));
+            let added = new.iter().find(|(key, _)| old.iter().all(|(other, _)| other != key));
+            match (removed, added) {
+                // One key was removed and another added, so rename the key in place.
+                (Some((key, _)), Some((new_key, _))) => {
                     let place = spans.key(&[path, &[Step::Key(key.clone())][..]].concat())?;
-                    edits.push(Edit { place, text: name.clone() });
+                    edits.push(Edit { place, text: new_key.clone() });
                     return Some(());
                 }
                 (Some((key, _)), None) => TextChange::Unset(path.clone(), key.clone()),
-                (None, Some((key, it))) => TextChange::Set(path.clone(), key.clone(), written(it)?),
+                (None, Some((key, value))) => {
+                    TextChange::Set(path.clone(), key.clone(), to_value(value)?)
+                }
+                // Both mappings have the same keys, so compare their values.
                 (None, None) => {
                     for (key, _) in old {
                         let step = Step::Key(key.clone());
-                        below(path, step.clone(), wanted.at(&[step])?)?;
+                        collect_child_edits(spans, path, step.clone(), wanted.at(&[step])?, edits)?;
                     }
                     return Some(());
                 }
             }
         }
+        // Any other value is replaced as a whole.
         _ => match path.split_last()? {
             (Step::Key(key) | Step::Name(key), owner) => {
-                TextChange::Set(owner.to_vec(), key.clone(), written(wanted)?)
+                TextChange::Set(owner.to_vec(), key.clone(), to_value(wanted)?)
             }
             (Step::Item(_), _) => {
                 let place = spans.value(path)?;
                 let text =
-                    written(wanted)?.to_yaml_like(value::Quotes::of(&spans.text[place.clone()]));
+                    to_value(wanted)?.to_yaml_like(value::Quotes::of(&spans.text[place.clone()]));
                 edits.push(Edit { place, text });
                 return Some(());
             }
         },
     };
+
     edits.push(apply::edit(spans, &change).ok()?);
+    Some(())
+}
+
+/// Calls `collect_edits` for the child `step` of the value at `path`. On failure, `path` is left
+/// pointing at the value that cannot be edited, for the error message.
+fn collect_child_edits(
+    spans: &Spans<'_>,
+    path: &mut Vec<Step>,
+    step: Step,
+    wanted: &YamlNode,
+    edits: &mut Vec<Edit>,
+) -> Option<()> {
+    path.push(step);
+    collect_edits(spans, path, wanted, edits)?;
+    path.pop();
     Some(())
 }

@@ -1,35 +1,35 @@
-//! Values that are written into a document, and how they are formatted.
+//! The values that an edit writes into a YAML file, and their formatting.
 
 use crate::settings::spans::{Spans, Step};
 use crate::settings::yaml::{self, YamlNode};
 
-/// A value to write.
+/// A value to write into a YAML file. Unlike `YamlNode`, it specifies how a string is quoted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum YamlValue {
-    /// A word that the document defines; it has no quotes where they are not needed.
+    /// A string that is quoted only if necessary, such as a keyword.
     Word(String),
-    /// Any other text, in quotes.
+    /// A string that is written in quotes.
     Text(String),
-    /// A number.
+    /// An integer that is not negative.
     Whole(u64),
     /// `true` or `false`.
     Switch(bool),
-    /// A mapping, in this order, on one line.
+    /// A mapping, which is written on one line with its entries in this order.
     Table(Vec<(String, YamlValue)>),
     List(Vec<YamlValue>),
 }
 
-/// The quotes around a value that is replaced.
+/// The quoting style of an existing value, which its replacement keeps.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Quotes {
     Double,
     Single,
-    /// No quotes, or no previous value.
+    /// The value has no quotes, or there is no previous value.
     None,
 }
 
 impl Quotes {
-    /// The quotes around this text.
+    /// Returns the quoting style of `text`, the source text of a value.
     pub(super) fn of(text: &str) -> Self {
         match text.chars().next() {
             Some('"') => Self::Double,
@@ -40,28 +40,30 @@ impl Quotes {
 }
 
 impl YamlValue {
-    /// The value to write for a parsed one; none for null and for unsupported numbers.
+    /// Converts a parsed value. Returns `None` if it contains null, a fraction or a negative
+    /// number.
     pub fn of(tree: &YamlNode) -> Option<Self> {
-        Self::below(tree, &[], &|_| None)
+        Self::convert(tree, &[], &|_| None)
     }
 
-    /// The value that `text` is in YAML, if it is one. A fraction or a negative number is text.
+    /// Parses `text` as a YAML value. A fraction or a negative number becomes a string.
     pub fn parse(text: &str) -> Option<Self> {
         let tree = yaml::read(text, "").ok()?;
         let spans = Spans::scan(text, &tree);
-        Self::below(&tree, &[], &|path| Some(text.get(spans.as_ref()?.value(path)?)?.to_owned()))
+        Self::convert(&tree, &[], &|path| Some(text.get(spans.as_ref()?.value(path)?)?.to_owned()))
     }
 
-    /// `tree` is at `path`, and `written` returns the digits of the number at a path.
-    fn below(
+    /// Converts `tree`, which is at `path`. For a fraction or a negative number, `number_text` is
+    /// called with its path to get its source text.
+    fn convert(
         tree: &YamlNode,
         path: &[Step],
-        written: &dyn Fn(&[Step]) -> Option<String>,
+        number_text: &dyn Fn(&[Step]) -> Option<String>,
     ) -> Option<Self> {
-        let child = |step, tree| Self::below(tree, &[path, &[step]].concat(), written);
+        let child = |step, tree| Self::convert(tree, &[path, &[step]].concat(), number_text);
         Some(match tree {
             YamlNode::Nothing => return None,
-            YamlNode::Number => Self::Text(written(path)?),
+            YamlNode::Number => Self::Text(number_text(path)?),
             YamlNode::Switch(on) => Self::Switch(*on),
             YamlNode::Whole(number) => Self::Whole(*number),
             YamlNode::Text(text) => Self::Text(text.clone()),
@@ -78,7 +80,8 @@ impl YamlValue {
         })
     }
 
-    /// The same mapping with `key` set to `word`, unless it has that key.
+    /// If this value is a mapping without `key`, adds `key` with the value `word`. The key is
+    /// inserted after the first two entries, which for a node are `id` and `address`.
     pub fn or_with(mut self, key: &str, word: &str) -> Self {
         if let Self::Table(entries) = &mut self
             && !entries.iter().any(|(name, _)| name == key)
@@ -89,7 +92,7 @@ impl YamlValue {
         self
     }
 
-    /// The value as a person would write it.
+    /// Changes all strings in the value so that they are quoted only if necessary.
     pub fn without_needless_quotes(self) -> Self {
         match self {
             Self::Text(text) => Self::Word(text),
@@ -97,13 +100,16 @@ impl YamlValue {
                 Self::List(items.into_iter().map(Self::without_needless_quotes).collect())
             }
             Self::Table(entries) => Self::Table(
-                entries.into_iter().map(|(key, it)| (key, it.without_needless_quotes())).collect(),
+                entries
+                    .into_iter()
+                    .map(|(key, value)| (key, value.without_needless_quotes()))
+                    .collect(),
             ),
             Self::Word(_) | Self::Whole(_) | Self::Switch(_) => self,
         }
     }
 
-    /// The tree that results from parsing this value.
+    /// Returns the tree that parsing the formatted value would produce.
     pub(in crate::settings) fn tree(&self) -> YamlNode {
         match self {
             Self::Word(text) | Self::Text(text) => YamlNode::Text(text.clone()),
@@ -128,7 +134,8 @@ impl YamlValue {
         }
     }
 
-    /// Formats the value on one line, in place of one with these quotes.
+    /// Formats the value on one line. A string uses the style `quotes` of the value that it
+    /// replaces, if possible.
     pub(super) fn to_yaml_like(&self, quotes: Quotes) -> String {
         let (Self::Word(text) | Self::Text(text)) = self else { return self.to_yaml() };
         match quotes {
@@ -141,7 +148,8 @@ impl YamlValue {
         }
     }
 
-    /// The entries of a mapping, each `key: value`; for any other value, the value itself.
+    /// Formats each entry of a mapping as `key: value`. Any other value is returned as a single
+    /// item.
     pub(super) fn entries(&self) -> Vec<String> {
         match self {
             Self::Table(entries) => entries.iter().map(entry).collect(),
@@ -160,15 +168,22 @@ fn joined(parts: impl Iterator<Item = String>) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-/// The text without quotes, if that is safe everywhere and parses as the same text.
+/// Returns `text` if it can be written without quotes, that is, if it is safe in any context and
+/// parses as the same string.
 fn plain(text: &str) -> Option<String> {
-    let is_tame = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '%');
+    let is_safe_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '%');
     let is_safe =
-        text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_tame);
-    let parsed = is_safe.then(|| yaml::read(text, "").ok()).flatten();
-    (parsed == Some(YamlNode::Text(text.to_owned()))).then(|| text.to_owned())
+        text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_safe_char);
+    if !is_safe {
+        return None;
+    }
+
+    // Without quotes, a text such as `true` or `12` would parse as another type.
+    let parsed = yaml::read(text, "").ok()?;
+    (parsed == YamlNode::Text(text.to_owned())).then(|| text.to_owned())
 }
 
+/// Formats `text` as a double-quoted YAML string.
 fn in_quotes(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {

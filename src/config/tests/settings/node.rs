@@ -1,4 +1,4 @@
-//! node.yaml: the settings of a single node.
+//! Tests of node.yaml, which holds the settings of a single node.
 
 use std::time::Duration;
 
@@ -18,46 +18,47 @@ fn refusal(text: &str) -> String {
     node::parse(text, "node.yaml").expect_err("the file must be refused").to_string()
 }
 
-fn words(words: &[&str]) -> Vec<String> {
-    words.iter().map(|word| (*word).to_owned()).collect()
+fn strings(strings: &[&str]) -> Vec<String> {
+    strings.iter().map(|word| (*word).to_owned()).collect()
 }
 
+/// Returns settings that use every key, with values that need quoting or escaping in YAML.
 fn full() -> NodeSettings {
     NodeSettings {
-        id: NodeId::new("1e3").expect("it is a name"),
+        id: NodeId::new("1e3").expect("the name is valid"),
         listen: "[::]:9902".into(),
         advertise: Some("db-1.example.net:9902".into()),
         log: LogSettings { level: log::LevelFilter::Debug, format: LogFormat::Json },
         acting_log: Some("/var/log/a \"b\": #c".into()),
         secrets: Some(vec!["/run/a b".into()]),
-        checks: CommandPolicy { commands: words(&["/opt/a b"]), user: "123".into() },
+        checks: CommandPolicy { commands: strings(&["/opt/a b"]), user: "123".into() },
         hooks: Some(Hooks {
-            master: Some(words(&["/hooks/master", "", "*a", "&b: {c", "- #d", "e\n\u{7f}'\"\\"])),
-            backup: Some(words(&["/hooks/b", "5", "null"])),
+            master: Some(strings(&["/hooks/master", "", "*a", "&b: {c", "- #d", "e\n\u{7f}'\"\\"])),
+            backup: Some(strings(&["/hooks/b", "5", "null"])),
             no_quorum: None,
-            event: Some(words(&["/hooks/event"])),
-            fence: Some(words(&["/hooks/fence", "ipmi"])),
-            check: Some(words(&["/hooks/check"])),
+            event: Some(strings(&["/hooks/event"])),
+            fence: Some(strings(&["/hooks/fence", "ipmi"])),
+            check: Some(strings(&["/hooks/check"])),
             timeout: Duration::from_millis(90_500),
             retries: 0,
             on_fail: OnFail::Retry,
             argv: ArgvStyle::Keepalived,
         }),
         health: Some(HealthProbe {
-            command: words(&["/bin/health", "%x"]),
+            command: strings(&["/bin/health", "%x"]),
             interval: Duration::from_millis(100),
             timeout: Duration::from_millis(50),
             rise: 1,
             fall: 100,
         }),
         position: Some(PositionProbe {
-            command: words(&["/bin/position"]),
+            command: strings(&["/bin/position"]),
             interval: Duration::from_secs(3600),
             timeout: Duration::from_secs(3600),
         }),
         http: HttpSettings {
             listen: HttpListen::At("[::1]:80".into()),
-            hosts: words(&["a.example", "b.example"]),
+            hosts: strings(&["a.example", "b.example"]),
             agent: Some("alpha.lan:9903".into()),
             probe_clients: IpNetwork::parse("2001:db8::/32").into_iter().collect(),
             web: WebListen::On(WebListener {
@@ -74,7 +75,7 @@ fn full() -> NodeSettings {
 }
 
 #[test]
-fn only_the_name_is_needed() {
+fn only_the_id_is_required() {
     let settings = parse("id: alpha\n");
     assert_eq!(settings, NodeSettings::new(NodeId::new("alpha").unwrap()));
     assert_eq!(settings.listen, "[::]:9901");
@@ -83,7 +84,7 @@ fn only_the_name_is_needed() {
 }
 
 #[test]
-fn what_init_writes_is_read_back_the_same() {
+fn rendered_settings_parse_back_to_the_same_settings() {
     let plain = NodeSettings::new(NodeId::new("alpha").unwrap());
     for settings in [plain, full()] {
         assert_eq!(parse(&node::render(&settings)), settings);
@@ -91,40 +92,47 @@ fn what_init_writes_is_read_back_the_same() {
 }
 
 #[test]
-fn peers_reach_a_node_where_it_says_or_listens_or_by_its_host_name() {
-    let named = || Ok::<_, &str>("host".to_owned());
-    let nameless = || Err("no host name");
+fn the_advertised_address_falls_back_to_listen_and_then_to_the_host_name() {
+    let with_host_name = || Ok::<_, &str>("host".to_owned());
+    let without_host_name = || Err("no host name");
+
     let mut settings = full();
-    assert_eq!(settings.advertise_address(nameless).unwrap(), "db-1.example.net:9902");
+    assert_eq!(settings.advertise_address(without_host_name).unwrap(), "db-1.example.net:9902");
+
     settings.advertise = None;
-    assert_eq!(settings.advertise_address(named).unwrap(), "host:9902");
-    assert_eq!(settings.advertise_address(nameless).unwrap_err(), "no host name");
+    assert_eq!(settings.advertise_address(with_host_name).unwrap(), "host:9902");
+    assert_eq!(settings.advertise_address(without_host_name).unwrap_err(), "no host name");
+
     settings.listen = "10.0.0.1:9901".into();
-    assert_eq!(settings.advertise_address(nameless).unwrap(), "10.0.0.1:9901");
-    // Other machines call the interface to that link otherwise.
+    assert_eq!(settings.advertise_address(without_host_name).unwrap(), "10.0.0.1:9901");
+
+    // The interface name is dropped, because other machines may have another name for that link.
     settings.listen = "[fe80::1%eth0]:9901".into();
-    assert_eq!(settings.advertise_address(nameless).unwrap(), "[fe80::1]:9901");
+    assert_eq!(settings.advertise_address(without_host_name).unwrap(), "[fe80::1]:9901");
 }
 
 #[test]
-fn http_is_off_or_at_an_address_and_known_by_names() {
+fn the_http_listener_has_a_default_and_can_be_off_or_bound_to_an_address() {
     let usual = parse("id: a\n").http;
     assert_eq!((usual.listen, usual.hosts.len(), usual.agent), (HttpListen::Usual, 0, None));
     assert_eq!(parse("id: a\nhttp: off\nagent: \"off\"\n").http.listen, HttpListen::Off);
+
     let text = "id: a\nhttp: 0.0.0.0:9902\nhttp_hosts: [shop.example.net]\nagent: \"[::]:9903\"\n";
     let wanted = HttpSettings {
         listen: HttpListen::At("0.0.0.0:9902".to_owned()),
-        hosts: words(&["shop.example.net"]),
+        hosts: strings(&["shop.example.net"]),
         agent: Some("[::]:9903".to_owned()),
         probe_clients: Vec::new(),
         web: WebListen::ByRole,
     };
     assert_eq!(parse(text).http, wanted);
-    let words = refusal("id: a\nhttp: on\n");
-    assert!(words.starts_with("node.yaml:2:7: `http` is `on`: it has no port"), "{words}");
-    assert!(words.contains("such as 127.0.0.1:9902, or off"), "{words}");
-    let words = refusal("id: a\nhttp_hosts: [shop.example.net:80]\n");
-    assert!(words.contains("a name without a port"), "{words}");
+
+    let message = refusal("id: a\nhttp: on\n");
+    assert!(message.starts_with("node.yaml:2:7: `http` is `on`: it has no port"), "{message}");
+    assert!(message.contains("such as 127.0.0.1:9902, or off"), "{message}");
+
+    let message = refusal("id: a\nhttp_hosts: [shop.example.net:80]\n");
+    assert!(message.contains("a name without a port"), "{message}");
 }
 
 #[test]
@@ -132,14 +140,15 @@ fn a_watchdog_is_off_or_a_device() {
     assert_eq!(parse("id: a\nwatchdog: off\n").watchdog, None);
     let device = parse("id: a\nwatchdog: /dev/watchdog\n").watchdog;
     assert_eq!(device, Some("/dev/watchdog".into()));
-    let words = refusal("id: a\nwatchdog: on\n");
-    assert!(words.starts_with("node.yaml:2:11: `watchdog` is `on`, which is not"), "{words}");
-    assert!(words.contains("write `off`, or `/dev/watchdog`"), "{words}");
+
+    let message = refusal("id: a\nwatchdog: on\n");
+    assert!(message.starts_with("node.yaml:2:11: `watchdog` is `on`, which is not"), "{message}");
+    assert!(message.contains("write `off`, or `/dev/watchdog`"), "{message}");
 }
 
 /// F106
 #[test]
-fn wrong_values_are_refused_with_their_place() {
+fn invalid_values_are_rejected_with_their_position() {
     let cases = [
         ("id: a\nlisten: 9901\n", "node.yaml:2:9: `listen` must be text, but is a number"),
         ("id: a\nlisten: 0.0.0.0:x\n", "node.yaml:2:9: `listen` is `0.0.0.0:x`: its port is not"),
@@ -153,29 +162,33 @@ fn wrong_values_are_refused_with_their_place() {
         ("id: a\nacting_log: here\n", "node.yaml:2:13: `acting_log` is `here`, which is not"),
         ("id: a\ntiming: lan\n", "node.yaml:2:1: unknown key `timing`"),
     ];
-    for (text, words) in cases {
-        assert!(refusal(text).contains(words), "{}", refusal(text));
+    for (text, expected) in cases {
+        assert!(refusal(text).contains(expected), "{}", refusal(text));
     }
 }
 
 #[test]
-fn probe_clients_are_addresses_and_networks_of_one_family_each() {
+fn probe_clients_admits_only_the_listed_addresses_and_networks() {
     let networks =
         parse("id: a\nprobe_clients: [10.0.0.9, 10.1.2.0/23, '::/1']\n").http.probe_clients;
-    let admits = |address: &str| networks.iter().any(|it| it.contains(address.parse().unwrap()));
+    let admits =
+        |address: &str| networks.iter().any(|network| network.contains(address.parse().unwrap()));
     assert_eq!(["10.0.0.9", "10.1.3.255", "2001:db8::1"].map(admits), [true; 3]);
     assert_eq!(["10.0.0.8", "10.1.1.255", "fd00::1"].map(admits), [false; 3]);
-    for wrong in ["10.0.0.0/33", "10.0.0.0/", "prometheus"] {
-        let words = refusal(&format!("id: a\nprobe_clients: [{wrong}]\n"));
-        assert!(words.contains("an IP address or network"), "{words}");
+
+    for invalid in ["10.0.0.0/33", "10.0.0.0/", "prometheus"] {
+        let message = refusal(&format!("id: a\nprobe_clients: [{invalid}]\n"));
+        assert!(message.contains("an IP address or network"), "{message}");
     }
 }
 
 #[test]
-fn an_advertised_host_has_the_port_on_which_the_node_listens() {
-    let advertised =
-        |lines| node::parse(&format!("id: a\n{lines}"), "").map(|it| it.advertise.unwrap());
+fn an_advertised_host_without_a_port_gets_the_listening_port() {
+    let advertised = |lines| {
+        node::parse(&format!("id: a\n{lines}"), "").map(|settings| settings.advertise.unwrap())
+    };
     assert_eq!(advertised("advertise: 192.0.2.1\nlisten: 0.0.0.0").unwrap(), "192.0.2.1:9901");
     assert_eq!(advertised("advertise: fd00::1\nlisten: '[::]:7'").unwrap(), "[fd00::1]:7");
+    // A wildcard address is rejected even without a port.
     advertised("advertise: 0.0.0.0").unwrap_err();
 }

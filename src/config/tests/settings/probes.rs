@@ -1,4 +1,4 @@
-//! `health` and `position` of node.yaml: the programs that a node runs to check itself.
+//! Tests of `health` and `position` in node.yaml, the programs that a node runs to check itself.
 
 use std::time::Duration;
 
@@ -16,25 +16,28 @@ fn refusal(text: &str) -> String {
 }
 
 #[test]
-fn only_the_command_of_a_probe_is_needed() {
+fn only_the_command_of_a_probe_is_required() {
     let settings = parse("health: {command: [/ok]}\nposition: {command: [/lsn, -q]}");
-    let [interval, timeout] = [5, 2].map(Duration::from_secs);
+    let interval = Duration::from_secs(5);
+    let timeout = Duration::from_secs(2);
     let health = HealthProbe { command: vec!["/ok".into()], interval, timeout, rise: 2, fall: 3 };
     assert_eq!(settings.health, Some(health));
+
     let command = vec!["/lsn".into(), "-q".into()];
     assert_eq!(settings.position, Some(PositionProbe { command, interval, timeout }));
 }
 
 #[test]
-fn a_short_interval_shortens_the_timeout_nobody_wrote() {
+fn the_default_timeout_is_capped_at_the_interval() {
     let probe = parse("health: {command: [/ok], interval: 300ms}").health.unwrap();
     assert_eq!(probe.timeout, Duration::from_millis(300));
+
     let probe = parse("position: {command: [/ok], interval: 1s}").position.unwrap();
     assert_eq!(probe.timeout, Duration::from_secs(1));
 }
 
 #[test]
-fn what_a_probe_cannot_be_is_refused_with_its_place() {
+fn invalid_probe_settings_are_rejected_with_their_position() {
     let cases = [
         ("health: {interval: 5s}", "2:9: `health` has no `command`"),
         ("health: {command: [ok]}", "2:20: item 1 is `ok`, which is not an absolute path"),
@@ -48,16 +51,18 @@ fn what_a_probe_cannot_be_is_refused_with_its_place() {
         ("position: {command: [/ok], rise: 2}", "2:28: unknown key `rise`"),
         ("position: /ok", "2:11: `position` must be a mapping, but is text"),
     ];
-    for (text, words) in cases {
-        assert!(refusal(text).contains(words), "{}", refusal(text));
+    for (text, expected) in cases {
+        assert!(refusal(text).contains(expected), "{}", refusal(text));
     }
 }
 
 #[test]
-fn a_check_says_what_the_probes_mean() {
+fn node_check_describes_the_probes_and_the_watchdog() {
     let notes = node_check(&parse(
         "health: {command: [/ok, -x], fall: 4}\nposition: {command: [/lsn]}\nwatchdog: /dev/w",
     ));
+
+    // Skip the first note, which is not about these keys.
     assert_eq!(
         notes[1..],
         [

@@ -1,4 +1,4 @@
-//! Service files, and `KEY=VALUE` arguments for them.
+//! Tests of service files, and of the `KEY=VALUE` arguments that create and change them.
 
 use quorate_config::settings::service::{self, Service, Step};
 use quorate_config::settings::service_edit;
@@ -7,10 +7,11 @@ fn parse(text: &str) -> Service {
     service::parse("web", text, "web.yaml").unwrap_or_else(|why| panic!("{why}\n{text}"))
 }
 
-/// `text` after `quorate service set` with these words; without a text, after `service add`.
-fn set(text: &str, words: &[&str]) -> String {
+/// Returns `text` as `quorate service set` changes it with `arguments`. If `text` is empty, returns
+/// the file that `quorate service add` creates.
+fn set(text: &str, arguments: &[&str]) -> String {
     let pair = |word: &&str| word.split_once('=').map(|(key, value)| (key.into(), value.into()));
-    let pairs: Vec<(String, String)> = words.iter().filter_map(pair).collect();
+    let pairs: Vec<(String, String)> = arguments.iter().filter_map(pair).collect();
     let result = if text.is_empty() {
         service_edit::added(&pairs)
     } else {
@@ -20,18 +21,19 @@ fn set(text: &str, words: &[&str]) -> String {
 }
 
 #[test]
-fn an_address_has_the_length_of_a_host_unless_it_names_one() {
+fn an_address_without_a_prefix_length_gets_32_or_128() {
     let service =
         parse("address: [192.0.2.10, \"2001:db8::10\", 192.0.2.11/24 dev eth1 label eth1:a]");
-    let lengths: Vec<_> = service.addresses.iter().map(|it| it.length).collect();
+    let lengths: Vec<_> = service.addresses.iter().map(|address| address.length).collect();
     assert_eq!(lengths, [32, 128, 24]);
+
     let last = &service.addresses[2];
     assert_eq!((last.interface.as_deref(), last.label.as_deref()), (Some("eth1"), Some("eth1:a")));
 }
 
 #[test]
 fn a_mistake_is_reported_with_file_line_and_remedy() {
-    for (text, place, words) in [
+    for (text, place, expected) in [
         ("stop: 5s\nadress: 192.0.2.10\n", "web.yaml:2:1", "did you mean `address`"),
         (
             "address:\n  - 192.0.2.10\n  - 192.0.2.300\n",
@@ -64,7 +66,7 @@ fn a_mistake_is_reported_with_file_line_and_remedy() {
         ("stop: 5s", "web.yaml", "add `address`, `run`"),
     ] {
         let shown = service::parse("web", text, "web.yaml").expect_err(text).to_string();
-        assert!(shown.starts_with(place) && shown.contains(words), "{text}: {shown}");
+        assert!(shown.starts_with(place) && shown.contains(expected), "{text}: {shown}");
     }
 }
 
@@ -72,6 +74,7 @@ fn a_mistake_is_reported_with_file_line_and_remedy() {
 fn the_digest_depends_on_values_and_not_on_layout_or_interfaces() {
     let digest = |text| parse(text).digest;
     let plain = digest("address: 192.0.2.10\nrun: {unit: nginx, timeout: 5s}\n");
+
     let same =
         "# ours\nrun:\n  - timeout: 5s\n    unit: \"nginx\"\naddress: [192.0.2.10/32 dev ens3]\n";
     assert_eq!(plain, digest(same));
@@ -80,9 +83,10 @@ fn the_digest_depends_on_values_and_not_on_layout_or_interfaces() {
 }
 
 #[test]
-fn routes_count_for_the_digest_without_their_interfaces() {
+fn routes_affect_the_digest_but_their_interfaces_do_not() {
     let digest = |text| parse(text).digest;
     assert_eq!(digest("address: 192.0.2.10"), "250a5085", "as in release 0.9.0");
+
     let plain = digest("route: default via 192.0.2.1");
     assert_eq!(plain, digest("route: [0.0.0.0/0 dev ens3 via 192.0.2.1 table main]"));
     assert_ne!(plain, digest("route: default via 192.0.2.2"));
@@ -91,7 +95,7 @@ fn routes_count_for_the_digest_without_their_interfaces() {
 
 #[test]
 fn a_repeated_key_or_another_kind_of_step_begins_the_next_item() {
-    let words = [
+    let arguments = [
         "address=192.0.2.10,192.0.2.11",
         "address=2001:db8::10",
         "run.start=/bin/up now",
@@ -102,7 +106,9 @@ fn a_repeated_key_or_another_kind_of_step_begins_the_next_item() {
         "check.tcp=127.0.0.1:80",
         "check.fails=5",
     ];
-    let service = parse(&set("", &words));
+
+    let service = parse(&set("", &arguments));
+
     assert_eq!(service.addresses.len(), 3);
     let shown: Vec<_> = service.run.iter().map(Step::to_string).collect();
     assert_eq!(shown, ["/bin/up", "unit nginx", "/bin/worker"]);
@@ -114,16 +120,22 @@ fn a_repeated_key_or_another_kind_of_step_begins_the_next_item() {
 fn setting_a_key_leaves_the_other_lines_as_they_are() {
     let text = "# the shop\naddress:\n  - 192.0.2.10\n\n# slow\nstop: 5m  # at least\ncheck: \
         {tcp: \"a:1\"}\n";
+
     let changed = set(text, &["address=192.0.2.11", "check.fails=3", "on_fail=alert"]);
     let expected = "# the shop\naddress:\n  - 192.0.2.11\n\n# slow\nstop: 5m  # at least\n\
                     check: {tcp: \"a:1\", fails: 3}\non_fail: alert\n";
     assert_eq!(changed, expected);
+
+    // An empty value removes a key. Further arguments then build a new value.
     assert!(!set(text, &["stop="]).contains("stop"));
     assert!(set(text, &["check=", "check.ping=b"]).ends_with("check: {ping: b}\n"));
 }
 
 #[test]
-fn a_health_probe_for_what_only_the_master_runs_is_recognized() {
+fn health_probes_for_steps_that_run_only_on_the_master_are_detected() {
+    // Each case is a service file, and the number of its `health` probes that can pass only on the
+    // master. Such a probe looks for a process or unit that only the master starts: one that is
+    // listed under `run`, but not under `backup`.
     for (text, count) in [
         ("{run: nginx.service, health: [{process: nginx}, {unit: nginx}, {process: other}]}", 2),
         ("{run: {command: [/bin/shop]}, health: {process: shop}}", 1),
@@ -135,7 +147,7 @@ fn a_health_probe_for_what_only_the_master_runs_is_recognized() {
 }
 
 #[test]
-fn a_guessed_key_is_refused_with_the_key_that_was_meant() {
+fn a_plausible_but_unknown_key_is_rejected_with_the_correct_key() {
     let guesses = [
         ("systemd: nginx", "`run.unit`"),
         ("openrc: nginx", "`run.unit`"),
@@ -144,8 +156,8 @@ fn a_guessed_key_is_refused_with_the_key_that_was_meant() {
         ("run: {command: [/bin/worker], cwd: /srv}", "in a script"),
         ("fails: 3", "`health.fails` or `check.fails`"),
     ];
-    for (text, meant) in guesses {
+    for (text, expected) in guesses {
         let refusal = service::parse("web", text, "web.yaml").unwrap_err().to_string();
-        assert!(refusal.contains(meant), "{refusal}");
+        assert!(refusal.contains(expected), "{refusal}");
     }
 }

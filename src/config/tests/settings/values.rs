@@ -1,4 +1,4 @@
-//! Durations and percentages as people write them (H68).
+//! Tests of parsing and formatting durations and percentages (H68).
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use quorate_config::settings::duration::{self, DurationError};
 use quorate_config::settings::{ConfigError, percent};
 
 #[test]
-fn a_duration_is_numbers_with_units() {
+fn a_duration_consists_of_numbers_with_units() {
     for (text, ms) in [
         ("250ms", 250),
         ("5s", 5_000),
@@ -33,7 +33,7 @@ fn a_duration_is_numbers_with_units() {
 
 /// H68
 #[test]
-fn anything_else_is_not_a_duration() {
+fn malformed_unitless_and_overlong_durations_are_rejected() {
     let malformed = [
         "",
         "s",
@@ -54,14 +54,17 @@ fn anything_else_is_not_a_duration() {
     for text in malformed {
         assert_eq!(duration::parse(text), Err(DurationError::Malformed(text.into())));
     }
+
     for number in ["5", "4.5"] {
         assert_eq!(duration::parse(number), Err(DurationError::NoUnit(number.into())));
     }
+
     for text in ["9999999h", "99999999999999999999999999s", "18446744073709551615h"] {
         assert_eq!(duration::parse(text), Err(DurationError::TooLong(text.into())));
     }
-    let words = duration::parse("5").unwrap_err().to_string();
-    assert!(words.contains("`5ms`") && words.contains("`5m` for minutes"), "{words}");
+
+    let message = duration::parse("5").unwrap_err().to_string();
+    assert!(message.contains("`5ms`") && message.contains("`5m` for minutes"), "{message}");
 }
 
 #[test]
@@ -74,12 +77,13 @@ fn a_duration_is_shown_in_its_shortest_exact_form() {
 }
 
 #[test]
-fn a_percentage_is_kept_exactly() {
+fn a_percentage_is_parsed_and_formatted_without_rounding() {
     for (text, ppm) in [("1%", 10_000), ("0.5%", 5_000), ("0.0001%", 1), ("100%", 1_000_000)] {
         assert_eq!(percent::parse(text), Some(ppm));
         assert_eq!(percent::show(ppm), text);
     }
     assert_eq!(percent::parse(" 1 %"), Some(10_000));
+
     let refused =
         ["1", "%", "-1%", "0.00001%", "1.%", ".5%", "0,5%", "101%", "99999999999999999999%"];
     for text in refused {
@@ -88,7 +92,7 @@ fn a_percentage_is_kept_exactly() {
 }
 
 #[test]
-fn a_problem_reads_as_file_line_column_message_and_hint() {
+fn an_error_is_formatted_as_file_line_column_message_and_hint() {
     let mut problem = ConfigError {
         needs_mapping: false,
         file: "cluster.yaml".into(),
@@ -98,6 +102,9 @@ fn a_problem_reads_as_file_line_column_message_and_hint() {
         hint: Some("put it right".into()),
     };
     assert_eq!(problem.to_string(), "cluster.yaml:3:7: it is wrong\n  put it right");
-    (problem.line, problem.column, problem.hint) = (None, None, None);
+
+    problem.line = None;
+    problem.column = None;
+    problem.hint = None;
     assert_eq!(problem.to_string(), "cluster.yaml: it is wrong");
 }

@@ -1,6 +1,8 @@
-//! The JSON of control requests and answers, which neighbouring releases exchange.
+//! Tests of the JSON form of control requests and answers, which must stay compatible between
+//! consecutive releases.
 //!
-//! control.jsonl has each of them with all its fields, as the daemon and its clients write it.
+//! control.jsonl contains a sample of each message with all its fields, as the daemon and its
+//! clients write it.
 
 use std::collections::BTreeMap;
 
@@ -9,55 +11,77 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+/// Returns the lines of control.jsonl whose first JSON key is `tag`. That key is `ask` for requests
+/// and `answer` for responses.
 fn lines(tag: &str) -> impl Iterator<Item = &'static str> {
     let start = format!("{{\"{tag}\":");
     include_str!("control.jsonl").lines().filter(move |line| line.starts_with(&start))
 }
 
-/// `text` decoded as a `T` and encoded again.
-fn again<T: Serialize + DeserializeOwned>(text: &str) -> Result<String, serde_json::Error> {
+/// Decodes `text` as a `T`, and encodes it again.
+fn reencode<T: Serialize + DeserializeOwned>(text: &str) -> Result<String, serde_json::Error> {
     serde_json::to_string(&serde_json::from_str::<T>(text)?)
 }
 
 #[test]
-fn every_request_and_every_answer_keeps_its_bytes() {
+fn every_sample_request_and_answer_is_reencoded_byte_for_byte() {
     for line in lines("ask") {
-        assert_eq!(again::<Request>(line).unwrap(), line);
+        assert_eq!(reencode::<Request>(line).unwrap(), line);
     }
     for line in lines("answer") {
-        assert_eq!(again::<Response>(line).unwrap(), line);
+        assert_eq!(reencode::<Response>(line).unwrap(), line);
     }
+
     assert_eq!((lines("ask").count(), lines("answer").count()), (22, 16));
 }
 
 #[test]
-fn a_request_with_a_field_of_a_later_release_is_refused_unless_it_needs_no_answer() {
+fn unknown_fields_are_rejected_in_every_request_except_kept() {
     for line in lines("ask") {
         let later = line.replacen('{', "{\"later\":1,", 1);
-        let is_read = again::<Request>(&later).is_ok();
+        let is_read = reencode::<Request>(&later).is_ok();
         assert_eq!(is_read, line == r#"{"ask":"kept"}"#, "{later}");
     }
 }
 
 #[test]
-fn a_field_that_an_answer_repeats_is_refused() {
+fn duplicate_fields_are_rejected_in_answers_and_requests() {
     for line in [
         r#"{"answer":"taken","answer":"taken"}"#,
         r#"{"answer":"error","message":"a","message":"b","retry":true}"#,
         r#"{"answer":"stop","term":4,"term":5,"kill":{"boot_ns":1,"raw_ns":1}}"#,
     ] {
-        assert!(again::<Response>(line).unwrap_err().to_string().contains("duplicate"), "{line}");
+        assert!(
+            reencode::<Response>(line).unwrap_err().to_string().contains("duplicate"),
+            "{line}"
+        );
     }
+
     for line in [r#"{"ask":"status","ask":"show"}"#, r#"{"ask":"gone","term":4,"term":5}"#] {
-        assert!(again::<Request>(line).unwrap_err().to_string().contains("duplicate"), "{line}");
+        assert!(reencode::<Request>(line).unwrap_err().to_string().contains("duplicate"), "{line}");
     }
 }
 
-/// Every field inside `value`: the pointer to its object, that object's name, and its own.
-fn fields(value: &Value, pointer: &str, object: &str) -> Vec<[String; 3]> {
+/// The location of one field in a JSON value.
+struct FieldLocation {
+    /// The JSON pointer to the object that contains the field.
+    pointer: String,
+    /// The name of the JSON object that contains the field. For the field `x`, it is `a` in both
+    /// `{"a": {"x": 1}}` and `{"a": [{"x": 1}]}`. For a top-level field, it is the kind of
+    /// response, which is the value of the key `answer`.
+    object: String,
+    name: String,
+}
+
+/// Returns all fields in `value`, recursively. `value` is at `pointer` and has the name `object`.
+fn fields(value: &Value, pointer: &str, object: &str) -> Vec<FieldLocation> {
     let mut found = Vec::new();
     for (name, inner) in value.as_object().into_iter().flatten() {
-        found.push([pointer, object, name].map(str::to_owned));
+        found.push(FieldLocation {
+            pointer: pointer.to_owned(),
+            object: object.to_owned(),
+            name: name.clone(),
+        });
         found.extend(fields(inner, &format!("{pointer}/{name}"), name));
     }
     for (at, item) in value.as_array().into_iter().flatten().enumerate() {
@@ -66,29 +90,42 @@ fn fields(value: &Value, pointer: &str, object: &str) -> Vec<[String; 3]> {
     found
 }
 
-/// What each answer of an earlier release lacks.
+/// A response from an earlier release may lack fields. This test pins down which fields may be
+/// missing, and the default value of each.
 #[test]
-fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
+fn only_nullable_fields_and_those_with_a_listed_default_may_be_missing() {
     let mut defaults = BTreeMap::new();
     for line in lines("answer") {
         let whole: Value = serde_json::from_str(line).unwrap();
         let answer = whole["answer"].as_str().unwrap();
-        for [pointer, object, name] in fields(&whole, "", answer) {
+        for FieldLocation { pointer, object, name } in fields(&whole, "", answer) {
             let path = format!("{pointer}/{name}");
+            // `read` decodes a response, encodes it again, and returns the field under test. It
+            // returns `None` if decoding fails, and `Some(None)` if the re-encoded response lacks
+            // the field.
             let read = |changed: &Value| {
-                let text = again::<Response>(&changed.to_string()).ok()?;
+                let text = reencode::<Response>(&changed.to_string()).ok()?;
                 let found = serde_json::from_str::<Value>(&text).unwrap();
                 Some(found.pointer(&path).cloned())
             };
+
+            // Add an unknown field named `later` next to the field under test. In a struct, the
+            // decoder must ignore it. But `alarms` and `refusals` are maps, so there `later` is
+            // read as an entry, and its invalid value must make decoding fail.
             let mut changed = whole.clone();
             changed.pointer_mut(&pointer).unwrap()["later"] = json!({"deep": [1]});
             let is_map = ["alarms", "refusals"].contains(&object.as_str());
-            assert_eq!(read(&changed).is_some(), !is_map, "{path}: a field of a later release");
+            assert_eq!(read(&changed).is_some(), !is_map, "{path}: an unknown sibling field");
+
+            // Decode the answer once with the field set to null, and once with the field removed.
+            // Both must give the same result, unless the field has a default.
             changed = whole.clone();
             *changed.pointer_mut(&path).unwrap() = Value::Null;
             let null = read(&changed);
             changed.pointer_mut(&pointer).unwrap().as_object_mut().unwrap().remove(&name);
             match (null, read(&changed)) {
+                // The decoder rejects null for this field, but fills in a value if the field is
+                // missing. Record that value as the field's default.
                 (None, Some(Some(default))) => {
                     defaults.insert(format!("{object}.{name}"), default);
                 }
@@ -96,9 +133,11 @@ fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
             }
         }
     }
-    let said = json!({"release": null, "protocol": null, "address": null, "call": null,
-                      "is_calling": false, "shares_findings": false,
-                      "passed_over": 0, "unknown": null});
+
+    // Compare the defaults that were found with the expected ones.
+    let peer_report = json!({"release": null, "protocol": null, "address": null, "call": null,
+                             "is_calling": false, "shares_findings": false,
+                             "passed_over": 0, "unknown": null});
     let ranking = json!({"policy": "", "automatic": false, "nodes": [], "failback": null});
     let wanted = [
         ("doctor.ignored", json!([])),
@@ -115,7 +154,7 @@ fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
         ("monitoring.warnings", json!(0)),
         ("obstacles.effect", json!("none")),
         ("peers.link_state", json!("other")),
-        ("peers.said", said),
+        ("peers.said", peer_report),
         ("said.is_calling", json!(false)),
         ("said.shares_findings", json!(false)),
         ("status.findings", json!([])),
@@ -131,7 +170,10 @@ fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
         ("status.unfenced", json!([])),
     ];
     assert_eq!(defaults, wanted.map(|(name, value)| (name.to_owned(), value)).into());
-    let hold = again::<Request>(r#"{"ask":"hold"}"#).unwrap();
+
+    // Requests have defaults too.
+    let hold = reencode::<Request>(r#"{"ask":"hold"}"#).unwrap();
     assert_eq!(hold, r#"{"ask":"hold","gathers":false,"while":"master"}"#);
-    assert_eq!(again::<Request>(r#"{"ask":"transfer"}"#).unwrap(), lines("ask").nth(5).unwrap());
+    let transfer_sample = lines("ask").nth(5).unwrap();
+    assert_eq!(reencode::<Request>(r#"{"ask":"transfer"}"#).unwrap(), transfer_sample);
 }

@@ -1,20 +1,24 @@
-//! Frames, hellos and the state record: the formats around a message.
+//! Tests of frames, the hello handshake and the state file.
 
 use super::*;
 use test_common::sample::identity;
 
-/// Gives one byte, then would block, then the next.
-struct Trickle<'a>(&'a [u8], bool);
+/// A reader that alternates between `WouldBlock` and returning a single byte.
+struct Trickle<'a> {
+    remaining: &'a [u8],
+    would_block: bool,
+}
 
 impl Read for Trickle<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.1 = !self.1;
-        if self.1 && !self.0.is_empty() {
+        self.would_block = !self.would_block;
+        if self.would_block && !self.remaining.is_empty() {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let count = self.0.len().min(1);
-        into[..count].copy_from_slice(&self.0[..count]);
-        self.0 = &self.0[count..];
+
+        let count = self.remaining.len().min(1);
+        into[..count].copy_from_slice(&self.remaining[..count]);
+        self.remaining = &self.remaining[count..];
         Ok(count)
     }
 }
@@ -24,9 +28,10 @@ fn framed(class: Class, payload: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn frames_are_found_however_the_bytes_arrive() {
+fn frames_are_reassembled_from_single_bytes() {
     let bytes = [framed(Class::Hello, b"hi"), framed(Class::Message, b"there")].concat();
-    let mut source = Trickle(&bytes, false);
+    let mut source = Trickle { remaining: &bytes, would_block: false };
+
     let mut frames = Frames::default();
     let mut found = Vec::new();
     let end = loop {
@@ -36,6 +41,7 @@ fn frames_are_found_however_the_bytes_arrive() {
             Err(end) => break end,
         }
     };
+
     assert!(matches!(end, FrameError::Ended), "{end}");
     let hello = Frame { class: Class::Hello, payload: b"hi".to_vec() };
     assert_eq!(found, [hello, Frame { class: Class::Message, payload: b"there".to_vec() }]);
@@ -52,7 +58,8 @@ fn a_stream_that_ends_inside_a_frame_is_cut_short() {
 
 /// H14
 #[test]
-fn lengths_out_of_range_are_refused_before_anything_is_reserved() {
+fn a_frame_length_out_of_range_is_rejected_before_memory_is_allocated() {
+    // A frame starts with a letter for its class (hello, message or document) and a 4-byte length.
     for class in [b'H', b'M', b'D'] {
         for length in [0, u32::MAX, (2 << 20), 1 << 31] {
             let [a, b, c, d] = u32::to_be_bytes(length);
@@ -63,21 +70,24 @@ fn lengths_out_of_range_are_refused_before_anything_is_reserved() {
             );
         }
     }
+
     for class in [Class::Hello, Class::Message, Class::Document] {
         assert!(header(class, &vec![b'x'; class.limit()]).is_ok());
         assert!(header(class, &vec![b'x'; class.limit() + 1]).is_err());
         assert!(header(class, b"").is_err());
     }
+
     let unknown = Frames::default().read(&mut &b"GET / HTTP/1.1"[..]);
     assert!(matches!(unknown, Err(FrameError::UnknownClass(b'G'))));
 }
 
+/// Returns the hello of the sample node `alpha`.
 fn hello() -> Hello {
     Hello::of(&identity(), u64::MAX, 7)
 }
 
 #[test]
-fn a_hello_comes_back_as_it_went() {
+fn a_hello_survives_a_round_trip() {
     assert_eq!(Hello::decode(&hello().encode()), Ok(hello()));
     assert!(hello().encode().len() < Class::Hello.limit());
     assert_eq!(hello().fits(&hello(), &id("alpha")), Ok(()));
@@ -85,7 +95,7 @@ fn a_hello_comes_back_as_it_went() {
 
 /// H13
 #[test]
-fn a_hello_of_another_version_is_told_which_one_is_spoken() {
+fn a_hello_without_a_common_version_is_rejected_with_both_version_ranges() {
     for version in [0, 2, 9_999, u64::MAX] {
         let error = Hello::decode(format!(r#"{{"version":{version}}}"#).as_bytes()).unwrap_err();
         let spoken = u32::try_from(version).unwrap_or(u32::MAX);
@@ -93,15 +103,17 @@ fn a_hello_of_another_version_is_told_which_one_is_spoken() {
         assert_eq!(error, HelloError::NoCommonVersion(theirs));
         assert!(error.to_string().contains("this release only version 1"), "{error}");
     }
+
     let beyond = Hello::decode(br#"{"version":2,"newest":7,"cluster":[]}"#).unwrap_err();
     assert!(beyond.to_string().contains("protocol versions 2 to 7"), "{beyond}");
     assert!(matches!(Hello::decode(b"{}"), Err(HelloError::Malformed(_))));
 }
 
 #[test]
-fn the_newest_version_that_both_sides_know_is_spoken() {
-    let [first, second, third] =
-        [(1, 1), (1, 2), (2, 3)].map(|(oldest, newest)| Versions { oldest, newest });
+fn the_newest_version_that_both_sides_support_is_chosen() {
+    let first = Versions { oldest: 1, newest: 1 };
+    let second = Versions { oldest: 1, newest: 2 };
+    let third = Versions { oldest: 2, newest: 3 };
     assert_eq!(first.common(first), Some(1));
     assert_eq!(first.common(second), Some(1));
     assert_eq!(second.common(first), Some(1));
@@ -112,11 +124,14 @@ fn the_newest_version_that_both_sides_know_is_spoken() {
 }
 
 #[test]
-fn a_hello_of_a_release_that_knows_more_versions_is_read_and_known_as_newer() {
+fn a_hello_with_newer_versions_and_unknown_fields_is_accepted_as_newer() {
     let later = Hello { newest: Some(9), ..hello() };
+
+    // Insert an unknown field before the closing brace.
     let mut bytes = later.encode();
     bytes.truncate(bytes.len() - 1);
     bytes.extend_from_slice(br#","mood":{"calm":[true]}}"#);
+
     let read = Hello::decode(&bytes).unwrap();
     assert_eq!(read, later);
     assert!(read.is_newer() && !hello().is_newer());
@@ -124,19 +139,20 @@ fn a_hello_of_a_release_that_knows_more_versions_is_read_and_known_as_newer() {
 }
 
 #[test]
-fn a_hello_of_the_first_release_which_names_one_version_only_is_read() {
+fn a_hello_of_the_first_release_with_a_single_version_is_accepted() {
     let Identity { cluster, generation, node, storage } = identity();
     let line = format!(
         r#"{{"version":1,"cluster":"{cluster}","generation":{generation},"node":"{node}","#
     );
     let rest = format!(r#""storage":"{storage}","instance":4711,"sequence":12}}"#);
+
     let read = Hello::decode((line + &rest).as_bytes()).unwrap();
     assert_eq!((read.versions(), read.is_newer()), (SPOKEN, false));
     assert_eq!((read.release, read.address), (None, None));
 }
 
 #[test]
-fn words_of_a_hello_that_nobody_could_repeat_are_left_out() {
+fn an_unprintable_or_overlong_release_or_address_is_dropped_from_a_hello() {
     for word in ["", "a b", "a\u{1b}[2J", "\u{202e}ab", &"x".repeat(261)] {
         let release = Some(word.to_owned());
         let address = Some(word.to_owned());
@@ -147,13 +163,15 @@ fn words_of_a_hello_that_nobody_could_repeat_are_left_out() {
 
 /// F77
 #[test]
-fn a_hello_of_another_cluster_generation_or_name_is_refused_with_both_sides_named() {
+fn a_mismatch_of_cluster_generation_or_name_is_reported_with_both_values() {
     let other = Hello { cluster: ClusterId([4; 16]), ..hello() };
     let error = other.fits(&hello(), &id("alpha")).unwrap_err().to_string();
     assert!(error.contains(&"03".repeat(16)) && error.contains(&"04".repeat(16)), "{error}");
+
     let later = Hello { generation: 2, ..hello() };
     let error = later.fits(&hello(), &id("alpha")).unwrap_err();
     assert_eq!(error, HelloError::OtherGeneration { theirs: 2, ours: 1 });
+
     let error = hello().fits(&hello(), &id("bravo")).unwrap_err().to_string();
     assert!(error.contains("alpha") && error.contains("bravo"), "{error}");
 }
@@ -173,22 +191,25 @@ fn read_state(bytes: &[u8]) -> Result<Durable, RecordError> {
 }
 
 #[test]
-fn a_state_comes_back_as_it_went() {
-    let same_body = durable();
-    assert_eq!(read_state(&record::encode(&same_body)), Ok(same_body.clone()));
-    let mut other_body = Durable { vote: None, ..same_body };
-    other_body.accepted = document("cluster: shop, edited\n");
-    other_body.accepted.position.version += 1;
-    assert_eq!(read_state(&record::encode(&other_body)), Ok(other_body));
+fn a_state_file_survives_a_round_trip() {
+    let unedited = durable();
+    assert_eq!(read_state(&record::encode(&unedited)), Ok(unedited.clone()));
+
+    // The accepted cluster.yaml differs from the committed one.
+    let mut edited = Durable { vote: None, ..unedited };
+    edited.accepted = document("cluster: shop, edited\n");
+    edited.accepted.position.version += 1;
+    assert_eq!(read_state(&record::encode(&edited)), Ok(edited));
 }
 
 #[test]
-fn a_state_cut_anywhere_is_refused() {
+fn a_truncated_or_extended_state_file_is_rejected() {
     let bytes = record::encode(&durable());
     for end in 0..bytes.len() {
         let error = read_state(&bytes[..end]).unwrap_err();
         assert!(matches!(error, RecordError::Truncated | RecordError::Corrupt), "{end}: {error}");
     }
+
     let longer = [&bytes[..], b"\n"].concat();
     assert_eq!(read_state(&longer), Err(RecordError::Corrupt));
 }
@@ -208,21 +229,25 @@ fn a_state_with_any_bit_flipped_is_refused() {
 
 /// F112
 #[test]
-fn a_file_that_is_no_state_and_one_of_a_later_release_are_told_apart() {
+fn a_newer_state_format_is_distinguished_from_a_foreign_file() {
     let bytes = record::encode(&durable());
     let later = String::from_utf8(bytes).unwrap().replacen("state 1 ", "state 2 ", 1);
     assert_eq!(read_state(later.as_bytes()), Err(RecordError::NewerVersion(2)));
+
     for text in ["cluster: shop\nversion: 1\n", "quorate-state x y\n", &"\0".repeat(4_096)] {
         assert_eq!(read_state(text.as_bytes()), Err(RecordError::NotAState), "{text:?}");
     }
 }
 
 #[test]
-fn a_sound_checksum_over_nonsense_is_malformed() {
+fn invalid_content_with_a_correct_checksum_is_reported_as_malformed() {
     let mut wrong = durable();
+    // Make the state invalid: the node's own term is 6, so it cannot have accepted a cluster.yaml
+    // from term 7.
     wrong.accepted.position.term = Term(7);
     let outcome = read_state(&record::encode(&wrong));
     assert!(matches!(outcome, Err(RecordError::Malformed(_))), "{outcome:?}");
+
     let nonsense = format!("quorate-state 1 {}\n{{}}\n", hash_of(b"{}\n"));
     assert!(matches!(read_state(nonsense.as_bytes()), Err(RecordError::Malformed(_))));
 }

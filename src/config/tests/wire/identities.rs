@@ -1,4 +1,4 @@
-//! Identity files survive a round trip, and are rejected if they are cut anywhere.
+//! Property tests with random values: decoding inverts encoding, and truncated input is rejected.
 
 use quorate_config::wire::control::Request;
 use quorate_config::wire::control_frame::{self, ControlFrameError};
@@ -12,7 +12,8 @@ use test_common::sample::parse_config;
 fn any_hello(any: &mut Any<'_>) -> Hello {
     let durable = any.durable();
     let mut hello = Hello::of(&durable.identity, any.number(), durable.sequence);
-    (hello.node, hello.generation) = (any.name(), any.number());
+    hello.node = any.name();
+    hello.generation = any.number();
     hello
 }
 
@@ -29,12 +30,13 @@ fn any_request(any: &mut Any<'_>) -> Request {
 }
 
 #[test]
-fn every_hello_comes_back_and_cut_anywhere_is_refused() {
+fn every_hello_survives_a_round_trip_and_is_rejected_if_truncated() {
     let mut any = Any::from_seed(11);
     for _ in 0..200 {
         let hello = any_hello(&mut any);
         let bytes = hello.encode();
         assert_eq!(Hello::decode(&bytes), Ok(hello));
+
         for end in 0..bytes.len() {
             assert!(Hello::decode(&bytes[..end]).is_err(), "{end}");
         }
@@ -42,7 +44,7 @@ fn every_hello_comes_back_and_cut_anywhere_is_refused() {
 }
 
 #[test]
-fn every_message_cut_anywhere_is_refused() {
+fn every_truncated_message_is_rejected() {
     let mut any = Any::from_seed(12);
     for _ in 0..100 {
         let bytes = codec::encode(&any.message());
@@ -53,16 +55,18 @@ fn every_message_cut_anywhere_is_refused() {
 }
 
 #[test]
-fn every_record_comes_back_and_cut_or_damaged_anywhere_is_refused() {
+fn every_state_file_survives_a_round_trip_and_is_rejected_if_cut_or_damaged() {
     let mut any = Any::from_seed(13);
     for _ in 0..20 {
         let durable = any.durable();
         let bytes = record::encode(&durable);
         assert_eq!(record::decode(&bytes, &parse_config), Ok(durable));
+
         for at in 0..bytes.len() {
             let outcome = record::decode(&bytes[..at], &parse_config);
             let is_cut = matches!(outcome, Err(RecordError::Truncated | RecordError::Corrupt));
             assert!(is_cut, "{at}: {outcome:?}");
+
             let mut damaged = bytes.clone();
             damaged[at] ^= 1 << any.pick(8);
             assert!(record::decode(&damaged, &parse_config).is_err(), "{at}");
@@ -71,24 +75,26 @@ fn every_record_comes_back_and_cut_or_damaged_anywhere_is_refused() {
 }
 
 #[test]
-fn every_request_comes_back_and_cut_anywhere_is_refused() {
+fn every_request_survives_a_round_trip_and_is_rejected_if_truncated() {
     let mut any = Any::from_seed(14);
     for _ in 0..200 {
         let request = any_request(&mut any);
         let mut bytes = Vec::new();
         control_frame::write(&mut bytes, &request).unwrap();
+
         for end in 0..bytes.len() {
             let outcome = control_frame::read::<Request>(&mut &bytes[..end]);
             let is_cut =
                 matches!(outcome, Err(ControlFrameError::Closed | ControlFrameError::Stream(_)));
             assert!(is_cut, "{end}: {outcome:?}");
         }
+
         assert_eq!(control_frame::read::<Request>(&mut &bytes[..]).unwrap(), request);
     }
 }
 
 #[test]
-fn every_message_is_found_again_in_its_frame() {
+fn every_message_survives_framing_and_unframing() {
     let mut any = Any::from_seed(15);
     for _ in 0..500 {
         let message = any.message();
@@ -98,6 +104,7 @@ fn every_message_is_found_again_in_its_frame() {
             false => frame::Class::Message,
         };
         let stream = [&frame::header(class, &payload).unwrap()[..], &payload].concat();
+
         let found = frame::Frames::default().read(&mut &stream[..]).unwrap().unwrap();
         assert_eq!(codec::decode(&found.payload, &parse_config), Ok(message));
     }

@@ -1,5 +1,6 @@
-//! Stable codes for events, reasons, findings and exit statuses, each with its meaning and advice.
-//! Programs compare codes; the sentences may change. No code means two things.
+//! Stable codes for events, reasons, findings and exit statuses, each with an explanation and
+//! advice. Programs should compare codes, because the wording of messages may change. Each code has
+//! exactly one meaning.
 //!
 //! `table.rs` declares the codes. This file maps the protocol's reasons to them.
 
@@ -21,16 +22,18 @@ impl Code {
         SECTIONS.iter().flat_map(|section| section.codes).copied()
     }
 
-    /// `None` if this release has no code of that name.
+    /// Returns the code called `name`, or `None` if this release has no such code.
     pub fn find(name: &str) -> Option<Self> {
         Self::all().find(|code| code.name() == name)
     }
 
-    /// Lower case with hyphens; for an exit code, its number.
+    /// Returns the name of the code, in lower case with hyphens. The name of an exit code is its
+    /// number.
     pub fn name(self) -> &'static str {
         self.row().name
     }
 
+    /// Returns the properties of this code. `ROWS` has the same order as the variants of `Code`.
     pub fn row(self) -> &'static Row {
         &table::ROWS[self as usize]
     }
@@ -48,16 +51,19 @@ impl Serialize for Code {
     }
 }
 
-/// What the table declares about one code.
+/// The properties of one code, as declared in `table.rs`.
 #[derive(Debug)]
 pub struct Row {
     name: &'static str,
-    /// The kind of its section.
+    /// The kind of the section that contains the code, such as `event`.
     pub kind: &'static str,
+    /// The explanation of the code, for users.
     pub means: &'static str,
+    /// What the user should do about the code.
     pub advice: &'static str,
     /// The severity of an event with this code, unless the event overrides it.
     pub severity: Severity,
+    /// Whether an event with this code is stored in the history.
     pub is_kept_in_history: bool,
 }
 
@@ -83,16 +89,17 @@ impl Row {
         Self { severity: Severity::Alarm, ..self }
     }
 
-    /// For events that happen all the time, or are irrelevant a week later.
+    /// Excludes the event from the history. This is for events that are very frequent, or
+    /// irrelevant a week later.
     const fn no_history(self) -> Self {
         Self { is_kept_in_history: false, ..self }
     }
 }
 
-/// Codes under one heading.
+/// A group of codes that `quorate explain` lists under one heading.
 #[derive(Debug)]
 pub struct Section {
-    /// Such as `event` or `alarm`.
+    /// The kind of the codes, such as `event` or `alarm`.
     pub kind: &'static str,
     pub title: &'static str,
     pub codes: &'static [Code],
@@ -101,19 +108,19 @@ pub struct Section {
 /// The severity of an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Severity {
-    /// An attempt to be elected. The first one since the last change of master is logged at info
-    /// level, later ones only at debug level.
+    /// An attempt by this node to get elected. It is logged at debug level, except that the first
+    /// attempt after a change of master is logged at info level.
     Attempt,
     /// A normal change of state.
     Info,
-    /// Something that an operator should know soon.
+    /// A condition that an operator should learn about soon.
     Warning,
-    /// Something that must not happen.
+    /// A condition that should never occur.
     Alarm,
 }
 
 impl Severity {
-    /// The `level` of an event report.
+    /// Returns the `level` that an event report shows for this severity.
     pub fn level(self) -> EventLevel {
         match self {
             Self::Attempt | Self::Info => EventLevel::Info,
@@ -122,7 +129,7 @@ impl Severity {
         }
     }
 
-    /// The level of its log line.
+    /// Returns the level at which an event of this severity is logged.
     pub fn log_level(self) -> log::Level {
         match self {
             Self::Attempt => log::Level::Debug,
@@ -133,7 +140,7 @@ impl Severity {
     }
 }
 
-/// The names of all codes.
+/// Returns the names of all codes.
 pub fn names() -> impl Iterator<Item = &'static str> {
     Code::all().map(Code::name)
 }
@@ -155,7 +162,7 @@ pub fn of_alarm(alarm: &Alarm) -> Code {
     }
 }
 
-/// The code for why a master stops.
+/// Returns the code for the reason why a node stops being master.
 pub fn of_stop(reason: &StopReason) -> Code {
     match reason {
         StopReason::LeaseRanOut => Code::EndedLeaseRanOut,
@@ -182,8 +189,8 @@ pub fn of_stop(reason: &StopReason) -> Code {
     }
 }
 
-/// The code for how a node learned of a change of master; if it was master itself, for why it
-/// stopped.
+/// Returns the reason code for a change of master. The code says how this node learned of the
+/// change or, if this node was the master, why it stopped.
 pub fn of_change(reason: &ChangeReason) -> Code {
     match reason {
         ChangeReason::ElectedHere => Code::ElectedHere,
@@ -196,7 +203,7 @@ pub fn of_change(reason: &ChangeReason) -> Code {
     }
 }
 
-/// The code for why a node refuses a vote or a heartbeat.
+/// Returns the code for the reason why a node rejects a vote request or a heartbeat.
 pub fn of_refusal(refusal: &VoteRefusal) -> Code {
     match refusal {
         VoteRefusal::StaleTerm { .. } => Code::RefusedStaleTerm,
@@ -217,7 +224,7 @@ pub fn of_refusal(refusal: &VoteRefusal) -> Code {
     }
 }
 
-/// The code for why a handover did not start.
+/// Returns the code for the reason why a handover did not start.
 pub fn of_handover(refusal: &HandoverRefusal) -> Code {
     match refusal {
         HandoverRefusal::NotMaster => Code::HandoverNotMaster,
@@ -244,7 +251,7 @@ pub fn of_handover(refusal: &HandoverRefusal) -> Code {
     }
 }
 
-/// The code for why an edit was rejected.
+/// Returns the code for the reason why an edit of cluster.yaml was rejected.
 pub fn of_rejection(rejection: &Rejection) -> Code {
     match rejection {
         Rejection::NotMaster { .. } => Code::RejectedNotMaster,
@@ -258,7 +265,7 @@ pub fn of_rejection(rejection: &Rejection) -> Code {
     }
 }
 
-/// The code for why a change of members was rejected.
+/// Returns the code for the reason why a membership change was rejected.
 pub fn of_members(refusal: &ChangeRefusal) -> Code {
     match refusal {
         ChangeRefusal::TwoAtOnce => Code::RejectedTwoAtOnce,

@@ -1,11 +1,15 @@
-//! The table of all codes. A row is `Variant = "code" [properties]: meaning, advice;`.
+//! The table of all event, reason, finding and exit codes, as `quorate explain` shows them.
 //!
-//! The properties are the methods of [`Row`], and apply to events and alarms. Without any, an event
-//! has severity info and is kept in the history.
+//! The table consists of sections of the form `"kind", "title" { rows }`. Each row has the form
+//! `Variant = "code" [properties]: meaning, advice;`.
+//!
+//! The optional properties apply only to events and alarms, and are names of builder methods of
+//! [`Row`]. `attempt`, `warning` and `alarm` set the severity, which is info by default.
+//! `no_history` keeps the event out of the node's event history.
 
 use super::{Row, Section};
 
-/// Declares [`Code`], its rows and its sections.
+/// Generates the [`Code`] enum, `SECTIONS` and `ROWS` from the table below.
 macro_rules! codes {
     ($($kind:literal, $title:literal {
         $($variant:ident = $name:literal $([$($property:ident),+])?: $means:expr, $advice:expr;)+
@@ -14,16 +18,17 @@ macro_rules! codes {
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub enum Code { $($($variant,)+)+ }
 
-        /// All codes, in the order of `quorate explain`.
+        /// All codes, grouped into sections in the order in which `quorate explain` lists them.
         pub static SECTIONS: &[Section] =
             &[$(Section { kind: $kind, title: $title, codes: &[$(Code::$variant),+] }),+];
 
-        /// Indexed by [`Code`].
+        /// The properties of each code, indexed by the discriminant of [`Code`].
         pub(super) static ROWS: &[Row] =
             &[$($(Row::new($name, $kind, $means, $advice)$($(.$property())+)?,)+)+];
     };
 }
 
+// Advice that many codes share.
 const NOTHING: &str = "Nothing.";
 const WAIT: &str = "Nothing: this is temporary. Try again a little later.";
 const READ: &str = "The finding names the place to check.";

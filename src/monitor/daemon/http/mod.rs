@@ -1,4 +1,5 @@
-//! Monitoring over HTTP: its reports and metrics, beats, and `/probe`.
+//! The HTTP endpoints of monitoring: reports, metrics, `/probe`, and beats (the requests with which
+//! jobs report that they have run).
 
 pub mod uptime;
 mod beats;
@@ -23,14 +24,17 @@ use quorate_supervisor::child_limits;
 
 use crate::daemon::http::blackbox::Blackbox;
 use crate::daemon::{Monitor, MonitorView, report};
+use crate::history::UptimeHistory;
 
-/// How long one report serves all requests.
+/// How long a generated report is cached.
 const REPORT_GOOD_FOR: Duration = Duration::from_millis(250);
-/// Most ended incidents in `/incidents`.
+/// The cache key of a report that has no variants.
+const ONLY_EDITION: u64 = 0;
+/// The maximum number of ended incidents in `/incidents`.
 const ENDED_MAX: usize = 100;
 const NO_SUCH_CHECK: &str = "there is no such check: /checks lists them";
 
-/// Answers the requests about monitoring.
+/// The handler for the HTTP endpoints of monitoring.
 #[derive(Debug)]
 pub(crate) struct MonitoringRoutes {
     monitor: Arc<Monitor>,
@@ -42,14 +46,20 @@ pub(crate) struct MonitoringRoutes {
 
 impl MonitoringRoutes {
     pub(crate) fn new(monitor: Arc<Monitor>, settings: &HttpSettings) -> Self {
-        let [checks, incidents, uptime] = [REPORT_GOOD_FOR; 3].map(ResponseCache::new);
-        let blackbox = Blackbox::new(settings.probe_clients.clone());
-        Self { monitor, blackbox, checks, incidents, uptime }
+        Self {
+            monitor,
+            blackbox: Blackbox::new(settings.probe_clients.clone()),
+            checks: ResponseCache::new(REPORT_GOOD_FOR),
+            incidents: ResponseCache::new(REPORT_GOOD_FOR),
+            uptime: ResponseCache::new(REPORT_GOOD_FOR),
+        }
     }
 }
 
 impl HttpRoutes for MonitoringRoutes {
-    /// A beat with a token may use any name.
+    /// Returns true for beat URLs, which jobs call to report that they have run. These URLs may be
+    /// reachable from the internet and under any host name, because a token authenticates each
+    /// request.
     fn is_exposed(&self, request: &HttpRequest<'_>) -> bool {
         request.path.starts_with(BEAT_PREFIX)
     }
@@ -76,49 +86,59 @@ impl HttpRoutes for MonitoringRoutes {
         }
     }
 
-    /// The answer, if the path is that of a report or `/probe`.
+    /// Returns the response if the request is for a report or for `/probe`, and otherwise `None`.
     fn page(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
-        // The election goes first. This thread ends with its request.
+        // Drop the daemon's raised priority for this thread, so that the election threads take
+        // precedence. The thread ends with this request, so the priority need not be raised again.
         child_limits::restore_priority();
+
         let history = self.monitor.history();
         let with_view = |answer: &dyn Fn(&MonitorView) -> HttpResponse| match self.monitor.view() {
             Some(view) => answer(&view),
             None => HttpResponse::line(404, "cluster.yaml has no checks"),
         };
+
         Some(match &*request.path {
             "/probe" => self.blackbox.answer(&self.monitor, request, source),
             "/uptime" => with_view(&|view| uptime::answer(view, history, request, &self.uptime)),
             "/checks" => with_view(&|view| {
-                cached(&self.checks, 0, &|| json::of(&report::checks(view, history)))
+                cached(&self.checks, ONLY_EDITION, &|| json::of(&report::checks(view, history)))
             }),
             "/incidents" => with_view(&|view| {
                 let make = || json::of(&report::incidents(view, history, ENDED_MAX));
-                cached(&self.incidents, 0, &make)
+                cached(&self.incidents, ONLY_EDITION, &make)
             }),
             path => {
                 let name = percent_decoded(path.strip_prefix("/checks/")?);
-                // Alerts that were sent before a rename link to the old name.
-                let renamed = |view: &MonitorView| {
-                    let incidents = view.all_incidents(history);
-                    report::check(view, history, view.record.renamed(&name, &incidents)?)
-                };
-                with_view(&|view| match report::check(view, history, &name)
-                    .or_else(|| renamed(view))
-                {
-                    Some(report) => HttpResponse::json(200, json::of(&report) + "\n"),
-                    None => HttpResponse::line(404, NO_SUCH_CHECK),
-                })
+                with_view(&|view| check_page(view, history, &name))
             }
         })
     }
 }
 
+/// Returns the response for `/checks/NAME`. The former name of a check is accepted too, because
+/// alerts that were sent before a rename link to that name.
+fn check_page(view: &MonitorView, history: &UptimeHistory, name: &str) -> HttpResponse {
+    let found = report::check(view, history, name).or_else(|| {
+        let incidents = view.all_incidents(history);
+        report::check(view, history, view.record.renamed(name, &incidents)?)
+    });
+
+    match found {
+        Some(report) => HttpResponse::json(200, json::of(&report) + "\n"),
+        None => HttpResponse::line(404, NO_SUCH_CHECK),
+    }
+}
+
+/// Returns a JSON response from `cache`. Calls `make` if the cache has no fresh text for `edition`,
+/// which identifies the variant of the report.
 fn cached(cache: &ResponseCache, edition: u64, make: &dyn Fn() -> String) -> HttpResponse {
     let text = cache.read(edition, &|| make() + "\n");
     text.map_or_else(|| later("the request timed out"), |it| HttpResponse::json(200, it))
 }
 
-/// The answer if a later attempt may succeed. `curl --retry` repeats after a 503 (curl(1)).
-pub fn unavailable(words: &str) -> HttpResponse {
-    HttpResponse { lines: "Retry-After: 5\r\n".to_owned(), ..HttpResponse::line(503, words) }
+/// Returns a 503 response for a request that may succeed later. `curl --retry` retries on this
+/// status (curl(1)).
+pub fn unavailable(message: &str) -> HttpResponse {
+    HttpResponse { lines: "Retry-After: 5\r\n".to_owned(), ..HttpResponse::line(503, message) }
 }

@@ -1,4 +1,5 @@
-//! `/uptime`: series of the uptime history, from which pages draw bars and charts.
+//! The endpoint `/uptime`, which returns time series from the uptime history. Web pages draw their
+//! bars and charts from them.
 
 use quorate_alerting::record::Subject;
 use quorate_config::wire::control::SCHEMA;
@@ -11,29 +12,42 @@ use crate::daemon::{MonitorView, report};
 use crate::formats::{CheckSeriesReport, UptimeSeriesReport};
 use crate::history::{SampleStep, Uptime, UptimeHistory};
 
-/// Each step, with the length of the series of all checks, and of that of a single one.
-const STEPS: [(&str, SampleStep, u64, u64); 3] = [
-    ("minute", SampleStep::Minute, 60, 24 * 60),
-    ("hour", SampleStep::Hour, 24, 90 * 24),
-    ("day", SampleStep::Day, 90, 90),
+/// One value of the `step` parameter.
+struct Resolution {
+    name: &'static str,
+    step: SampleStep,
+    /// The number of samples in each series if the request is for all checks.
+    overview_len: u64,
+    /// The number of samples if the request is for a single check.
+    detail_len: u64,
+}
+
+const RESOLUTIONS: [Resolution; 3] = [
+    Resolution { name: "minute", step: SampleStep::Minute, overview_len: 60, detail_len: 24 * 60 },
+    Resolution { name: "hour", step: SampleStep::Hour, overview_len: 24, detail_len: 90 * 24 },
+    Resolution { name: "day", step: SampleStep::Day, overview_len: 90, detail_len: 90 },
 ];
 
+/// Responds with the uptime series of all checks. If the query parameter `check` names a check,
+/// responds with a longer series for just that check, including latencies.
 pub(super) fn answer(
     view: &MonitorView,
     history: &UptimeHistory,
     request: &HttpRequest<'_>,
     cache: &ResponseCache,
 ) -> HttpResponse {
-    let word = request.raw_parameter("step").unwrap_or("day");
-    let Some((_, step, short, long)) = STEPS.into_iter().find(|it| it.0 == word) else {
+    let step_name = request.raw_parameter("step").unwrap_or("day");
+    let resolution = RESOLUTIONS.into_iter().find(|it| it.name == step_name);
+    let Some(Resolution { step, overview_len, detail_len, .. }) = resolution else {
         return HttpResponse::line(400, "`step` must be minute, hour or day");
     };
-    let only = request.parameter("check");
-    let one = |subject: Subject| {
+
+    let selected = request.parameter("check");
+    let series_of = |subject: Subject| {
         let Subject::Check(name, node) = &subject else { return None };
-        let count = if only.is_some() { long } else { short };
+        let count = if selected.is_some() { detail_len } else { overview_len };
         let series = history.series(&view.history_of(&subject), step, count, view.now.wall);
-        let latencies = if only.is_some() { &series[..] } else { &[] };
+        let latencies = if selected.is_some() { &series[..] } else { &[] };
         Some(CheckSeriesReport {
             name: name.to_string(),
             node: node.as_deref().map(str::to_owned),
@@ -42,25 +56,30 @@ pub(super) fn answer(
             down_ms: downtimes(&series),
         })
     };
+
     let make = || {
         let checks = view.settings.config.checks.iter();
-        let checks = checks.filter(|(name, _)| only.as_deref().is_none_or(|it| it == &***name));
+        let checks = checks.filter(|(name, _)| selected.as_deref().is_none_or(|it| it == &***name));
         let subjects = checks.flat_map(|(name, policy)| Subject::all_of(name, policy));
         json::of(&UptimeSeriesReport {
             schema: SCHEMA,
             time: report::time(view.now.wall),
             step_ms: step as u64 * 1000,
-            checks: subjects.filter_map(one).collect(),
+            checks: subjects.filter_map(series_of).collect(),
         })
     };
-    match only.as_deref().map(|name| view.settings.check(name)) {
-        None => cached(cache, step as u64, &make),
-        Some(Some(_)) => HttpResponse::json(200, make() + "\n"),
-        Some(None) => HttpResponse::line(404, NO_SUCH_CHECK),
+
+    // If no check is selected, the request is for the overview of all checks. Only that response is
+    // cached, with `step` as the cache key.
+    let Some(name) = selected.as_deref() else { return cached(cache, step as u64, &make) };
+    if view.settings.check(name).is_none() {
+        return HttpResponse::line(404, NO_SUCH_CHECK);
     }
+    HttpResponse::json(200, make() + "\n")
 }
 
-/// The downtime of each sample in milliseconds; `None` where the check was not monitored.
+/// Returns the downtime of each sample in milliseconds, or `None` for a sample in which the check
+/// was not monitored.
 pub fn downtimes(series: &[Uptime]) -> Vec<Option<u32>> {
     let down_ms = |it: &Uptime| u32::try_from(it.down_s * 1000).unwrap_or(u32::MAX);
     series.iter().map(|it| (it.decided_s() > 0).then(|| down_ms(it))).collect()

@@ -22,9 +22,9 @@ const MAPPING: Mapping =
     Mapping::new("contacts.alertmanager", &[Alertmanager::KEYS, BEARER, Login::KEYS])
         .or_only("url");
 
-/// Most members of an Alertmanager cluster.
+/// The maximum number of members of an Alertmanager cluster.
 const MEMBERS_MAX: usize = 5;
-/// The labels that identify an alert.
+/// The labels by which quorate identifies an alert. Users cannot set them.
 const OWN_LABELS: [&str; 6] = ["alertname", "cluster", "check", "contact", "incident", "purpose"];
 
 keys! {

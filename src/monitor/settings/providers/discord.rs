@@ -1,4 +1,5 @@
-//! Discord (<https://discord.com/developers/docs/resources/webhook>).
+//! The Discord provider, which posts to a webhook
+//! (<https://discord.com/developers/docs/resources/webhook>).
 
 use quorate_alerting::message::SendFailure;
 use quorate_config::settings::keys::Secrecy;
@@ -19,12 +20,14 @@ pub(super) const PROVIDER: Provider = Provider::new(
 .target("Webhook URL");
 
 const TEXT_BYTES_MAX: usize = 2000;
-/// Without it, Discord would request every URL in the text for a preview. It also hides a colored
-/// embed of our own, so the color is an emoji.
+/// The message flag that stops Discord from fetching every URL in the text for a preview. As a side
+/// effect, it hides all "embeds", the boxes whose colored border could show the alert's status. The
+/// status is shown by an emoji instead.
 const SUPPRESS_EMBEDS: u64 = 1 << 2;
 const SUPPRESS_NOTIFICATIONS: u64 = 1 << 12;
-/// Discord may block clients whose user agent has another form
-/// (<https://discord.com/developers/docs/reference#user-agent>). The project has no URL of its own.
+/// The user agent, in the form that Discord requires; other clients may be blocked
+/// (<https://discord.com/developers/docs/reference#user-agent>). The URL is a placeholder, because
+/// the project has no website.
 const USER_AGENT: &str =
     concat!("DiscordBot (https://quorate.invalid, ", env!("CARGO_PKG_VERSION"), ")");
 
@@ -37,19 +40,25 @@ impl ChatProvider for Discord {
         // Without `wait`, Discord returns neither the stored message nor an error.
         let path = &mut head.url.path;
         *path += if path.contains('?') { "&wait=true" } else { "?wait=true" };
-        // Values are escaped, so a mention can only come from a template.
-        let allowed = message.mentions().map_or(&[][..], |_| &["users", "roles", "everyone"]);
+
+        // Let @-mentions notify users only if the contact has its own message template
+        // (`mentions()` is `Some`). Only the template's author can write such a mention, because
+        // all values that are inserted into the template are escaped.
+        let allowed: &[&str] =
+            if message.mentions().is_some() { &["users", "roles", "everyone"] } else { &[] };
         let quiet = if message.urgency() == Urgency::Quiet { SUPPRESS_NOTIFICATIONS } else { 0 };
         let body = json!({
             "content": message.whole(Syntax::Markdown, TEXT_BYTES_MAX),
             "allowed_mentions": {"parse": allowed},
             "flags": SUPPRESS_EMBEDS | quiet,
         });
+
         Ok(ProviderRequest {
             method: "POST",
             head,
             body: body.to_string(),
-            // "Execute Webhook" in Discord's API reference: with `wait=true` it returns the message.
+            // The request has `wait=true`, so Discord confirms it by returning the stored message,
+            // which has an `id` ("Execute Webhook" in its API reference).
             confirmation: Confirmation::JsonOrBare(|stored| !stored["id"].is_null()),
         })
     }

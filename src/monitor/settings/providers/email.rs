@@ -36,18 +36,18 @@ keys! {
     }
 }
 
-/// Every server accepts this many (RFC 5321, 4.5.3.1.8).
+/// The maximum number of recipients. Every SMTP server must accept this many (RFC 5321, 4.5.3.1.8).
 const RECIPIENTS_MAX: usize = 100;
 const ADDRESS_BYTES_MAX: usize = 254;
 
-/// Where and how mail is sent.
+/// The settings of a mail contact.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Email {
     pub host: String,
     pub port: u16,
     /// How the connection is encrypted.
     pub tls: MailTls,
-    /// The account, if the server needs one.
+    /// The user name and password, if the server requires them.
     pub login: Option<Login>,
     /// The sender's address.
     pub from: String,
@@ -58,20 +58,23 @@ pub struct Email {
 /// How the connection to a mail server is encrypted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MailTls {
-    /// From the first byte (RFC 8314).
+    /// TLS from the start of the connection (RFC 8314).
     Implicit,
-    /// After STARTTLS, which the server must offer (RFC 3207).
+    /// TLS through STARTTLS, which the server must offer (RFC 3207).
     StartTls,
-    /// After STARTTLS, if there is a login and the server offers it. For relays on loopback, which
-    /// rarely have a certificate for that name.
+    /// Uses STARTTLS if a login is configured and the server offers it, and no encryption
+    /// otherwise. This is the default for a mail server on a loopback address, because such a
+    /// server rarely has a certificate that matches that address.
     ForLogin,
-    /// Not at all.
+    /// No encryption.
     Off,
 }
 
+/// The parsed `server` key.
 struct Server {
     host: String,
     port: u16,
+    /// The encryption to use if the contact does not set `tls`.
     default_tls: MailTls,
 }
 
@@ -80,10 +83,14 @@ fn read(field: &Field<'_>) -> Result<ContactChannel, ConfigError> {
     let EmailKeys { to, server: Server { host, port, default_tls }, from, tls } =
         EmailKeys::read(&table)?;
     let login = Login::read(&table)?;
+
+    // The default sender is the login's user if that is a mail address, and otherwise `quorate@`
+    // with the domain of the first recipient.
     let from = from.unwrap_or_else(|| match &login {
         Some(login) if domain_of(&login.user).is_some() => login.user.clone(),
         Some(_) | None => format!("quorate@{}", domain_of(&to[0]).unwrap_or_default()),
     });
+
     Ok(ContactChannel::Email(Email {
         host,
         port,
@@ -97,12 +104,14 @@ fn read(field: &Field<'_>) -> Result<ContactChannel, ConfigError> {
 fn server(field: &Field<'_>) -> Result<Server, ConfigError> {
     let hint = "write HOST:587 for STARTTLS, HOST:465 for TLS from the start, or HOST:25";
     let server = field.address().map_err(|problem| problem.hint(hint))?;
+
     let is_local = server.host == "localhost" || server.ip().is_some_and(|ip| ip.is_loopback());
     let default_tls = match server.port {
         465 => MailTls::Implicit,
         _ if is_local => MailTls::ForLogin,
         _ => MailTls::StartTls,
     };
+
     Ok(Server { host: server.host.trim_matches(['[', ']']).into(), port: server.port, default_tls })
 }
 
@@ -123,7 +132,8 @@ fn address(field: &Field<'_>) -> Result<String, ConfigError> {
     })
 }
 
-/// The domain of a mail address that needs no quoting in SMTP or in a header; none for other text.
+/// Returns the domain of the mail `address`. Returns `None` if `address` is not a mail address, or
+/// would need quoting in SMTP or in a header.
 pub(crate) fn domain_of(address: &str) -> Option<&str> {
     let is_atom = |part: &str| {
         let is_plain = |c: char| c.is_ascii_graphic() && !"()<>[]:;@\\,\"".contains(c);

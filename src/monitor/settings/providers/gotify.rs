@@ -1,4 +1,5 @@
-//! Gotify (<https://gotify.net/docs/pushmsg>). The text is plain unless `extras` asks for Markdown.
+//! The Gotify provider (<https://gotify.net/docs/pushmsg>). Messages need no escaping, because
+//! Gotify only interprets Markdown if `extras` requests it.
 
 use quorate_alerting::message::SendFailure;
 use quorate_config::settings::keys::{Mapping, keys, mapping, whole};
@@ -15,6 +16,10 @@ pub(super) const PROVIDER: Provider = Provider::new(
 )
 .label("Gotify");
 const MAPPING: Mapping = Mapping::new("contacts.gotify", &[Gotify::KEYS]);
+
+/// Gotify's priorities for messages that are not about an outage.
+const PRIORITY_QUIET: u64 = 1;
+const PRIORITY_NORMAL: u64 = 4;
 
 keys! {
     #[derive(PartialEq, Debug)]
@@ -34,19 +39,23 @@ keys! {
 impl ChatProvider for Gotify {
     fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
         let head = message.head(&self.server)?.at("/message");
+
         let (title, text) = message.titled(TEXT_BYTES_MAX);
-        let priority = message.urgency().priority(self.priority, [1, 4]);
+        let priority = message.urgency().priority(self.priority, PRIORITY_QUIET, PRIORITY_NORMAL);
         let title = message.emoji() + &title;
         let mut body = json!({"title": title, "message": text, "priority": priority});
         if let Some(link) = message.link() {
-            // <https://gotify.net/docs/msgextras#clientnotification>
+            // Open the link when the user clicks the notification
+            // (<https://gotify.net/docs/msgextras#clientnotification>).
             body["extras"]["client::notification"]["click"]["url"] = link.into();
         }
+
         Ok(ProviderRequest {
             method: "POST",
             head: head.with("X-Gotify-Key", &message.reveal(&self.token)?),
             body: body.to_string(),
-            // `MessageExternal` in model/message.go of gotify/server.
+            // Gotify confirms by returning the stored message, which has an `id` (`MessageExternal`
+            // in model/message.go of gotify/server).
             confirmation: Confirmation::JsonOrBare(|stored| !stored["id"].is_null()),
         })
     }

@@ -1,6 +1,10 @@
-//! Matrix (<https://spec.matrix.org/latest/client-server-api/>). A second request with the same
-//! transaction id and access token returns the first event. Only the users in `m.mentions` are
-//! notified by name, whatever the body contains ("User and room mentions").
+//! The Matrix provider (<https://spec.matrix.org/latest/client-server-api/>).
+//!
+//! A retry cannot duplicate a message. If a request repeats a transaction id with the same access
+//! token, the server just returns the original event.
+//!
+//! A mention in the message body notifies nobody by itself. Only the users listed in `m.mentions`
+//! are notified (see "User and room mentions" in the specification).
 
 use quorate_alerting::message::SendFailure;
 use quorate_config::settings::error::ConfigError;
@@ -53,6 +57,9 @@ impl ChatProvider for Matrix {
         let room = Syntax::Url.escape(&self.room);
         let id = message.id();
         let path = format!("/_matrix/client/v3/rooms/{room}/send/m.room.message/{id}");
+
+        // List the mentions from the contact's templates: `@room`, and user ids such as
+        // `@ann:example.net`.
         let mut users = message.mentions().unwrap_or_default();
         let mut mentions = json!({});
         if users.contains(&"@room") {
@@ -62,14 +69,17 @@ impl ChatProvider for Matrix {
         if !users.is_empty() {
             mentions["user_ids"] = users.into();
         }
+
         let text = message.whole(Syntax::Mentions, TEXT_BYTES_MAX);
-        // The default push rule `.m.rule.suppress_notices` keeps a notice silent.
+        // Send a quiet message as `m.notice`. Matrix clients show no notification for that type,
+        // because of the default push rule `.m.rule.suppress_notices`.
         let kind = if message.urgency() == Urgency::Quiet { "m.notice" } else { "m.text" };
         Ok(ProviderRequest {
             method: "PUT",
             head: message.head(&server)?.at(&path),
             body: json!({"msgtype": kind, "body": text, "m.mentions": mentions}).to_string(),
-            // Required by data/api/client-server/room_send.yaml of matrix-org/matrix-spec.
+            // A successful response must have an `event_id` (data/api/client-server/room_send.yaml
+            // of matrix-org/matrix-spec).
             confirmation: Confirmation::Json(|response| response["event_id"].is_string()),
         })
     }

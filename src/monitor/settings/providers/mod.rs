@@ -1,8 +1,8 @@
-//! The providers through which contacts are reached, one file each. To add one, write its file and
-//! list it in `PROVIDERS`.
+//! The providers that deliver messages to contacts, such as mail or Slack. Each provider has its
+//! own file. To add a provider, write its file and list it in `PROVIDERS`.
 //!
-//! A chat or push service is a [`ChatProvider`]: its file also builds its request, without any I/O.
-//! The other providers have their own senders in `daemon::monitor::contact`.
+//! A chat or push service implements [`ChatProvider`], which builds the HTTP request without doing
+//! any I/O. The other providers have their own sending code in `crate::contact`.
 
 pub mod email;
 pub mod webhook;
@@ -57,40 +57,49 @@ pub(super) const PROVIDERS: &[Provider] = &[
     .target("Program and arguments"),
 ];
 
-/// The hint for a missing key.
+/// The hint in the error message about a missing required key.
 const SEE_MANUAL: &str = "each provider has an example in contacts.md";
-/// Telegram allows 4,096 characters. ntfy turns more than 4,096 bytes into an attachment. Most
-/// others allow more than people read.
+/// The default limit for the text of a chat message. Telegram allows 4,096 characters, and ntfy
+/// turns a text of more than 4,096 bytes into an attachment. Most other services allow more than
+/// anyone would read.
 const TEXT_BYTES_MAX: usize = 4000;
 
-/// The key of a contact that selects a provider, and the type of its value.
+/// The definition of a provider: the key that selects it in an entry of `contacts`, and the type of
+/// that key's value.
 pub(super) struct Provider {
     pub(super) kind: Kind,
     pub(super) value: Type<ContactChannel>,
 }
 
 impl Provider {
-    const fn new(name: &'static str, means: &'static str, value: Type<ContactChannel>) -> Self {
-        Self { kind: Kind { key: value.key(name, means), options: &[] }, value }
+    const fn new(
+        name: &'static str,
+        description: &'static str,
+        value: Type<ContactChannel>,
+    ) -> Self {
+        Self { kind: Kind { key: value.key(name, description), options: &[] }, value }
     }
 
+    /// Sets the name of the provider in web forms.
     const fn label(mut self, label: &'static str) -> Self {
         self.kind.key = self.kind.key.label(label);
         self
     }
 
+    /// Sets the help text of the provider in web forms.
     const fn help(mut self, help: &'static str) -> Self {
         self.kind.key = self.kind.key.help(help);
         self
     }
 
+    /// Sets the label of the form field that holds the provider's value.
     const fn target(mut self, target: &'static str) -> Self {
         self.kind.key = self.kind.key.target(target);
         self
     }
 }
 
-/// How a contact is reached.
+/// The provider of a contact, with its settings.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ContactChannel {
     Email(email::Email),
@@ -108,16 +117,18 @@ impl ContactChannel {
         Self::Chat(ChatService { provider: Arc::new(provider), is_same })
     }
 
-    /// Whether people read its messages, which are then combined (N4).
+    /// Returns whether the messages are read by people rather than by a program. For people,
+    /// several alerts are combined into one message (N4).
     pub(crate) fn is_for_people(&self) -> bool {
         matches!(self, Self::Email(_) | Self::Chat(_))
     }
 }
 
-/// A [`ChatProvider`] that can be compared.
+/// A [`ChatProvider`] trait object that implements `PartialEq`.
 #[derive(Clone, Debug)]
 pub struct ChatService {
     pub provider: Arc<dyn ChatProvider>,
+    /// Compares two providers by downcasting both to the concrete type of `provider`.
     is_same: fn(&dyn Any, &dyn Any) -> bool,
 }
 
@@ -127,72 +138,99 @@ impl PartialEq for ChatService {
     }
 }
 
-/// A chat or push service. It gets one request, however many notices a message has.
+/// A chat or push service. Each message is sent as one request, even if it reports several
+/// incidents.
 pub trait ChatProvider: Any + Debug + Send + Sync {
     fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure>;
 }
 
-/// A message for people, and the secrets that are needed to send it. Limits are in bytes.
+/// A message from which a chat provider builds its request. It also gives access to the secrets
+/// that the request needs. All `limit` parameters are in bytes.
 pub trait ChatMessage {
-    /// Begins a request to `receiver`, with its authentication.
+    /// Returns the URL and the authentication headers for a request to `receiver`.
     fn head(&self, receiver: &HttpReceiver) -> Result<RequestHead, SendFailure>;
-    /// The value of `secret`, which is then redacted from failures.
+    /// Returns the value of `secret`. From then on, that value is redacted from error messages.
     fn reveal(&self, secret: &Secret) -> Result<String, SendFailure>;
-    /// Subject and text in one, for a service without titles.
+    /// Returns the subject and the text as one string, for a service that has no titles.
     fn whole(&self, syntax: Syntax, limit: usize) -> String;
-    /// Title and text, for a service that interprets no markup. The title has no emoji.
+    /// Returns the title and the text without escaping, for a service that interprets no markup.
+    /// The title has no emoji.
     fn titled(&self, limit: usize) -> (String, String);
-    /// The idempotency key (N14).
+    /// Returns the idempotency key of the message (N14).
     fn id(&self) -> String;
-    /// An id that a recovery shares with the last message about its outage.
+    /// Returns the id that links messages about the same outage. On the user's device, a message
+    /// replaces an earlier one with the same id, so a recovery replaces the alert.
     fn sequence_id(&self) -> String;
-    /// The mentions in the contact's templates; none if it has no templates.
+    /// Returns the @-mentions in the contact's templates, or `None` if the contact has no
+    /// templates.
     fn mentions(&self) -> Option<Vec<&str>>;
-    /// The emoji of its color and a space, for the front of a title; empty if a template wrote that.
+    /// Returns a prefix for the title: the emoji for the message's color, and a space. The prefix
+    /// is empty if the title comes from a template.
     fn emoji(&self) -> String;
     fn color(&self) -> MessageColor;
-    /// What happened, in a word or two; of several notices, to the most urgent.
+    /// Returns a word or two about what happened, such as `down`. In a message about several
+    /// incidents, the words describe the most urgent incident.
     fn verb(&self) -> &'static str;
     fn urgency(&self) -> Urgency;
-    /// The page of its check, or the list of all, if the web interface is enabled.
+    /// Returns the URL of the check's web page, or of the list of all checks. Returns `None` if the
+    /// web interface is disabled.
     fn link(&self) -> Option<String>;
-    /// The runbook of its check, if it is about one open incident.
+    /// Returns the check's runbook URL, if the message is about a single open incident.
     fn runbook(&self) -> Option<String>;
 }
 
-/// What a message shows at a glance. One about several incidents has the first of their colors.
+/// The color that shows the status of a message at a glance. If a message covers several incidents
+/// with different colors, the earliest variant of this enum wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MessageColor {
     Red,
     Amber,
-    /// No news about the target: the incident was acknowledged or withdrawn.
+    /// The incident was acknowledged, or it ended only because its subject was removed or paused.
+    /// In both cases, the subject itself has neither failed nor recovered.
     Grey,
     Green,
 }
 
 impl MessageColor {
     pub fn word(self) -> &'static str {
-        ["red", "amber", "grey", "green"][self as usize]
+        match self {
+            Self::Red => "red",
+            Self::Amber => "amber",
+            Self::Grey => "grey",
+            Self::Green => "green",
+        }
     }
 
     pub(crate) fn emoji(self) -> &'static str {
-        ["🔴", "🟠", "⚪", "🟢"][self as usize]
+        match self {
+            Self::Red => "🔴",
+            Self::Amber => "🟠",
+            Self::Grey => "⚪",
+            Self::Green => "🟢",
+        }
     }
 }
 
-/// How much a message may disturb. One about several incidents has the last of their urgencies.
+/// How intrusive the notification for a message may be. A message about several incidents uses the
+/// highest of their urgencies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
-    /// It makes no sound.
+    /// The notification is silent.
     Quiet,
     Normal,
-    /// It has the priority that the contact has for outages.
+    /// The notification has the priority that the contact has configured for outages.
     Alarm,
 }
 
 impl Urgency {
-    /// Its priority on a provider's scale. It is never above that of an `outage`.
-    fn priority(self, outage: u64, [quiet, normal]: [u64; 2]) -> u64 {
-        outage.min([quiet, normal, outage][self as usize])
+    /// Converts the urgency to a priority on a provider's scale: `outage` for `Alarm`, `quiet` for
+    /// `Quiet`, and `normal` for `Normal`. The result is capped at `outage`, so that no message is
+    /// more intrusive than one about an outage.
+    fn priority(self, outage: u64, quiet: u64, normal: u64) -> u64 {
+        match self {
+            Self::Quiet => outage.min(quiet),
+            Self::Normal => outage.min(normal),
+            Self::Alarm => outage,
+        }
     }
 }

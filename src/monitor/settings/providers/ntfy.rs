@@ -1,5 +1,5 @@
-//! ntfy (<https://docs.ntfy.sh/publish/>). Since 2.16, a message replaces the one with the same
-//! sequence id.
+//! The ntfy provider (<https://docs.ntfy.sh/publish/>). Since ntfy 2.16, a message replaces an
+//! earlier message that has the same sequence id.
 
 use quorate_alerting::message::SendFailure;
 use quorate_config::settings::error::ConfigError;
@@ -30,6 +30,10 @@ const MAPPING: Mapping =
     Mapping::new("contacts.ntfy", &[Ntfy::KEYS, BEARER, Login::KEYS]).or_only("url");
 pub(in crate::settings) const TOPIC: Type<HttpReceiver> = SECRET_URL.parsed_by(topic);
 
+/// The priorities that ntfy calls "low" and "default".
+const PRIORITY_QUIET: u64 = 2;
+const PRIORITY_NORMAL: u64 = 3;
+
 keys! {
     #[derive(PartialEq, Debug)]
     struct Ntfy {
@@ -49,6 +53,7 @@ fn read(field: &Field<'_>) -> Result<ContactChannel, ConfigError> {
     Ok(ContactChannel::chat(Ntfy { url: ntfy.url.authenticated(&table)?, ..ntfy }))
 }
 
+/// Parses the URL of a topic, and rejects a URL without a path.
 fn topic(field: &Field<'_>) -> Result<HttpReceiver, ConfigError> {
     if field.as_text().and_then(|text| Url::parse(text).ok()).is_some_and(|url| url.path == "/") {
         let message = format!("{} has no topic", field.name());
@@ -66,16 +71,19 @@ impl ChatProvider for Ntfy {
             MessageColor::Grey => "white_circle",
             MessageColor::Green => "white_check_mark",
         };
+
         let mut head = message.head(&self.url)?.with("Tags", tag);
         if let Some(link) = message.link() {
             head = head.with("Click", &header_text(&link, " "));
         }
+
         let (title, text) = message.titled(TEXT_BYTES_MAX);
-        let priority = message.urgency().priority(self.priority, [2, 3]);
+        let priority = message.urgency().priority(self.priority, PRIORITY_QUIET, PRIORITY_NORMAL);
         Ok(ntfy_request(head, &title, text, &message.sequence_id(), priority))
     }
 }
 
+/// Returns the request that publishes `body` to the topic in `head`.
 pub(crate) fn ntfy_request(
     head: RequestHead,
     title: &str,
@@ -83,13 +91,16 @@ pub(crate) fn ntfy_request(
     sequence_id: &str,
     priority: u64,
 ) -> ProviderRequest {
+    // `at("")` removes a trailing slash from the topic's URL.
     let head = head
         .at("")
         .with("Content-Type", "text/plain; charset=utf-8")
         .with("Title", &header_text(title, " "))
         .with("Priority", &priority.to_string())
         .with("X-Sequence-ID", sequence_id);
-    // `message` in server/types.go of binwiederhier/ntfy.
+
+    // ntfy confirms by returning the stored message (`message` in server/types.go of
+    // binwiederhier/ntfy).
     let confirmation =
         Confirmation::JsonOrBare(|it| it["event"] == "message" || it["id"].is_string());
     ProviderRequest { method: "POST", head, body, confirmation }

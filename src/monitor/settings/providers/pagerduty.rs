@@ -15,7 +15,7 @@ pub(super) const PROVIDER: Provider = Provider::new(
 )
 .label("PagerDuty");
 const MAPPING: Mapping = Mapping::new("contacts.pagerduty", &[PagerDuty::KEYS]);
-/// The highest first.
+/// The severities of PagerDuty, from highest to lowest.
 pub const SEVERITIES: [&str; 4] = ["critical", "error", "warning", "info"];
 
 keys! {

@@ -1,4 +1,4 @@
-//! Pushover (<https://pushover.net/api>).
+//! The Pushover provider (<https://pushover.net/api>).
 
 use quorate_alerting::message::SendFailure;
 use quorate_config::settings::keys::{Mapping, keys, mapping, whole};
@@ -18,7 +18,8 @@ const MAPPING: Mapping = Mapping::new("contacts.pushover", &[Pushover::KEYS]);
 
 const TEXT_BYTES_MAX: usize = 1024;
 const LINK_BYTES_MAX: usize = 512;
-/// The pause after a 5xx status or a lost response (<https://pushover.net/api#friendly>).
+/// The minimum delay before a retry after a 5xx status or a lost response
+/// (<https://pushover.net/api#friendly>).
 const RETRY_MIN_MS: u64 = 5000;
 
 keys! {
@@ -45,12 +46,17 @@ impl ChatProvider for Pushover {
         head.retry_min_ms = Some(RETRY_MIN_MS);
         let token = message.reveal(&self.token)?;
         let user = message.reveal(&self.user)?;
+
         let (title, text) = message.titled(TEXT_BYTES_MAX);
-        let priority = message.urgency().priority(self.priority, [0, 0]);
+        // The two zeros are the priorities for a quiet and for a normal message. Pushover's quiet
+        // priority is really -1, but `priority()` is unsigned. So the first zero is a dummy, and
+        // the `match` below writes the -1.
+        let priority = message.urgency().priority(self.priority, 0, 0);
         let mut body = match message.urgency() {
             Urgency::Quiet => "priority=-1".to_owned(),
             Urgency::Normal | Urgency::Alarm => format!("priority={priority}"),
         };
+
         let title = message.emoji() + &title;
         let mut fields =
             vec![("token", token), ("user", user), ("title", title), ("message", text)];
@@ -60,14 +66,20 @@ impl ChatProvider for Pushover {
         for (name, value) in fields {
             body += &format!("&{name}={}", Syntax::Url.escape(&value));
         }
-        // Priority 2 is repeated until it is acknowledged, and needs `retry` (at least 30 s) and
-        // `expire` (at most 3 h).
-        body += if priority == 2 { "&retry=60&expire=3000" } else { "" };
+
+        // Pushover repeats a message of priority 2 (emergency) until it is acknowledged, and
+        // requires two more parameters for that. Ask for a repetition every 60 s (`retry`, at least
+        // 30 s) for 3000 s (`expire`, at most 3 hours).
+        if priority == 2 {
+            body += "&retry=60&expire=3000";
+        }
+
         Ok(ProviderRequest {
             method: "POST",
             head: head.with("Content-Type", "application/x-www-form-urlencoded"),
             body,
-            // "Response Format": status 200, and an object with the `status` 1.
+            // On success, Pushover returns an object whose `status` is 1 ("Response Format" in its
+            // API documentation).
             confirmation: Confirmation::Json(|response| response["status"] == 1),
         })
     }

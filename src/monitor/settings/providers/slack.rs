@@ -1,5 +1,6 @@
-//! Slack (<https://api.slack.com/messaging/webhooks>), Mattermost and Rocket.Chat. Without mrkdwn,
-//! only `&`, `<` and `>` are special.
+//! The Slack provider (<https://api.slack.com/messaging/webhooks>), which also works with
+//! Mattermost and Rocket.Chat. Messages switch mrkdwn formatting off, so Slack only treats `&`, `<`
+//! and `>` as special.
 
 use quorate_alerting::message::SendFailure;
 use quorate_config::settings::keys::Secrecy;
@@ -31,15 +32,19 @@ impl ChatProvider for Slack {
             MessageColor::Grey => "#909090",
             MessageColor::Green => "#2eb886",
         };
-        // Only an attachment has a color. The words stay in `text`, which notifications show.
-        let mut bar = json!({"color": color, "fallback": message.verb(), "title": message.verb()});
+
+        // Add an attachment, because only attachments can have a color. The message itself stays in
+        // `text`, which is the field that notifications show.
+        let mut attachment =
+            json!({"color": color, "fallback": message.verb(), "title": message.verb()});
         if let Some(link) = message.link() {
-            bar["title"] = format!("{}: open in quorate", message.verb()).into();
-            bar["title_link"] = link.into();
+            attachment["title"] = format!("{}: open in quorate", message.verb()).into();
+            attachment["title_link"] = link.into();
         }
+
         let body = json!({
             "text": text,
-            "attachments": [bar],
+            "attachments": [attachment],
             "mrkdwn": false,
             "unfurl_links": false,
             "unfurl_media": false,
@@ -49,9 +54,11 @@ impl ChatProvider for Slack {
             head: message.head(&self.0)?,
             body: body.to_string(),
             // Slack and Mattermost respond with `ok`, Slack's other APIs with `{"ok":true}`, and
-            // Rocket.Chat with `{"success":true}` ("Handling errors" in Slack's page above,
-            // `incomingWebhook` in Mattermost, `WebhookTriggerResult` in @slack/webhook,
-            // `executeIntegrationRest` in Rocket.Chat).
+            // Rocket.Chat with `{"success":true}`.
+            //
+            // Sources: "Handling errors" in Slack's webhook documentation, `incomingWebhook` in
+            // Mattermost, `WebhookTriggerResult` in @slack/webhook, and `executeIntegrationRest` in
+            // Rocket.Chat.
             confirmation: Confirmation::JsonOrBare(|it| it["ok"] == true || it["success"] == true),
         })
     }

@@ -1,5 +1,5 @@
-//! Telegram (<https://core.telegram.org/bots/api#sendmessage>). Without `parse_mode`, there is no
-//! markup.
+//! The Telegram provider (<https://core.telegram.org/bots/api#sendmessage>). Requests do not set
+//! `parse_mode`, so Telegram interprets no markup.
 
 use quorate_alerting::message::SendFailure;
 use quorate_config::settings::keys::{Mapping, Type, ValueType, keys, mapping, whole};
@@ -19,7 +19,8 @@ pub(super) const PROVIDER: Provider = Provider::new(
 )
 .label("Telegram");
 const MAPPING: Mapping = Mapping::new("contacts.telegram", &[Telegram::KEYS]);
-/// The digits as they are written: the id of a group is a negative number.
+/// The type of a chat id, which is read verbatim from the YAML source. The id of a Telegram group
+/// is a negative number, and the parsed YAML tree does not keep the values of negative numbers.
 const CHAT: Type<String> = Type::new(ValueType::Verbatim, |field| field.hex().map(str::to_owned));
 
 keys! {
@@ -43,7 +44,9 @@ keys! {
 impl ChatProvider for Telegram {
     fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
         let head = message.head(&self.server)?;
+        // The token becomes part of the path. It has the form `ID:SECRET`, and keeps its colon.
         let token = Syntax::Url.escape(&message.reveal(&self.token)?).replace("%3A", ":");
+
         let mut body = json!({
             "chat_id": self.chat,
             "text": message.whole(Syntax::Mentions, TEXT_BYTES_MAX),
@@ -55,11 +58,13 @@ impl ChatProvider for Telegram {
         if message.urgency() == Urgency::Quiet {
             body["disable_notification"] = true.into();
         }
+
         Ok(ProviderRequest {
             method: "POST",
             head: head.at(&format!("/bot{token}/sendMessage")),
             body: body.to_string(),
-            // "Making requests": the response always has `ok`, which is true after a success.
+            // Every response has the field `ok`, which is true on success ("Making requests" in the
+            // Bot API documentation).
             confirmation: Confirmation::Json(|response| response["ok"] == true),
         })
     }

@@ -1,4 +1,4 @@
-//! The keys of a webhook.
+//! The keys of a webhook contact.
 
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{
@@ -30,6 +30,7 @@ const RECOVERY: Mapping = Mapping::new("contacts.webhook.recovery", &[RecoveryKe
     "The login, and every key that you omit here, are taken from the request for an outage.",
 );
 
+/// A URL whose path and query may contain template variables.
 const URL: Type<HttpReceiver> = SECRET_URL.parsed_by(|field| {
     TextTemplate::check_embedded(field)?;
     if field.as_text().and_then(|it| Url::parse(it).ok()).is_some_and(|it| it.host.contains('{')) {
@@ -97,40 +98,51 @@ keys! {
     }
 }
 
+/// The settings of a webhook contact.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Webhook {
     pub request: WebhookRequest,
-    /// The request for the end of an incident, if that is another one.
+    /// The request to send when an incident ends, if it differs from `request`.
     pub recovery: Option<WebhookRequest>,
-    /// The key for signatures.
+    /// The key with which requests are signed, according to Standard Webhooks.
     pub secret: Option<Secret>,
 }
 
+/// The settings of one webhook request: either the normal request, or the separate one for
+/// recoveries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WebhookRequest {
     pub url: HttpReceiver,
     pub method: &'static str,
-    /// The first of each name counts.
+    /// The additional request headers. If a name occurs more than once, the first value is used.
     pub headers: Vec<(String, Secret)>,
     pub body: Option<TextTemplate>,
     /// Text that the response must contain.
     pub expect: Option<String>,
-    /// Text that the response or output must not contain.
+    /// Text that the response must not contain.
     pub absent: Option<String>,
 }
 
 impl WebhookRequest {
-    /// Whether it has no body unless one is written for it.
-    pub(crate) fn is_bare(&self) -> bool {
+    /// Returns whether the method is GET or DELETE. Such a request has a body only if one is
+    /// configured explicitly.
+    pub(crate) fn is_get_or_delete(&self) -> bool {
         matches!(self.method, "GET" | "DELETE")
     }
 
+    /// Returns the request for a recovery: a copy of this request with the overrides in `keys`.
     fn changed_by(&self, keys: RecoveryKeys) -> Self {
         let mut changed = self.clone();
         changed.method = keys.method.unwrap_or(self.method);
-        let inherited_body = if changed.is_bare() { None } else { self.body.clone() };
+        let inherited_body = if changed.is_get_or_delete() { None } else { self.body.clone() };
         changed.body = keys.body.or(inherited_body);
-        changed.url.url = keys.url.map_or(changed.url.url, |own| own.url);
+
+        // Only the address is replaced. The credentials stay those of the webhook.
+        if let Some(receiver) = keys.url {
+            changed.url.url = receiver.url;
+        }
+        // Put the headers of the recovery request before those of the normal request. If a name
+        // occurs twice, the first value is used.
         changed.headers.splice(..0, keys.headers);
         changed.expect = keys.expect.or(changed.expect);
         changed
@@ -141,9 +153,11 @@ fn read(field: &Field<'_>) -> Result<ContactChannel, ConfigError> {
     let table = field.table(&MAPPING)?;
     let WebhookKeys { url, method, headers, body, expect, absent, secret, recovery } =
         WebhookKeys::read(&table)?;
+
     let request =
         WebhookRequest { url: url.authenticated(&table)?, method, headers, body, expect, absent };
     let recovery = recovery.map(|keys| request.changed_by(keys));
+
     if recovery.iter().chain([&request]).any(|it| it.method == "GET" && it.body.is_some()) {
         return Err(field.problem("a GET request has no `body`").hint("use POST"));
     }

@@ -1,4 +1,5 @@
-//! Schedules of `beat` checks, and what a request to `/beat/NAME` means.
+//! Tests of the cron schedules of `beat` checks, and of how a job's request to `/beat/NAME` is
+//! interpreted.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -14,31 +15,37 @@ use super::SHOP;
 use super::checks::{check_zones, monitoring};
 use test_common::skipping::has_time_zones;
 
+/// Returns the parsed policy of a check with the YAML `keys`, with its time zone loaded.
 fn policy(keys: &str) -> CheckPolicy {
     let mut config = monitoring(&format!("checks: [{{name: a, {keys}}}]")).config;
     assert_eq!(cron::set_zones(&mut config, time_zone::named), [""; 0]);
     config.checks["a"].clone()
 }
 
-/// The next three times after `from`, all in UTC and in 2027.
+/// Returns the next three times of the cron `schedule` after `from`, which is in the year 2027. All
+/// times are in UTC, and have the form `MM-DD HH:MM`.
 fn times(schedule: &str, from: &str) -> String {
     times_of(&format!("beat: '{schedule}'"), from)
 }
 
+/// Like `times`, for a check with the YAML `keys`.
 fn times_of(keys: &str, from: &str) -> String {
     let policy = policy(keys);
     let from = humantime::parse_rfc3339_weak(&format!("2027-{from}:00")).unwrap();
     let mut time = WallTime(as_ms(from.duration_since(UNIX_EPOCH).unwrap()));
+
     let next = [(); 3].map(|()| {
         time = next_slot(&policy, time).unwrap();
         let at = UNIX_EPOCH + Duration::from_millis(time.0);
+        // Keep only the month, the day, the hour and the minute.
         humantime::format_rfc3339_seconds(at).to_string()[5..16].replace('T', " ")
     });
     next.join(", ")
 }
 
 #[test]
-fn a_schedule_means_what_it_means_in_a_crontab() {
+fn a_schedule_has_the_same_meaning_as_in_a_crontab() {
+    // Each row has a cron schedule, and its next three due times after noon on Friday, 2027-01-01.
     for (schedule, next) in [
         ("0 2 * * 1-5", "01-04 02:00, 01-05 02:00, 01-06 02:00"),
         ("0 2 * * mon-FRI utc", "01-04 02:00, 01-05 02:00, 01-06 02:00"),
@@ -56,10 +63,13 @@ fn a_schedule_means_what_it_means_in_a_crontab() {
 }
 
 #[test]
-fn a_fixed_time_comes_once_on_the_days_on_which_the_clocks_change() {
+fn a_fixed_time_is_due_once_on_the_day_of_a_daylight_saving_change() {
     if !has_time_zones() {
         return;
     }
+
+    // In 2027, the clocks in Berlin skip an hour on 03-28, and repeat an hour on 10-31. Each row
+    // has a schedule, the current time, and the next three due times in UTC.
     for (schedule, from, next) in [
         ("30 2 * * * Europe/Berlin", "03-27 00:00", "03-27 01:30, 03-28 01:00, 03-29 00:30"),
         ("30 2 * * * Europe/Berlin", "10-30 00:00", "10-30 00:30, 10-31 00:30, 11-01 01:30"),
@@ -71,6 +81,8 @@ fn a_fixed_time_comes_once_on_the_days_on_which_the_clocks_change() {
     ] {
         assert_eq!(times(schedule, from), next, "{schedule}");
     }
+
+    // An unknown time zone is rejected in an edit, and reported if it is already committed.
     let misspelt = "checks: [{name: a, beat: '@daily Europe/Berln'}]";
     let refusal = check_zones(SHOP, &format!("{SHOP}{misspelt}")).unwrap_err();
     assert!(refusal.contains("there is no time zone `Europe/Berln`"), "{refusal}");
@@ -79,10 +91,18 @@ fn a_fixed_time_comes_once_on_the_days_on_which_the_clocks_change() {
 }
 
 #[test]
-fn when_the_clocks_change_a_beat_is_due_only_if_its_scheduler_starts_the_job() {
+fn at_a_daylight_saving_change_a_beat_is_due_only_if_its_scheduler_runs_the_job() {
     if !has_time_zones() {
         return;
     }
+
+    // Each row has:
+    // - the scheduler that runs the job;
+    // - the minute and hour fields of its cron schedule, in Berlin time;
+    // - the current time, in UTC;
+    // - the next three due times, in UTC.
+    //
+    // Berlin's clocks go forward on 03-28, and back on 10-31.
     for (scheduler, time, from, next) in [
         ("cron", "0 0-23/2", "10-30 23:00", "10-31 00:00, 10-31 03:00, 10-31 05:00"),
         ("cron", "0 0-23/2", "03-28 00:00", "03-28 01:00, 03-28 02:00, 03-28 04:00"),
@@ -103,8 +123,8 @@ fn when_the_clocks_change_a_beat_is_due_only_if_its_scheduler_starts_the_job() {
 }
 
 #[test]
-fn a_wrong_schedule_is_refused_with_the_field_that_is_wrong() {
-    for (schedule, words) in [
+fn the_error_for_an_invalid_schedule_names_the_invalid_field() {
+    for (schedule, expected) in [
         ("0 2 * *", "it needs 5 fields, and has 4"),
         ("61 2 * * * UTC", "`61` is no valid minute"),
         ("0 24 * * *", "`24` is no valid hour"),
@@ -115,12 +135,21 @@ fn a_wrong_schedule_is_refused_with_the_field_that_is_wrong() {
     ] {
         let text = format!("{SHOP}checks: [{{name: a, beat: '{schedule}'}}]");
         let problem = quorate_config::settings::cluster::parse(&text, "f").unwrap_err().to_string();
-        assert!(problem.contains(words), "{problem}");
+        assert!(problem.contains(expected), "{problem}");
     }
 }
 
 #[test]
-fn the_grace_follows_the_interval_and_limits_a_run_unless_that_has_its_own_limit() {
+fn the_default_grace_depends_on_the_interval_and_max_run_defaults_to_the_grace() {
+    // Each row has:
+    // - the keys of a `beat` check;
+    // - the time limit for the job's next report, in seconds;
+    // - the job's maximum run time, in seconds;
+    // - whether the keys include `max_run`.
+    //
+    // With a fixed period, the time limit is the period plus the grace time (26 hours plus 5
+    // minutes in the first row). With a cron schedule, the time limit is just the grace time,
+    // counted from the scheduled time.
     for (keys, limit_s, run_s, is_run_max_stated) in [
         ("beat: 1 day 2h", 93_900, 3600, false),
         ("beat: 1h, grace: 20m", 4800, 1200, false),
@@ -134,11 +163,15 @@ fn the_grace_follows_the_interval_and_limits_a_run_unless_that_has_its_own_limit
 }
 
 #[test]
-fn a_failure_in_the_form_of_any_monitor_is_never_a_success() {
+fn failure_reports_in_the_formats_of_other_monitoring_tools_are_recognized() {
     let part = |name, value| {
         format!("--x\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
     };
     let multipart = part("msg", "full") + &part("status", "down") + "--x--\r\n";
+
+    // Each row has three parts of a job's request: the URL path after the check's name, the query
+    // and the body. The last column is the expected failure reason, or `None` if the request
+    // reports a success.
     for (suffix, query, body, failure) in [
         ("", "", "", None),
         ("", "status=up&msg=OK&ping=", "", None),
@@ -174,6 +207,9 @@ fn a_failure_in_the_form_of_any_monitor_is_never_a_success() {
         let expected = MonitorCommand::Beat { check: "a".into(), failure: failure.map(Into::into) };
         assert_eq!(beat_command("a".into(), suffix, query, body), Ok(expected), "{query}{body}");
     }
+
+    // The paths `/start` and `/log` do not report a job's result, so a body such as `status=down`
+    // does not count as a failure there.
     let command = |suffix| beat_command("a".into(), suffix, "", "status=down");
     assert_eq!(command("start"), Ok(MonitorCommand::JobStart("a".into())));
     let line = "status=down".to_owned();

@@ -1,4 +1,4 @@
-//! `checks`, `notify` and `silences` of cluster.yaml.
+//! Tests of the `checks`, `notify` and `silences` keys of cluster.yaml.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,7 +19,8 @@ use super::{SHOP, assert_refused, refusal};
 use test_common::documents::committed;
 use test_common::skipping::has_time_zones;
 
-/// What a valid document with these further lines says, once it is committed.
+/// Appends `lines` to a valid cluster.yaml, and returns the monitoring settings of the committed
+/// result.
 pub(super) fn monitoring(lines: &str) -> settings::Monitoring {
     settings::parse(&committed(lines)).unwrap().unwrap()
 }
@@ -27,29 +28,36 @@ pub(super) fn monitoring(lines: &str) -> settings::Monitoring {
 const CONTACTS: &str = "contacts: [{name: ops, ntfy: http://a/b}, {name: phone, ntfy: http://a/c}]";
 
 #[test]
-fn every_recipe_for_a_check_is_valid() {
+fn every_example_in_the_checks_manual_is_valid() {
     let blocks = include_str!("../../../../contrib/doc/checks.md").split("```yaml\n").skip(1);
     let checks = blocks.flat_map(|block| monitoring(block.split("```").next().unwrap()).checks);
     let kinds: std::collections::BTreeSet<_> = checks.map(|check| check.kind()).collect();
+    // The manual has an example of every kind of check.
     assert_eq!(kinds.len(), 11);
+
+    // An empty `checks` key does not enable monitoring.
     assert_eq!(settings::parse(&format!("{SHOP}checks:\n")), Ok(None));
 }
 
 #[test]
-fn a_check_has_a_free_name_its_nodes_and_all_that_it_needs() {
-    let it = monitoring(
+fn a_check_is_parsed_with_its_name_its_nodes_and_its_indirect_dependencies() {
+    let settings = monitoring(
         "checks: [{name: Büro 1, http: 'https://A.test:443/a?k=1', needs: b, on: [charlie, alpha]},
           {name: b, ping: b, needs: [c], on: each}, {name: c, beat: 26h}]",
     );
-    let [office, b, c] = ["Büro 1", "b", "c"].map(|name| &it.config.checks[name]);
+    let office = &settings.config.checks["Büro 1"];
+    let b = &settings.config.checks["b"];
+    let c = &settings.config.checks["c"];
+
     assert_eq!([office.needs.join(" "), office.nodes.join(" ")], ["b c", "alpha charlie"]);
     assert_eq!((b.mode, b.nodes.len()), (CheckMode::EachNode, 3));
     assert_eq!(c.mode, CheckMode::Beat(Duration::from_secs(26 * 3600 + 300)));
-    assert_eq!(it.check("Büro 1").unwrap().target(), "https://a.test/a");
+    assert_eq!(settings.check("Büro 1").unwrap().target(), "https://a.test/a");
 }
 
 #[test]
 fn notify_replaces_the_default_contacts_or_changes_them() {
+    // The default contact is `ops`. Each row has the keys of a check, and its resulting contacts.
     for (keys, contacts) in [
         ("", "ops"),
         ("notify: []", ""),
@@ -63,8 +71,10 @@ fn notify_replaces_the_default_contacts_or_changes_them() {
 }
 
 #[test]
-fn a_mistake_in_a_check_is_shown_with_its_place_and_a_remedy() {
-    for (keys, column, words) in [
+fn an_error_in_a_check_shows_its_position_and_a_hint_but_no_secret() {
+    // Each row has the keys of a check, the column of the error, and a part of the message. The
+    // secret in these rows is `s3same`.
+    for (keys, column, expected) in [
         ("htp: a", 20, "did you mean `http`"),
         ("every: 1s", 10, "has no target"),
         ("ping: a, dns: a", 29, "`dns` does not apply"),
@@ -84,18 +94,18 @@ fn a_mistake_in_a_check_is_shown_with_its_place_and_a_remedy() {
         ("ping: a}, {name: a, ping: b", 30, "unique"),
     ] {
         let text = format!("checks: [{{name: a, {keys}}}]\n{CONTACTS}\n{SHOP}");
-        assert_refused(&text, &format!("1:{column}"), &[words]);
+        assert_refused(&text, &format!("1:{column}"), &[expected]);
         assert!(!refusal(&text).to_string().contains("s3same"));
     }
 }
 
 #[test]
-fn a_check_of_a_later_release_is_left_out_and_the_document_is_not_understood() {
+fn a_check_from_a_later_release_is_skipped_and_marks_the_file_as_not_understood() {
     for keys in ["grpc: a", "ping: a, ttl: 3", "dns: {name: a, type: LOC}", "beat: 1ms"] {
         let body = format!("{SHOP}checks: [{{name: a, {keys}}}, {{name: b, ping: b, needs: a}}]");
         assert!(!cluster::parse_agreed(&body, "").unwrap().is_understood, "{keys}");
-        let known = settings::parse(&body).unwrap().unwrap();
-        assert!(known.check("a").is_none() && known.config.checks["b"].needs.is_empty());
+        let parsed = settings::parse(&body).unwrap().unwrap();
+        assert!(parsed.check("a").is_none() && parsed.config.checks["b"].needs.is_empty());
     }
 }
 
@@ -103,38 +113,52 @@ fn a_check_of_a_later_release_is_left_out_and_the_document_is_not_understood() {
 fn only_a_recovery_removes_the_last_node_that_a_check_runs_on() {
     let checks = "checks: [{name: a, ping: a, on: [alpha, bravo]}, {name: b, ping: b, on: bravo}]";
     let removal = [YamlEdit::RemoveNode(NodeId::new("bravo").unwrap())];
+
     let refused = yaml_edit::write(&format!("{SHOP}{checks}"), &removal).unwrap_err().to_string();
     assert!(refused.contains("check `b`"), "{refused}");
+
+    // The same removal is allowed if cluster.yaml has the key `forced`, which `quorate recover`
+    // writes. The check `b` ran only on the removed node bravo, so it is then paused.
     let body = yaml_edit::write(&format!("{SHOP}forced: yes\n{checks}"), &removal).unwrap();
     let checks = settings::parse(&body).unwrap().unwrap().config.checks;
     assert!(checks["a"].nodes.len() == 1 && checks["b"].is_paused);
 }
 
 #[test]
-fn the_key_on_is_restored_after_pyyaml() {
+fn the_key_on_is_restored_after_pyyaml_has_rewritten_it_as_true() {
+    // PyYAML rewrites the key `on` as `true`, because an unquoted `on` is a boolean in YAML 1.1.
+    // quorate must change that key back to `on`. However, it must leave the text `true:` alone
+    // inside a quoted name.
     let text = |key| format!("{SHOP}checks:\n- name: a\n  ping: a\n  {key}: each\n");
     assert_eq!(cluster::usual_spelling(&text("true"), ""), Ok(text("on")));
     assert!(monitoring("checks: [{name: 'a true: b', ping: a}]").check("a true: b").is_some());
 }
 
 #[test]
-fn a_thousand_checks_fit_but_no_more_and_no_deep_nesting() {
+fn the_number_of_checks_the_file_size_and_the_nesting_depth_are_limited() {
     let keys = "http: \"https://shop.example.net/health\", expect: {status: 200, body: \"ok\"}, \
                 notify: [ops, phone], every: 30 s, public: yes";
     let lines: String = (0..1000).map(|it| format!("  - {{name: shop {it}, {keys}}}\n")).collect();
     let lines = format!("{CONTACTS}\nchecks:\n{lines}");
+
     assert_eq!(monitoring(&lines).checks.len(), 1000);
     assert!(refusal(&format!("{SHOP}{lines}  - {{}}")).message.contains("at most 1000"));
+
     let large = format!("{SHOP}checks: []\n#{}", "a".repeat(384 << 10));
     assert!(refusal(&large).message.contains("at most 393216"));
+
+    // Deeply nested YAML is rejected. Each `level` string opens one list, so 9000 repetitions nest
+    // 9000 lists. The `]` in each string is inside quotes or a comment, and must not be mistaken
+    // for the end of a list.
     for level in ["[\"]\",", "[a\",\"]\",", "[ #]\n", "['a'']',", "[a\":\",\"]\","] {
         assert!(refusal(&level.repeat(9000)).message.contains("too many lines"), "{level}");
     }
 }
 
 #[test]
-fn urls_and_references_are_read_as_browsers_do() {
+fn absolute_and_relative_urls_are_parsed_as_in_a_browser() {
     let base = Url::parse("http://[::1]:81/x/y/z?q=/").unwrap();
+
     for (reference, path) in
         [("n", "/x/y/n"), ("?r", "/x/y/z?r"), ("..", "/x/"), ("../../../n?a:/..#f", "/n?a:/..")]
     {
@@ -142,6 +166,7 @@ fn urls_and_references_are_read_as_browsers_do() {
     }
     assert_eq!(base.join("//b?c").unwrap().to_string(), "http://b/?c");
     assert!(base.join("file:///a").is_err());
+
     for (reference, url) in [
         (
             "HTTP://Bücher.test:80/a/%2e%2e/b c?\"ü\"",
@@ -153,6 +178,7 @@ fn urls_and_references_are_read_as_browsers_do() {
     ] {
         assert_eq!(base.join(reference).unwrap().to_string(), url);
     }
+
     for text in ["http:a", "http:///u:p@a", "http://a:0", "http://a/\nb", "http://u@a"] {
         assert!(Url::parse(text).is_err(), "{text}");
     }
@@ -173,23 +199,28 @@ fn international_names_are_converted_in_every_kind_of_check() {
     }
 }
 
+/// Parses `MM-DD HH:MM` as a UTC time in 2027.
 fn utc(text: &str) -> WallTime {
     let time = humantime::parse_rfc3339_weak(&format!("2027-{text}:00")).unwrap();
     WallTime(as_ms(time.duration_since(SystemTime::UNIX_EPOCH).unwrap()))
 }
 
+/// Returns the maintenance windows of a cluster that has one silence with the YAML `keys`.
 fn windows(keys: &str) -> Windows {
     let checks = "checks: [{name: a, ping: a}, {name: b, ping: b, group: web}]";
     Windows::new(&monitoring(&format!("{checks}\nsilences: [{{{keys}}}]")))
 }
 
 #[test]
-fn a_silence_follows_the_clocks_of_its_zone() {
+fn a_silence_follows_the_local_time_of_its_time_zone() {
     if !has_time_zones() {
         return;
     }
+
     let berlin = "weekly: Sun 02:00-04:00 Europe/Berlin";
     let once = "from: 2027-05-01T10:00:00Z, until: 2027-05-02 12:00:00+02:00";
+    // Each row has a schedule, the current time, and the start and end of the current or next
+    // window in UTC.
     for (keys, now, from, until) in [
         (berlin, "01-03 03:00", "01-10 01:00", "01-10 03:00"),
         (berlin, "07-01 00:00", "07-04 00:00", "07-04 02:00"),
@@ -215,20 +246,43 @@ fn a_silence_follows_the_clocks_of_its_zone() {
         let from = utc(from);
         let until = utc(until);
         assert_eq!(windows.next("a", utc(now)), Some((from, until)), "{keys} at {now}");
+
+        // Count what the window silences (checks, nodes and the cluster itself) at three times: 1
+        // ms before its start, at its start, and at its end.
         let counts = [WallTime(from.0 - 1), from, until].map(|at| windows.active(at).len());
-        assert_eq!(counts, [0, 6, 0], "two checks, three voters and the cluster");
+        assert_eq!(
+            counts,
+            [0, 6, 0],
+            "the window must cover two checks, three voters and the cluster"
+        );
     }
+
+    // A window can be limited to some checks.
     let one = windows("daily: 00:00-24:00, checks: [b]");
     let now = utc("01-01 00:00");
     assert_eq!((one.active(now), one.next("a", now)), (["b".into()].into(), None));
+
+    // A window with an unknown time zone is never active, and a zone name cannot be an arbitrary
+    // path.
     let unknown = windows("daily: 00:00-24:00 Europe/Berln");
     assert!(unknown.active(now).is_empty() && unknown.problems()[0].contains("Europe/Berln"));
     refusal(&format!("{SHOP}silences: [{{daily: 01:00-02:00 a/../../b}}]"));
+
+    // A window can cover a group of checks.
     assert_eq!(windows("daily: 00:00-24:00, group: web").active(now), ["b".into()].into());
     assert_eq!(windows("daily: 00:00-24:00, group: [web], checks: a").active(now).len(), 2);
+
+    // The first window runs from the 1st to the 31st of each month. April has no 31st, but April's
+    // window must still end before May's begins. So on May 2, the current window is the one that
+    // began on May 1.
+    //
+    // The second window is on the 30th of each month. On February 24, its next occurrence is on
+    // March 30. `next` looks only about a week ahead, so it finds nothing.
     let after_april = windows("monthly: 1 00:00-31 06:00").next("a", utc("05-02 00:00"));
     assert_eq!(after_april, Some((utc("05-01 00:00"), utc("05-31 06:00"))));
     assert_eq!(windows("monthly: 30 00:00-24:00").next("a", utc("02-24 00:00")), None);
+
+    // Invalid schedules are rejected.
     for bad in [
         "monthly: 32 01:00-02:00",
         "monthly: 0 01:00-02:00",
@@ -245,20 +299,24 @@ fn a_silence_follows_the_clocks_of_its_zone() {
 }
 
 #[test]
-fn a_misspelt_zone_is_refused_unless_the_document_has_it_already() {
+fn a_misspelled_time_zone_is_rejected_unless_cluster_yaml_already_has_it() {
     if !has_time_zones() {
         return;
     }
+
     let with = |zone| format!("{SHOP}silences: [{{daily: 01:00-02:00 {zone}}}]");
     let right = with("Europe/Berlin");
     let wrong = with("Europe/Berli");
+
     let refusal = check_zones(&right, &wrong).unwrap_err();
     let place = format!("cluster.yaml:{}:", wrong.lines().count());
     assert!(refusal.contains(&place) && refusal.contains("`Europe/Berli`"), "{refusal}");
+
     check_zones(SHOP, &right).unwrap();
     check_zones(&wrong, &format!("{wrong}\n# another edit")).unwrap();
 }
 
+/// Returns an error if the edit of cluster.yaml from `before` to `text` adds an unknown time zone.
 pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
     let zones = cluster::ClusterDocument::parse(text, "cluster.yaml").unwrap().zones;
     let outcome = zones.check(before, text, "cluster.yaml", quorate_system::time_zone::is_unknown);
@@ -266,14 +324,18 @@ pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
 }
 
 #[test]
-fn windows_and_keys_that_an_older_voter_cannot_read_wait_for_its_upgrade() {
+fn new_window_forms_and_check_keys_are_rejected_while_a_voter_cannot_parse_them() {
+    // Validates an edit that adds a check and a maintenance window while a voter runs an older
+    // release.
     let edit = |check: &str, window: &str| {
         let lines = format!("checks: [{{name: a, ping: a, {check}}}]\nsilences: [{{{window}}}]");
         check_level(Some(FeatureLevel::SERVICES), SHOP, &format!("{SHOP}{lines}"))
     };
     let group = "group: web";
     let short = "weekly: Fri 23:00-01:00";
+
     edit(group, short).unwrap();
+
     for window in [
         "weekly: Fri 18:00-Mon 08:00",
         "daily: 18:00-18:00",
@@ -282,14 +344,15 @@ fn windows_and_keys_that_an_older_voter_cannot_read_wait_for_its_upgrade() {
     ] {
         assert!(edit(group, window).unwrap_err().contains("upgrade all voters"), "{window}");
     }
+
     for key in ["severity: info", "description: The gateway", "runbook: 'https://a.test/#b'"] {
         assert!(edit(key, short).unwrap_err().contains("upgrade all voters"), "{key}");
     }
 }
 
 #[test]
-fn a_process_or_unit_cannot_be_an_option_a_pattern_or_an_arbitrary_file() {
-    for (keys, words) in [
+fn a_process_or_unit_target_cannot_be_an_option_a_pattern_or_an_arbitrary_file() {
+    for (keys, expected) in [
         ("unit: --all", "not the name of a unit"),
         ("unit: 'web*'", "not the name of a unit"),
         ("unit: ../web", "not the name of a unit"),
@@ -300,7 +363,7 @@ fn a_process_or_unit_cannot_be_an_option_a_pattern_or_an_arbitrary_file() {
     ] {
         let text = format!("{SHOP}checks: [{{name: a, {keys}}}]");
         let problem = cluster::parse(&text, "f").unwrap_err().to_string();
-        assert!(problem.contains(words), "{problem}");
+        assert!(problem.contains(expected), "{problem}");
     }
 }
 
@@ -308,25 +371,32 @@ fn a_process_or_unit_cannot_be_an_option_a_pattern_or_an_arbitrary_file() {
 fn the_first_check_of_a_process_or_unit_is_rejected_while_a_voter_is_older() {
     let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
     let older = Some(FeatureLevel::RECORDS);
+
     for keys in ["process: web", "unit: web"] {
         let refusal = check_level(older, SHOP, &with(keys)).unwrap_err();
         let kind = keys.split_once(':').unwrap().0;
-        let words = format!("does not support `{kind}` of `a` in `checks`; upgrade all voters");
-        assert!(refusal.contains(&words), "{refusal}");
+        let expected = format!("does not support `{kind}` of `a` in `checks`; upgrade all voters");
+        assert!(refusal.contains(&expected), "{refusal}");
+
         check_level(Some(FeatureLevel::CURRENT), SHOP, &with(keys)).unwrap();
+        // If cluster.yaml already has a `process` or `unit` check, the edit is allowed even with
+        // older voters. Only the edit that introduces the first such check is rejected.
         check_level(older, &with("unit: db"), &with(keys)).unwrap();
     }
+
     check_level(older, SHOP, &with("ping: web")).unwrap();
 }
 
 #[test]
-fn the_public_page_takes_only_an_image_that_is_in_the_file_and_a_link_to_the_web() {
+fn the_public_page_accepts_only_an_embedded_logo_an_http_link_and_a_short_text() {
     let public = |keys: &str| format!("checks: [{{name: job, beat: 1h}}]\npublic: {{{keys}}}");
+
     let wrapped =
         monitoring(&public("logo: 'data:image/png;base64,AAAA AAAA', text: ' a '")).public;
     assert_eq!(wrapped.logo.as_deref(), Some("data:image/png;base64,AAAAAAAA"));
     assert_eq!((wrapped.title(), &*wrapped.text), ("Status", "a"));
-    for (keys, words) in [
+
+    for (keys, expected) in [
         ("logo: 'https://example.net/logo.png'", "not a `data:` URL"),
         ("logo: /etc/quorate/logo.png", "not a `data:` URL"),
         ("logo: 'data:text/html;base64,AAAA'", "not a `data:` URL"),
@@ -337,14 +407,15 @@ fn the_public_page_takes_only_an_image_that_is_in_the_file_and_a_link_to_the_web
     ] {
         let text = format!("{SHOP}{}\n", public(keys));
         let problem = cluster::usual_spelling(&text, "cluster.yaml").unwrap_err().to_string();
-        assert!(problem.contains(words), "{problem}");
+        assert!(problem.contains(expected), "{problem}");
     }
 }
 
 #[test]
-fn conditions_kinds_and_schedules_that_an_older_voter_would_misread_are_rejected() {
+fn check_features_that_an_older_voter_would_misread_are_rejected() {
     let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
     let older = Some(FeatureLevel::SERVICES);
+
     for keys in [
         "udp: 'a:1', send: a",
         "domain: a.test",
@@ -360,15 +431,16 @@ fn conditions_kinds_and_schedules_that_an_older_voter_would_misread_are_rejected
         check_level(older, &with("unit: db"), &with(keys)).expect_err(keys);
         check_level(Some(FeatureLevel::WARNINGS), SHOP, &with(keys)).unwrap();
     }
+
     for keys in ["http: 'http://a', expect: {json: {/a: 1}}", "beat: 1h, grace: 1m", "unit: db"] {
         check_level(older, SHOP, &with(keys)).unwrap();
     }
 }
 
 #[test]
-fn a_condition_or_schedule_that_cannot_work_is_refused_with_its_place_and_a_hint() {
+fn an_invalid_condition_or_schedule_is_rejected_with_its_position_and_a_hint() {
     let json = |test: &str| format!("http: 'http://a', expect: {{json: {{/a: {test}}}}}");
-    for (keys, words) in [
+    for (keys, expected) in [
         (json("{}"), "has no condition"),
         (json("[]"), "lists no value"),
         (json("{bellow: 1}"), "`below`"),
@@ -395,20 +467,26 @@ fn a_condition_or_schedule_that_cannot_work_is_refused_with_its_place_and_a_hint
         let problem = cluster::parse(&format!("{SHOP}checks: [{{name: a, {keys}}}]"), "f");
         let problem = problem.expect_err(&keys);
         assert!(problem.line.is_some() && problem.hint.is_some(), "{problem}");
-        assert!(problem.to_string().contains(words), "{problem}");
+        assert!(problem.to_string().contains(expected), "{problem}");
     }
 }
 
 /// R195
 #[test]
-fn an_edit_cannot_take_mastership_from_a_small_voter_by_adding_what_it_lacks() {
+fn monitoring_cannot_be_enabled_while_a_small_build_node_can_become_master() {
     let small = [NodeId::new("alpha").unwrap()];
     let witness = SHOP.replacen("role: voter", "role: witness", 1);
+
     for lines in ["checks: [{name: db, tcp: \"db:1\"}]\n", "web: {}\n"] {
         let with = format!("{SHOP}{lines}");
         let as_witness = format!("{witness}{lines}");
+
         let refusal = check_builds(&small, SHOP, &with).unwrap_err();
         assert!(refusal.contains("node set alpha role=witness"), "{refusal}");
+
+        // The small build of quorate has no monitoring. An edit that adds monitoring is still
+        // allowed in three cases: no node runs the small build, only a witness runs it, or
+        // monitoring was already enabled.
         check_builds(&[], SHOP, &with).unwrap();
         check_builds(&small, SHOP, &as_witness).unwrap();
         check_builds(&small, &with, &with).unwrap();
@@ -417,12 +495,16 @@ fn an_edit_cannot_take_mastership_from_a_small_voter_by_adding_what_it_lacks() {
 
 /// M28
 #[test]
-fn the_uplink_is_a_shared_check_with_all_but_its_own_needs_and_local_targets_behind_it() {
+fn all_checks_depend_on_the_uplink_except_its_own_dependencies_and_local_targets() {
     let checks = "checks: [{name: net, ping: a, needs: router}, {name: router, ping: b}, \
                   {name: sshd, process: sshd}, {name: site, ping: c}, {name: job, beat: 1h}]\n";
     let config = monitoring(&format!("{checks}uplink: net")).config;
+
     let behind = config.checks.iter().filter(|(_, check)| check.may_need_uplink);
     assert_eq!(behind.map(|(name, _)| &**name).collect::<Vec<_>>(), ["job", "site"]);
+
+    // The value of `uplink` is rejected if it is a `beat` check (`job`), an unknown check (`nett`)
+    // or a list. A valid value is rejected too if a voter's release is too old for the key.
     let with = |name| format!("{SHOP}{checks}uplink: {name}\n");
     for name in ["job", "nett", "[net, site]"] {
         assert!(cluster::parse(&with(name), "").is_err(), "{name}");
@@ -431,10 +513,12 @@ fn the_uplink_is_a_shared_check_with_all_but_its_own_needs_and_local_targets_beh
 }
 
 #[test]
-fn every_kind_of_check_takes_warning_once_all_voters_can_read_it() {
+fn every_kind_of_check_accepts_the_warning_key_once_all_voters_support_it() {
     let older = Some(FeatureLevel::WARNINGS);
     let with = |target| format!("{SHOP}checks: [{{name: a, {target}, warning: down}}]");
+    // Voters with an older release support the key `warning` only on a `command` check.
     check_level(older, SHOP, &with("command: [/bin/true]")).unwrap();
+
     let targets = "http: 'http://a'; tcp: 'a:1'; udp: 'a:1', send: b; tls: a; ping: a; dns: a; \
                    domain: a.org; process: a; unit: a; beat: 1h";
     for text in targets.split("; ").map(with).chain([format!("{SHOP}warning: down")]) {
@@ -444,12 +528,18 @@ fn every_kind_of_check_takes_warning_once_all_voters_can_read_it() {
     }
 }
 
+/// Returns an error if the edit of cluster.yaml from `old` to `new` needs a feature that the voters
+/// lack. `level` is the feature level that the voters support.
 fn check_level(level: Option<FeatureLevel>, old: &str, new: &str) -> Result<(), String> {
-    let [old, new] = [old, new].map(|text| ClusterDocument::committed(text).unwrap());
+    let old = ClusterDocument::committed(old).unwrap();
+    let new = ClusterDocument::committed(new).unwrap();
     voter_support::check(level, &old, &new)
 }
 
+/// Returns an error if the edit of cluster.yaml from `old` to `new` is not allowed while the nodes
+/// `small` run the small build, which has no monitoring.
 fn check_builds(small: &[NodeId], old: &str, new: &str) -> Result<(), String> {
-    let [old, new] = [old, new].map(|text| ClusterDocument::committed(text).unwrap());
+    let old = ClusterDocument::committed(old).unwrap();
+    let new = ClusterDocument::committed(new).unwrap();
     voter_support::check_builds(small, &old, &new)
 }

@@ -1,4 +1,5 @@
-//! Files with only checks and contacts, and what merging one into cluster.yaml results in.
+//! Tests of merging a fragment (a file with only monitoring keys, such as checks and contacts) into
+//! cluster.yaml.
 
 use std::time::Duration;
 
@@ -25,25 +26,30 @@ resolvers: [10.0.0.53]
 silences:
     - {weekly: Sun 2am-4am, checks: [old]}";
 
+/// The checks that cluster.yaml already has before a fragment is merged.
 const OLD: &str = "checks:\n- name: old\n  ping: a\n  # stays here\n# the end\n";
 
 #[test]
 fn entries_are_added_with_their_comments_and_only_once() {
     let merged = fragment::merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap();
+
     let checks = "checks:\n- name: old\n  ping: a\n  # stays here\n# the shop\n- name: shop\n  \
         http: http://shop\n  expect: {json: {/load: {below: \"0.8\"}, /error: null}}\n  \
         paused: true\n  # not converted: a condition\n\
         - {name: db, tcp: 'db:5432', needs: [old], notify: [phone], timeout: 9s}  # ours\n";
     assert!(merged.text.starts_with(&format!("{SHOP}{checks}")), "{}", merged.text);
     assert_eq!([merged.checks.join(" "), merged.contacts.join(" ")], ["shop db", "phone"]);
+
     let settings = settings::parse(&merged.text).unwrap().unwrap();
     assert_eq!((settings.silences.len(), &*settings.config.checks["old"].notify[0]), (1, "phone"));
+
+    // Merging the same fragment again changes nothing.
     let again = fragment::merge(&merged.text, FRAGMENT, "f").unwrap();
     assert_eq!((again.text, again.checks.len(), again.differences), (merged.text, 0, Vec::new()));
 }
 
 #[test]
-fn what_exists_and_differs_stays_and_is_named() {
+fn an_existing_entry_that_differs_is_kept_and_reported() {
     let committed = format!("{SHOP}resolvers: [10.0.0.1]\n{OLD}");
     let text = "resolvers: [10.0.0.2]\nchecks: [{name: Old, ping: b, every: 1m}]";
     let merged = fragment::merge(&committed, text, "f").unwrap();
@@ -53,6 +59,8 @@ fn what_exists_and_differs_stays_and_is_named() {
 
 #[test]
 fn a_renamed_entry_is_not_added_again_and_new_entries_refer_to_its_new_name() {
+    // The fragment `text` has the entries `shop`, `db` and `phone`. The `committed` cluster.yaml
+    // already has the same entries, but under the names `store`, `base` and `mobile`.
     let committed = format!(
         "{SHOP}checks:\n- {{name: store, ping: a, notify: [mobile]}}\n- {{name: job, beat: 1h}}\n\
          - {{name: base, was: db, ping: c}}\n\
@@ -63,6 +71,7 @@ fn a_renamed_entry_is_not_added_again_and_new_entries_refer_to_its_new_name() {
         - {name: other job, beat: 1h, notify: [phone], needs: [shop]}\n\
         contacts: [{name: phone, ntfy: 'http://a/t'}]\n\
         silences: [{daily: '02:00-03:00', checks: [shop]}]\n";
+
     let merged = fragment::merge(&committed, text, "f").unwrap();
     let new = "- {name: other job, beat: 1h, notify: [mobile], needs: [store]}\n";
     assert_eq!(merged.text, committed.replace("contacts:", &format!("{new}contacts:")));
@@ -77,13 +86,14 @@ fn a_new_entry_cannot_refer_to_a_name_that_has_another_target_in_the_cluster() {
     let alert = "checks: [{name: new, ping: b, notify: [+phone]}]\n\
         contacts: [{name: phone, ntfy: 'http://a/theirs'}]";
     let window = "checks: [{name: old, ping: b}]\nsilences: [{daily: '02:00-03:00', checks: old}]";
+
     assert!(merge(alert).unwrap_err().contains("contact `phone`, but the cluster has another"));
     assert!(merge(window).unwrap_err().contains("check `old`, but the cluster has another"));
     assert_eq!(merge(&alert.replace("theirs'", "mine', repeat: 1h")).unwrap().checks, ["new"]);
 }
 
 #[test]
-fn the_layout_of_neither_text_matters() {
+fn merging_works_with_any_yaml_layout_of_either_file() {
     let documents = [
         format!("{SHOP}{OLD}"),
         format!("{SHOP}checks:\n  - {{name: old, ping: a}}"),
@@ -95,26 +105,30 @@ fn the_layout_of_neither_text_matters() {
         "---\n[{name: new, ping: b}]\n",
         "checks:\n-\n  name: new\n  ping: b\n",
     ];
-    for (document, text) in documents.iter().flat_map(|it| fragments.map(|text| (it, text))) {
-        let merged =
-            fragment::merge(document, text, "f").unwrap_or_else(|why| panic!("{text}: {why}"));
-        let settings = settings::parse(&merged.text).unwrap().unwrap();
-        assert_eq!(Vec::from_iter(settings.checks.iter().map(|it| it.target())), ["a", "b"]);
+
+    for document in &documents {
+        for text in fragments {
+            let merged =
+                fragment::merge(document, text, "f").unwrap_or_else(|why| panic!("{text}: {why}"));
+            let settings = settings::parse(&merged.text).unwrap().unwrap();
+            assert_eq!(Vec::from_iter(settings.checks.iter().map(|it| it.target())), ["a", "b"]);
+        }
     }
 }
 
 #[test]
-fn a_mistake_is_located_in_the_fragment() {
+fn an_error_is_reported_with_its_position_in_the_fragment() {
     let text = "checks:\n  - {name: a, ping: a}\n  - {name: b, ping: b, evry: 1m}\n";
     let why = fragment::merge(&format!("{SHOP}{OLD}"), text, "f").unwrap_err().to_string();
     assert!(why.starts_with("f:3:24: unknown key `evry`"), "{why}");
 }
 
 #[test]
-fn a_probe_gets_only_its_check_the_nodes_and_the_name_servers() {
+fn the_file_for_a_probe_has_only_its_check_the_nodes_and_the_name_servers() {
     let body = fragment::merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap().text;
     let all = settings::parse(&body).unwrap().unwrap();
     let names = ["shop", "db"].map(String::from);
+
     let documents = fragment::for_probes(&body, &all, &names, Duration::from_secs(3));
     for (name, document) in names.iter().zip(documents) {
         let own = settings::parse(&document).unwrap().unwrap();
@@ -125,10 +139,11 @@ fn a_probe_gets_only_its_check_the_nodes_and_the_name_servers() {
 }
 
 #[test]
-fn the_checks_of_other_tools_and_whole_files_are_no_fragment() {
+fn files_of_other_tools_and_complete_configurations_are_not_fragments() {
     assert!(
         [FRAGMENT, "- {name: a, url: 'http://a'}", "contacts: []"].into_iter().all(is_fragment)
     );
+
     let others = [
         "checks: [{name: a, type: http, target: 'http://a'}]",
         r#"{"checks": [{"name": "a", "slug": "a", "timeout": 60}]}"#,
@@ -138,17 +153,26 @@ fn the_checks_of_other_tools_and_whole_files_are_no_fragment() {
         SHOP,
         "",
     ];
-    others.into_iter().for_each(|text| assert!(!is_fragment(text), "{text}"));
+    for text in others {
+        assert!(!is_fragment(text), "{text}");
+    }
 }
 
 #[test]
-fn a_new_entry_gets_no_secret_of_another_entry() {
+fn a_new_entry_cannot_obtain_the_secret_of_another_entry_through_its_mask() {
     let own = "checks:\n- {name: old, http: 'http://a', bearer: hunter2}\n";
     let committed = format!("{SHOP}{own}");
+    // Clients that may not see secrets receive this text, in which a placeholder replaces the token
+    // `hunter2`.
     let shown = masks::masked(own);
+
+    // The fragment `shown` has a placeholder in place of a secret. That is accepted as long as the
+    // placeholder stays in the secret's own entry, even if the fragment also adds new entries.
     assert_eq!(fragment::merge(&committed, &shown, "f").unwrap().text, committed);
     let with_more = format!("{shown}- {{name: new, ping: b}}\n");
     assert_eq!(fragment::merge(&committed, &with_more, "f").unwrap().checks, ["new"]);
+
+    // The token's placeholder is rejected if it is copied into a new entry with another host.
     let stolen = shown.replace("old", "new").replace("//a", "//b");
     let why = fragment::merge(&committed, &stolen, "f").unwrap_err().to_string();
     assert!(why.contains("belongs to another entry"), "{why}");

@@ -1,4 +1,7 @@
-//! `set` changes the keys that it is given, and nothing else.
+//! Tests that the `set` commands change only the keys that they are given, and never send a stored
+//! secret to another host.
+//!
+//! In the command lines of these tests, `~` stands for a space within an argument.
 
 use quorate_config::settings::keys::{Mapping, Shape};
 use quorate_config::settings::yaml_edit::{self, YamlEdit};
@@ -10,33 +13,54 @@ use serde_json::{Value, json};
 use super::SHOP;
 use super::spelling::{after, rows, tree, words};
 
+/// Applies the assignments in `line` to the service file `text`, and returns the result.
 fn service_after(text: &str, line: &str) -> Result<String, String> {
     service_edit::changed(text, &assignment::pairs(service::file().top, &words(line), None)?)
 }
 
-/// An entry with every declared key, and with the kind number `kind` wherever there are kinds.
-/// `targets` gets each dotted key that can be typed, and the dotted key that it stands for.
-fn filled(mapping: &Mapping, kind: usize, prefix: &str, targets: &mut Vec<[String; 2]>) -> Value {
+/// A key that can be set on the command line, as a dotted path.
+struct DottedKey {
+    /// The path that the user types, which may be a shorthand.
+    typed: String,
+    /// The full dotted path of the key that `typed` stands for.
+    meant: String,
+}
+
+/// Builds an entry in which every key of `mapping` has the value `old`. Also appends the dotted
+/// path of each settable key to `targets`. `prefix` is the dotted path of `mapping` itself.
+///
+/// Some mappings come in several kinds, such as an `http` or a `ping` check. `kind` is the index of
+/// the kind to build, modulo the number of kinds.
+fn filled(mapping: &Mapping, kind: usize, prefix: &str, targets: &mut Vec<DottedKey>) -> Value {
     let mut keys: Vec<_> = mapping.groups.iter().copied().flatten().collect();
     if let Some(kind) = mapping.kinds.iter().cycle().nth(kind) {
         let options = kind.options.iter().copied().flatten();
-        // With a text as its value, this option would select another kind.
+        // Leave out the option `tls`. It would get the value `old` like every other key. But `tls`
+        // also names a kind of check, so `tls: old` would be read as a TLS check of the host `old`.
         keys.extend(options.filter(|it| it.name != "tls").chain([&kind.key]));
     }
+
     let mut entry = json!({});
     for key in keys {
         let path = format!("{prefix}{}", key.name);
         entry[key.name] = if let Some(inner) = key.mapping {
-            targets.extend(inner.shorthand.map(|it| [path.clone(), format!("{path}.{it}")]));
+            // Assigning to a nested mapping can be a shorthand for assigning to one of its keys.
+            // For example, `ntfy=URL` means `ntfy.url=URL`.
+            if let Some(shorthand) = inner.shorthand {
+                let meant = format!("{path}.{shorthand}");
+                targets.push(DottedKey { typed: path.clone(), meant });
+            }
             filled(inner, kind, &format!("{path}."), targets)
         } else if key.shape == Shape::Pairs {
-            targets.push([format!("{path}.one"), format!("{path}.one")]);
+            // The value is a mapping with user-defined keys, such as HTTP headers.
+            targets.push(DottedKey { typed: format!("{path}.one"), meant: format!("{path}.one") });
             json!({"one": "old", "two": "old"})
         } else {
-            targets.push([path.clone(), path]);
+            targets.push(DottedKey { typed: path.clone(), meant: path });
             json!("old")
         };
     }
+
     entry
 }
 
@@ -48,29 +72,44 @@ fn take(entry: &mut Value, key: &str) -> Option<Value> {
     }
 }
 
+/// Applies the assignments in `line` to `entry`, and returns the changed entry. `mapping` describes
+/// the keys of the entry. `list` names the section of cluster.yaml that contains the entry, such as
+/// `checks`. An empty `list` means that the entry is a whole service file.
+fn entry_after(list: &str, mapping: &Mapping, entry: &Value, line: &str) -> Value {
+    if list.is_empty() {
+        return tree(&service_after(&entry.to_string(), line).expect(line));
+    }
+
+    let pairs = assignment::usual_pairs(mapping, &words(line), None).unwrap();
+    let edit = YamlEdit::Merge(vec![list.into(), "old".into()], pairs);
+    let text = yaml_edit::apply_edit(&format!("{list}: [{entry}]"), &edit).expect(line);
+    tree(&text)[list][0].take()
+}
+
 #[test]
 fn setting_or_removing_any_declared_key_changes_no_other_key() {
     let nouns =
         [("checks", &CHECK), ("contacts", &CONTACT), ("pages", &PAGE), ("", service::file().top)];
     let mut tried = std::collections::BTreeSet::new();
+
     for (list, mapping) in nouns {
-        let set = |entry: &Value, word: &str| {
-            if list.is_empty() {
-                return tree(&service_after(&entry.to_string(), word).expect(word));
-            }
-            let pairs = assignment::usual_pairs(mapping, &words(word), None).unwrap();
-            let edit = YamlEdit::Merge(vec![list.into(), "old".into()], pairs);
-            tree(&yaml_edit::apply_edit(&format!("{list}: [{entry}]"), &edit).expect(word))[list][0]
-                .take()
-        };
+        let set = |entry: &Value, line: &str| entry_after(list, mapping, entry, line);
+
         for kind in 0..CHECK.kinds.len().max(CONTACT.kinds.len()) {
             let mut targets = Vec::new();
             let before = filled(mapping, kind, "", &mut targets);
-            for [typed, meant] in
-                targets.into_iter().filter(|it| tried.insert((list, it[0].clone())))
-            {
+            for DottedKey { typed, meant } in targets {
+                // Several kinds of check or contact have the same key. Try each key only once.
+                if !tried.insert((list, typed.clone())) {
+                    continue;
+                }
+
+                // `others` is the entry without the key under test. These remaining keys must keep
+                // their values.
                 let mut others = before.clone();
                 take(&mut others, &meant).unwrap();
+
+                // Set the key.
                 let mut changed = set(&before, &format!("{typed}=old/new"));
                 let value = take(&mut changed, &meant).expect(&typed);
                 assert!(
@@ -78,7 +117,12 @@ fn setting_or_removing_any_declared_key_changes_no_other_key() {
                     "{typed}: {value}"
                 );
                 assert_eq!(changed, others, "{typed}=old/new");
-                // The default server is another host, for which the secrets have to be named.
+
+                // Remove the key by assigning an empty value.
+                //
+                // Without its `server` key, a contact falls back to the provider's default server.
+                // That is a different host, to which quorate refuses to send the stored secrets. In
+                // these cases, the command must supply the secrets again.
                 let secrets = match &*meant {
                     "telegram.server" => " telegram.token=old",
                     "pushover.server" => " pushover.token=old pushover.user=old",
@@ -89,11 +133,14 @@ fn setting_or_removing_any_declared_key_changes_no_other_key() {
             }
         }
     }
+
+    // Guard against a vacuous test: the loops above must have tried many keys.
     assert!(tried.len() > 250, "{}", tried.len());
 }
 
 #[test]
 fn a_top_level_key_is_merged_and_a_keyword_replaces_its_mapping() {
+    // Each row has the YAML before the command, the assignment, and the expected YAML.
     for [before, line, wanted] in [
         ["id: a", "election.failback=never", "id: a\nelection: {failback: never}"],
         [
@@ -110,13 +157,16 @@ fn a_top_level_key_is_merged_and_a_keyword_replaces_its_mapping() {
     ] {
         let pairs = assignment::usual_pairs(cluster::file().top, &words(line), None).unwrap();
         let edit = YamlEdit::Merge(Vec::new(), pairs);
+
         let after = yaml_edit::apply_edit(&format!("# kept\n{before}\n"), &edit).expect(line);
         assert!(after.starts_with("# kept\n"), "{after}");
         assert_eq!(tree(&after), tree(wanted), "{line}");
     }
 }
 
-/// A result that begins with `!` is a part of the refusal.
+/// Test cases of the form `NOUN KEYS | ASSIGNMENTS => RESULT`. `KEYS` are the keys of a check,
+/// contact or service before the `set` command, and `RESULT` are its keys afterwards. A result that
+/// begins with `!` is a substring of the expected error message.
 const CHANGES: &str = r#"
     check http: "http://a", expect: ok | expect=200 => http: "http://a", expect: {body: ok, status: 200}
     check http: "http://a", expect: [a, b] | latency=1s => http: "http://a", expect: {body: [a, b], latency: 1s}
@@ -156,10 +206,11 @@ const CHANGES: &str = r#"
 "#;
 
 #[test]
-fn a_short_form_changes_only_its_key_and_an_ambiguous_change_is_refused() {
+fn a_shorthand_changes_only_its_key_and_an_ambiguous_change_is_rejected() {
     assert_changes(CHANGES);
 }
 
+/// Runs the `set` command of each row of `table`, which has the format of `CHANGES`.
 fn assert_changes(table: &str) {
     for (row, expected) in rows(table) {
         let (noun, rest) = row.split_once(' ').unwrap();
@@ -168,12 +219,14 @@ fn assert_changes(table: &str) {
             "service" => format!("{{{keys}}}"),
             _ => format!("{SHOP}{noun}s: [{{name: a, {keys}}}]\n"),
         };
+
         let result = match noun {
             "service" => {
                 service_after(&text(before), line).map(|it| service::usual_spelling(&it).unwrap())
             }
             _ => after(&text(before), &format!("{noun} set a {line}")),
         };
+
         if let Some(part) = expected.strip_prefix('!') {
             let why = result.expect_err(row);
             assert!(why.contains(part) && !why.contains("hunter2"), "{row}: {why}");
@@ -183,6 +236,7 @@ fn assert_changes(table: &str) {
     }
 }
 
+/// Test cases in the format of `CHANGES`, for edits that may send a stored secret to another host.
 const MOVES: &str = r#"
     check http: "http://a", user: u, password: hunter2 | http=http://b/ => !`password` has a secret that was not meant for b
     check http: "http://a", user: u, password: hunter2 | http=http://A:81/x => http: "http://A:81/x", user: u, password: hunter2
@@ -227,8 +281,11 @@ const MOVES: &str = r#"
 "#;
 
 #[test]
-fn a_secret_goes_to_another_host_only_if_the_command_names_it() {
+fn a_secret_is_sent_to_another_host_only_if_the_command_sets_it_again() {
     assert_changes(MOVES);
+
+    // Changing the host of the top-level `heartbeat` must not redirect its secret either. Each row
+    // has the stored value, the assignment, and the key that the error must name.
     for (stored, word, key) in [
         ("{url: 'http://a', token: t}", "heartbeat=http://b", "`heartbeat.token`"),
         ("{ntfy: 'http://a/t', token: t}", "heartbeat.ntfy=http://b/t", "`heartbeat.token`"),
@@ -241,7 +298,12 @@ fn a_secret_goes_to_another_host_only_if_the_command_names_it() {
     }
 }
 
-/// The stored text, a replacement in its masked form, and the key whose secret would move.
+/// Test cases of the form `STORED | OLD | NEW => KEY`. The test takes the YAML `STORED`, and
+/// replaces its secrets by placeholders. It then edits that text, by replacing the substring `OLD`
+/// by `NEW`.
+///
+/// An edit that would send a secret to another host must be rejected, and `KEY` is then the key of
+/// that secret. For an edit that must be allowed, `KEY` is the word `fine`.
 const MOVED_MASKS: &str = r#"
     checks: [{name: c, http: "http://a", bearer: hunter2}] | //a | //b => checks.c.bearer
     checks: [{name: c, http: "http://a", bearer: hunter2}] | c, http: "http://a | d, url: "b => checks.d.bearer
@@ -265,12 +327,13 @@ const MOVED_MASKS: &str = r#"
 "#;
 
 #[test]
-fn a_mask_stands_for_its_secret_only_at_the_hosts_of_its_entry() {
+fn a_masked_secret_cannot_be_redirected_to_another_host() {
     for (row, key) in rows(MOVED_MASKS) {
         let [stored, old, new] = row.split(" | ").collect::<Vec<_>>()[..] else { panic!("{row}") };
         let stored = format!("{stored}\n");
         let shown = masks::masked(&stored);
         assert!(shown.contains(old) && !shown.contains("hunter2"), "{row}: {shown}");
+
         let checked = destination::refuse_moved_masks(&shown.replace(old, new), &stored, "f");
         let expected = format!("`{key}` has a secret that was not meant for b");
         assert_eq!(
@@ -282,15 +345,22 @@ fn a_mask_stands_for_its_secret_only_at_the_hosts_of_its_entry() {
 }
 
 #[test]
-fn a_mask_of_an_argument_or_of_an_unknown_place_does_not_move_a_secret_either() {
+fn a_masked_secret_of_a_renamed_entry_or_an_argument_cannot_be_redirected() {
     let refusal = |text: &str, stored: &str| {
         destination::refuse_moved_masks(text, stored, "f").unwrap_err().to_string()
     };
+
+    // Renaming a check must not allow its secret to be sent to a new host. Here the check `c` has
+    // been renamed to `d`. The client submits a text that keeps the placeholder for the secret, but
+    // changes the host from `a` to `b`. That text must be rejected.
     let stored = "checks: [{name: c, http: 'http://a', bearer: hunter2}]\n";
     let renamed = masks::masked(stored).replace("c,", "d,").replace("//a", "//b");
     assert!(
         refusal(&renamed, &stored.replace("c,", "d,")).starts_with("f:1:46: `checks.d.bearer`")
     );
+
+    // A client moves the placeholder for a command's secret argument into the `bearer` token of an
+    // HTTP check. That edit must be rejected.
     let stored = "checks: [{name: c, command: [/bin/x, -p, hunter2]}]\n";
     let sent = masks::masked(stored).replace("command: [/bin/x, -p,", "http: 'http://b', bearer:");
     assert!(refusal(&sent.replace("]}", "}"), stored).contains("`checks.c.bearer`"));
@@ -306,7 +376,7 @@ fn a_comment_stays_with_its_key() {
 }
 
 #[test]
-fn a_list_of_addresses_is_replaced_although_it_has_comments() {
+fn a_list_of_addresses_is_replaced_even_if_it_has_comments() {
     let text = "# web\naddress:\n  - 192.0.2.1  # one\n  - 192.0.2.2\nstop: 5s  # long\n";
     let changed = service_after(text, "address=192.0.2.2 stop=6s").unwrap();
     assert_eq!(changed, "# web\naddress: [192.0.2.2]\nstop: 6s  # long\n");

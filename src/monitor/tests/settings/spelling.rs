@@ -1,5 +1,6 @@
-//! Checks, contacts, windows and services as users of other tools type them: each is stored in its
-//! usual spelling, or refused with its cause.
+//! Tests of alternative spellings of checks, contacts, maintenance windows and services, as users
+//! of other tools may type them. Each input is either stored in its canonical spelling, or rejected
+//! with a helpful error.
 
 use std::ffi::OsString;
 
@@ -15,21 +16,23 @@ use serde_json::Value;
 use super::{SHOP, assert_refused};
 use test_common::skipping::has_time_zones;
 
-/// The rows of a table, each of which is `TYPED => RESULT`.
+/// Splits each line of `table`, which has the form `INPUT => RESULT`, into its two parts.
 pub(super) fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {
     table.trim().lines().map(|row| row.trim().split_once(" => ").expect(row))
 }
 
+/// Parses the YAML `text` into a JSON value, so that texts can be compared regardless of layout.
 pub(super) fn tree(text: &str) -> Value {
     serde_json::from_str(&yaml_edit::changes::as_json(text)).unwrap()
 }
 
-/// The words of a line, in which `~` is a space within a word.
+/// Splits a command line into arguments at spaces. A `~` stands for a space within an argument.
 pub(super) fn words(line: &str) -> Vec<String> {
     line.split(' ').map(|word| word.replace('~', " ")).collect()
 }
 
-/// What a command makes of the document `before`.
+/// Applies the command `line` to the cluster.yaml `before`, and returns the result or the error
+/// message.
 pub(super) fn after(before: &str, line: &str) -> Result<String, String> {
     let sorted = parse::sort(words(line).into_iter().map(OsString::from));
     let command = sorted.and_then(|mut it| EntryCommand::parse(&mut it.args));
@@ -38,8 +41,12 @@ pub(super) fn after(before: &str, line: &str) -> Result<String, String> {
     yaml_edit::write(before, &edits).map_err(|error| error.to_string())
 }
 
-/// Checks the only entry of `list`, which has the name `a`. A committed text is never respelled,
-/// so it means the same to every release.
+/// Asserts that the section `list` (such as `checks`) of the cluster.yaml `text` has a single
+/// entry, which is named `a` and has exactly the YAML `keys`. `typed` is the user's input, for the
+/// failure message.
+///
+/// Also asserts that `text` uses only canonical spellings. A committed file must not contain
+/// alternative spellings, because other releases might read them differently.
 #[track_caller]
 fn assert_stored(text: &str, list: &str, keys: &str, typed: &str) {
     assert_eq!(tree(text)[list], tree(&format!("[{{name: a, {keys}}}]")), "{typed}");
@@ -47,6 +54,8 @@ fn assert_stored(text: &str, list: &str, keys: &str, typed: &str) {
     assert_eq!(cluster::usual_spelling(text, "").unwrap(), text, "{typed}");
 }
 
+/// Test cases of the form `ARGUMENTS => KEYS`: the arguments of `check add a`, and the keys that
+/// must be stored. A `~` stands for a space within an argument.
 const ADDED_CHECKS: &str = r#"
     https://shop.lan/?a=b => http: "https://shop.lan/?a=b"
     url=https://shop.lan => http: "https://shop.lan"
@@ -140,6 +149,7 @@ const ADDED_CHECKS: &str = r#"
     beat=0~2~*~*~mon-fri~america/new_york => beat: "0 2 * * mon-fri America/New_York"
 "#;
 
+/// Like `ADDED_CHECKS`, for `contact add a`.
 const ADDED_CONTACTS: &str = r#"
     https://ntfy.sh/t => ntfy: "https://ntfy.sh/t"
     ntfy.sh/t => ntfy: "https://ntfy.sh/t"
@@ -160,7 +170,7 @@ const ADDED_CONTACTS: &str = r#"
 "#;
 
 #[test]
-fn a_command_stores_what_was_typed_in_its_usual_spelling_and_only_once() {
+fn add_stores_the_canonical_spelling_and_is_idempotent() {
     for (noun, table) in [("check", ADDED_CHECKS), ("contact", ADDED_CONTACTS)] {
         for (typed, keys) in rows(table) {
             let line = format!("{noun} add a {typed}");
@@ -171,6 +181,8 @@ fn a_command_stores_what_was_typed_in_its_usual_spelling_and_only_once() {
     }
 }
 
+/// Test cases of the form `NOUN KEYS | ARGUMENTS => RESULT`: the keys of a check or contact, the
+/// arguments of its `set` command, and the keys that must be stored.
 const CHANGED: &str = r#"
     check http: "http://a", every: 1m | interval=2m => http: "http://a", every: 2m
     check http: "http://a", every: 1m | interval= => http: "http://a"
@@ -186,11 +198,12 @@ const CHANGED: &str = r#"
 "#;
 
 #[test]
-fn another_name_of_a_key_changes_that_key_of_an_entry_whose_name_has_other_case() {
+fn set_accepts_aliases_of_keys_and_ignores_the_case_of_the_entry_name() {
     for (typed, keys) in rows(CHANGED) {
         let (noun, rest) = typed.split_once(' ').unwrap();
         let (before, words) = rest.split_once(" | ").unwrap();
         let before = format!("{SHOP}{noun}s: [{{name: a, {before}}}]\n");
+
         let text = after(&before, &format!("{noun} set A {words}"));
         assert_stored(
             &text.unwrap_or_else(|why| panic!("{typed}: {why}")),
@@ -201,6 +214,7 @@ fn another_name_of_a_key_changes_that_key_of_an_entry_whose_name_has_other_case(
     }
 }
 
+/// Test cases of the form `COMMAND => TEXT`, where `TEXT` is a part of the expected error message.
 const REFUSED: &str = r"
     check add a nas.lan => put a key before it, such as http, tcp, ping
     check add a db:5432 => put a key before it
@@ -229,14 +243,15 @@ const REFUSED: &str = r"
 ";
 
 #[test]
-fn what_has_no_single_reading_is_refused_with_its_cause() {
+fn ambiguous_or_invalid_input_is_rejected_with_an_explanation() {
     for (line, cause) in rows(REFUSED) {
         let why = after(SHOP, line).expect_err(line);
         assert!(why.contains(cause), "{line}: {why}");
     }
 }
 
-const LINES: &str = r#"
+/// Test cases of the form `TYPED => STORED` for maintenance windows.
+const WINDOWS: &str = r#"
     weekly: Sun 2am-4am => weekly: Sun 02:00-04:00
     weekly: Sundays, 2:30 AM to 12 pm UTC => weekly: Sun 02:30-12:00 UTC
     weekly: every Sat and Sun from 22.00 until midnight => weekly: Sat,Sun 22:00-00:00
@@ -255,12 +270,14 @@ const LINES: &str = r#"
 "#;
 
 #[test]
-fn a_window_is_stored_in_its_usual_spelling() {
-    for (typed, usual) in rows(LINES) {
-        let [text, usual] = [typed, usual].map(|it| format!("{SHOP}silences:\n  - {it}\n"));
+fn a_window_is_stored_in_its_canonical_spelling() {
+    for (typed, usual) in rows(WINDOWS) {
+        let text = format!("{SHOP}silences:\n  - {typed}\n");
+        let usual = format!("{SHOP}silences:\n  - {usual}\n");
         let stored = cluster::usual_spelling(&text, "").unwrap_or_else(|why| panic!("{why}"));
         assert_eq!(tree(&stored), tree(&usual), "{typed}");
     }
+
     for (typed, cause) in [
         ("weekly: Sun 2-4am", "not a weekly window"),
         ("daily: 2:00-4:00pm", "not a daily window"),
@@ -272,6 +289,7 @@ fn a_window_is_stored_in_its_usual_spelling() {
     }
 }
 
+/// A part of cluster.yaml that has comments and several alternative spellings.
 const TYPED_FILE: &str = r#"resolvers: [" 10.0.0.53 ", "", '10.0.0.54, 10.0.0.55']
 checks:
   # the shop
@@ -287,7 +305,7 @@ checks:
 "#;
 
 #[test]
-fn a_file_keeps_its_comments_and_its_errors_keep_their_places() {
+fn normalizing_a_file_keeps_its_comments_and_the_positions_of_errors() {
     let typed = format!("{SHOP}{TYPED_FILE}");
     let usual = r#"resolvers: ["10.0.0.53", "10.0.0.54", '10.0.0.55']
 checks:
@@ -303,7 +321,10 @@ checks:
     send: "PING\r\n"
   - {name: text, http: "http://a", expect: "200"}
 "#;
+
     assert_eq!(cluster::usual_spelling(&typed, "").unwrap().strip_prefix(SHOP), Some(usual));
+
+    // The line and column of an error refer to the text as it was typed.
     assert_refused(&typed.replace("daily", "1w"), "23:15", &["`every` must be 1s to 24h"]);
     assert_refused(&typed.replace("\"200\"", "x, evry: 1s"), "29:47", &["`every`"]);
     assert_refused(&typed.replace("expect: 200", "every: 1h"), "23:5", &["which is set too"]);
@@ -311,12 +332,14 @@ checks:
 }
 
 #[test]
-fn a_committed_document_means_what_it_meant_to_the_release_that_committed_it() {
+fn a_committed_cluster_yaml_is_parsed_without_normalizing_its_spelling() {
     let body = format!("{SHOP}checks: [{{name: a, http: 'http://a', expect: 2xx}}]");
     let settings = settings::parse(&body).unwrap().unwrap();
     assert_eq!(settings.checks[0].probe.as_ref().unwrap().expect.body, ["2xx"]);
 }
 
+/// Test cases of the form `ARGUMENTS => FILE`: the assignments that define a new service, and its
+/// service file in canonical spelling.
 const SERVICES: &str = r#"
     192.0.2.10/24 => address: 192.0.2.10/24
     vip=192.0.2.10 unit=nginx => {address: 192.0.2.10, run: {unit: nginx}}
@@ -332,7 +355,7 @@ const SERVICES: &str = r#"
 "#;
 
 #[test]
-fn a_service_is_stored_in_its_usual_spelling_and_has_the_same_digest_in_both() {
+fn a_service_is_stored_in_canonical_spelling_and_both_spellings_parse_the_same() {
     for (typed, usual) in rows(SERVICES) {
         let pairs = assignment::pairs(service::file().top, &words(typed), None).expect(typed);
         let text = service_edit::added(&pairs).unwrap();
@@ -342,42 +365,52 @@ fn a_service_is_stored_in_its_usual_spelling_and_has_the_same_digest_in_both() {
             service::parse("a", usual, "").unwrap()
         );
     }
+
     let why = service::parse("a", "vip: 192.0.2.10\npriority: 150\n", "f").unwrap_err().to_string();
     assert!(why.starts_with("f:2:1: unknown key `priority`: all services follow one"), "{why}");
 }
 
 #[test]
-fn what_is_valid_but_hardly_meant_is_refused_only_when_it_is_new() {
+fn a_suspicious_setting_is_rejected_only_by_the_edit_that_introduces_it() {
+    // Builds a cluster.yaml with two checks and a maintenance window. `check` supplies keys for the
+    // second check, and `year` is the year of the window.
     let document = |check: &str, year: u32| {
         format!(
             "{SHOP}checks: [{{name: Shop, ping: a, group: Web}}, {{{check}, ping: b}}]\n\
              silences: [{{from: {year}-01-01T00:00:00Z, until: {year}-01-02T00:00:00Z}}]\n"
         )
     };
-    // In January of 2027.
     let plain = document("name: b", 2030);
+    // The current time is in January 2027.
     let now_ms = 1_800_000_000_000;
-    for (check, year, doubt) in [
+
+    for (check, year, warning) in [
         ("name: shop", 2030, "the checks `Shop` and `shop` differ only in case"),
         ("name: b, group: web", 2030, "the groups `Web` and `web` differ only in case"),
         ("name: '..'", 2030, "no URL can name the check `..`"),
         ("name: b", 2026, "the window until 2026-01-02T00:00:00Z is in the past"),
     ] {
         let text = document(check, year);
-        assert!(review::new_warning(&plain, &text, now_ms).unwrap().starts_with(doubt));
+        assert!(review::new_warning(&plain, &text, now_ms).unwrap().starts_with(warning));
         assert_eq!(review::new_warning(&text, &text, now_ms), None);
     }
+
+    // A name in the wrong letter case is corrected only if exactly one known name matches.
     assert_eq!(review::meant("shop", &["Shop", "db"]), "Shop");
     assert_eq!(review::meant("shop", &["Shop", "SHOP"]), "shop");
 }
 
 #[test]
-fn a_date_on_the_command_line_is_in_the_zone_that_it_names() {
+fn a_date_on_the_command_line_is_interpreted_in_the_time_zone_that_it_names() {
     if !has_time_zones() {
         return;
     }
+
     let now = time::parse("2027-03-27T20:00:00Z").unwrap();
     let now_ms = now.duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() * 1000;
+
+    // Each row has the typed date, and its value in UTC or `None` if it is invalid. The clocks in
+    // Berlin skip from 02:00 to 03:00 on 2027-03-28.
     for (typed, utc) in [
         ("now", Some("2027-03-27T20:00:00Z")),
         ("2027-03-01 22:00 Europe/Berlin", Some("2027-03-01T21:00:00Z")),
@@ -395,10 +428,13 @@ fn a_date_on_the_command_line_is_in_the_zone_that_it_names() {
 }
 
 #[test]
-fn a_zone_after_one_end_of_a_window_applies_to_both() {
+fn a_time_zone_on_one_end_of_a_window_applies_to_both_ends() {
     if !has_time_zones() {
         return;
     }
+
+    // Each row has the start and end of a window as the user types them, followed by the same two
+    // times with the implied time zone added.
     for (typed, meant) in [
         (["22:00 Asia/Tokyo", "11 pm"], ["22:00 Asia/Tokyo", "11 pm Asia/Tokyo"]),
         (["22:00", "23:00 Asia/Tokyo"], ["22:00 Asia/Tokyo", "23:00 Asia/Tokyo"]),

@@ -1,7 +1,7 @@
-//! The election loop: the thread that makes time pass for the election.
+//! The election loop: the thread that drives the timeouts of the election.
 //!
-//! The election is the state machine [`quorate_protocol::node::Node`], and the driver keeps it behind
-//! one mutex, `Driver::core`. Three kinds of threads share that state:
+//! The election is the state machine [`quorate_protocol::node::Node`]. The driver keeps it behind
+//! one mutex, `Driver::core`, which three kinds of threads share:
 //!
 //! | thread | file | what it does with the election |
 //! |---|---|---|
@@ -24,7 +24,8 @@ impl Driver {
         loop {
             self.deliver(Input::Tick);
 
-            // Every step sets the timer to the next deadline, also a step on another thread.
+            // Wait for the next deadline. Every step of the state machine sets this timer again,
+            // even if the step runs on another thread.
             self.election_timer.wait()?;
         }
     }

@@ -1,5 +1,16 @@
-//! The outgoing session to one observer, written as far as its socket accepts data. A document that
-//! goes to many observers is encoded once.
+//! The outgoing session to one observer, which runs on the shared observer thread.
+//!
+//! The writer never blocks, and writes only as much as the socket accepts. A cluster configuration
+//! that is sent to many observers is encoded only once.
+//!
+//! A writer cycles through the following states, until its outbox is closed:
+//!
+//! | state | is left when | next state |
+//! |---|---|---|
+//! | `Waiting` | the observer thread starts a connection attempt (`start_attempt`) | `Calling` |
+//! | `Calling` | the attempt has ended (`finish_attempt`) | `Open`, or `Pausing` after a failure |
+//! | `Open` | the session ends | `Pausing`, or `Waiting` if a retry was requested |
+//! | `Pausing` | the backoff has passed, or a retry is requested | `Waiting` |
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,17 +33,19 @@ use crate::network::link_condition::LinkCondition;
 use crate::network::outbound::{self, OutboundSession, PeerLink};
 use crate::network::session::patches::{self, Patch};
 use crate::network::session::{
-    FRAME_LIMIT, OutgoingFrame, PartialWrite, SessionError, outgoing_frame,
+    FRAME_LIMIT, OutgoingFrame, PartialWrite, Session, SessionError, outgoing_frame,
 };
 use crate::network::state::NetworkState;
 
-/// What a slot does next.
+/// What the observer thread should do next with a reader or writer that has handled an event. The
+/// observer thread keeps each reader and writer in a *slot*.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Next {
-    /// It waits.
+    /// Keep the slot, and wait for its next event.
     Stay,
-    /// It connects as soon as another attempt is permitted.
+    /// Queue the writer for an attempt to connect to its observer.
     Call,
+    /// Remove the slot.
     End,
 }
 
@@ -44,20 +57,29 @@ pub(super) struct Writer {
 }
 
 enum State {
-    /// For permission to connect.
+    /// Queued for a connection attempt. The number of concurrent attempts is limited.
     Waiting,
+    /// Another thread is connecting to the observer.
     Calling,
-    /// After a failure.
+    /// Backing off until this deadline, after a failed attempt or a lost session.
     Pausing(Deadline),
     Open(Open),
 }
 
 /// An open session.
 struct Open {
-    reached: OutboundSession,
+    connection: OutboundSession,
     partial_write: PartialWrite,
-    /// When data that the socket did not accept must be written.
-    by: Option<Deadline>,
+    /// The deadline for writing the pending data. Set only while the socket's send buffer is full.
+    write_deadline: Option<Deadline>,
+}
+
+/// Whether an open session is still needed after a call of `Open::write`.
+enum SessionProgress {
+    /// More messages may follow, so the session stays open.
+    Ongoing,
+    /// The outbox is closed, and all its messages have been sent.
+    Finished,
 }
 
 impl Writer {
@@ -66,17 +88,19 @@ impl Writer {
         Self { link, backoff, state: State::Waiting }
     }
 
+    /// Returns the socket of the open session, and the events to wait for on that socket.
     pub(super) fn socket(&self) -> Option<(Arc<TcpStream>, Wants)> {
         let State::Open(open) = &self.state else { return None };
-        let wants = Wants { reading: true, writing: open.by.is_some() };
-        Some((open.reached.session.socket(), wants))
+        let wants = Wants { reading: true, writing: open.write_deadline.is_some() };
+        Some((open.connection.session.socket(), wants))
     }
 
+    /// Returns the time at which the writer has to run again, even if no event occurs.
     pub(super) fn due(&self) -> Option<Deadline> {
         match &self.state {
             State::Waiting | State::Calling => None,
             State::Pausing(until) => Some(*until),
-            State::Open(open) => open.by,
+            State::Open(open) => open.write_deadline,
         }
     }
 
@@ -84,28 +108,33 @@ impl Writer {
         matches!(self.state, State::Calling)
     }
 
-    /// During a connection attempt, the thread of that attempt uses the waker, since it may be told
-    /// to stop.
+    /// Returns whether the observer thread should watch the outbox's waker. During a connection
+    /// attempt, the connecting thread waits on that waker instead, so that the attempt can be
+    /// cancelled.
     pub(super) fn sees_its_waker(&self) -> bool {
         !self.is_calling()
     }
 
+    /// Handles one event: sends the queued messages if the session is open, or checks whether it is
+    /// time to reconnect.
     pub(super) fn step(
         &mut self,
         shared: &Arc<NetworkState>,
-        copied: &mut Copied,
+        cache: &mut EncodingCache,
         wake: Wake,
     ) -> Next {
         if self.sees_its_waker() {
-            // Everything that the waker can announce is checked now.
+            // Clearing the waker loses no wake-up, because the code below checks every condition
+            // that the waker can signal.
             self.link.outbox.waker().clear_wakeups();
         }
+
         match &mut self.state {
             State::Calling => Next::Stay,
-            State::Open(open) => match open.write(shared, &self.link, copied, wake) {
-                Ok(false) => Next::Stay,
-                Ok(true) => self.part(shared, None),
-                Err(ending) => self.part(shared, Some(&ending)),
+            State::Open(open) => match open.write(shared, &self.link, cache, wake) {
+                Ok(SessionProgress::Ongoing) => Next::Stay,
+                Ok(SessionProgress::Finished) => self.end_session(shared, None),
+                Err(ending) => self.end_session(shared, Some(&ending)),
             },
             State::Waiting | State::Pausing(_) if self.link.outbox.is_closed() => Next::End,
             State::Waiting => Next::Stay,
@@ -119,26 +148,31 @@ impl Writer {
         }
     }
 
+    /// Ends the session because of an `error` that occurred in the observer thread.
     pub(super) fn fail(&mut self, shared: &NetworkState, error: io::Error) -> Next {
-        self.part(shared, Some(&error.into()))
+        self.end_session(shared, Some(&error.into()))
     }
 
-    /// The session is over; without an `ending`, this side closed it.
-    fn part(&mut self, shared: &NetworkState, ending: Option<&SessionError>) -> Next {
-        let pause = State::Pausing(self.next_call(shared));
+    /// Ends the session, and decides whether and when to reconnect. `ending` is the error that
+    /// ended the session, or `None` if this node is closing it.
+    fn end_session(&mut self, shared: &NetworkState, ending: Option<&SessionError>) -> Next {
+        let pause = State::Pausing(self.next_attempt_at(shared));
         if let State::Open(mut open) = std::mem::replace(&mut self.state, pause) {
-            outbound::disconnected(
+            outbound::on_disconnected(
                 shared,
                 &self.link,
-                &mut open.reached,
+                &mut open.connection,
                 ending,
                 &mut self.backoff,
             );
         }
+
         if self.link.outbox.is_closed() {
             Next::End
         } else if self.link.outbox.is_retry_requested() {
-            // The wake-up may have come while the session was still open.
+            // `retry_now` has asked for an immediate retry, so skip the backoff. The request may
+            // have been made while the session was still open. Its wake-up is then already used up,
+            // so the request has to be checked here.
             self.state = State::Waiting;
             Next::Call
         } else {
@@ -146,8 +180,11 @@ impl Writer {
         }
     }
 
-    /// Connects on a thread of its own; false if there is nothing to connect to, or no thread.
-    pub(super) fn call(
+    /// Starts a connection attempt on another thread, which passes its result to `on_outcome`.
+    ///
+    /// Returns false if no attempt was started: the writer is not waiting to connect, the outbox is
+    /// closed, or the thread could not be created.
+    pub(super) fn start_attempt(
         &mut self,
         shared: &Arc<NetworkState>,
         on_outcome: impl FnOnce(Result<OutboundSession, LinkCondition>) + Send + 'static,
@@ -155,48 +192,57 @@ impl Writer {
         if !matches!(self.state, State::Waiting) || self.link.outbox.is_closed() {
             return false;
         }
+
         self.link.outbox.clear_retry_request();
-        match outbound::call(shared, &self.link, on_outcome) {
+        match outbound::spawn_attempt(shared, &self.link, on_outcome) {
             Ok(_) => {
                 self.state = State::Calling;
                 true
             }
             Err(why) => {
-                self.called(shared, Err(why));
+                self.finish_attempt(shared, Err(why));
                 false
             }
         }
     }
 
-    /// The connection attempt ended.
-    pub(super) fn called(
+    /// Handles the result of a connection attempt. Opens the session, or backs off after a failure.
+    pub(super) fn finish_attempt(
         &mut self,
         shared: &Arc<NetworkState>,
         outcome: Result<OutboundSession, LinkCondition>,
     ) {
         self.state = match outcome {
-            Ok(reached) => {
-                outbound::begun(shared, &self.link, &reached);
-                State::Open(Open { reached, partial_write: PartialWrite::default(), by: None })
+            Ok(connection) => {
+                outbound::on_connected(shared, &self.link, &connection);
+                State::Open(Open {
+                    connection,
+                    partial_write: PartialWrite::default(),
+                    write_deadline: None,
+                })
             }
             Err(why) => {
-                outbound::connect_failed(shared, &self.link, &why);
-                State::Pausing(self.next_call(shared))
+                outbound::on_connect_failed(shared, &self.link, &why);
+                State::Pausing(self.next_attempt_at(shared))
             }
         };
     }
 
-    fn next_call(&mut self, shared: &NetworkState) -> Deadline {
+    /// Advances the backoff, and returns the time of the next connection attempt.
+    fn next_attempt_at(&mut self, shared: &NetworkState) -> Deadline {
         self.backoff.next_for_observer(shared.has_session(&self.link.peer))
     }
 
-    /// Continues on a thread of its own; returns itself if there is none.
+    /// Hands the link and its open session over to a dedicated sender thread, because the observer
+    /// has become a voter. Returns `None` on success, or the writer if that thread cannot be
+    /// started.
     pub(super) fn move_to_thread(self, shared: &Arc<NetworkState>) -> Option<Self> {
         let Self { link, mut backoff, state } = self;
         let handed_over = match state {
-            State::Open(open) => Some((open.reached, open.partial_write)),
+            State::Open(open) => Some((open.connection, open.partial_write)),
             State::Waiting | State::Calling | State::Pausing(_) => None,
         };
+
         match shared.run_link(&link, handed_over) {
             Ok(()) => None,
             Err(error) => {
@@ -209,100 +255,150 @@ impl Writer {
 }
 
 impl Open {
-    /// Sends messages until the socket accepts no more or there are none; true if there will be
-    /// none.
+    /// Sends queued messages until the outbox is empty or the socket is full.
     fn write(
         &mut self,
         shared: &Arc<NetworkState>,
         link: &PeerLink,
-        copied: &mut Copied,
+        cache: &mut EncodingCache,
         wake: Wake,
-    ) -> Result<bool, SessionError> {
+    ) -> Result<SessionProgress, SessionError> {
+        // Serve the observer's callback requests, each of which asks this node to open a connection
+        // to the observer. An observer may send nothing else on this session.
         if wake == Wake::Socket {
-            callback::serve_requests(shared, link, &mut self.reached.session)?;
+            callback::serve_requests(shared, link, &mut self.connection.session)?;
         }
-        let session = &mut self.reached.session;
+
+        let session = &mut self.connection.session;
+        // Each iteration starts when the previous frame is fully written, and picks the next one.
         while session.write_frame(&mut self.partial_write)? {
-            // Read before the outbox is emptied, so that everything posted before the close is
-            // sent.
+            // Check whether the outbox is closed before taking a message. In the opposite order, a
+            // message that is posted just before the outbox closes could be missed.
             let is_closed = link.outbox.is_closed();
+            // A new cluster configuration is sent as a patch, in several parts. Until its last part
+            // has been sent, take only *small* messages from the outbox, which are those without a
+            // configuration.
             let has_parts = session.has_parts();
             let message = if has_parts { link.outbox.take_small() } else { link.outbox.take() };
-            self.partial_write = if let Some(message) = message {
-                session.queue_preamble(shared)?;
-                if session.patches(&message) {
-                    let recent = &shared.recent_documents;
-                    let base = session.choose_base(&message, &link.announced, recent);
-                    session.begin_patch(copied.patch(&message, base.as_ref())?)?
-                } else {
-                    copied.outgoing_frame(&message).map(PartialWrite::whole).unwrap_or_default()
-                }
+
+            if let Some(message) = message {
+                self.partial_write = begin_message(session, &message, shared, link, cache)?;
             } else if let Some(part) = session.next_part()? {
-                part
+                self.partial_write = part;
             } else if has_parts {
+                // The socket has no room for the next part of the patch.
                 break;
             } else {
-                self.by = None;
-                return Ok(is_closed);
-            };
-            self.by = None;
+                // Everything has been sent.
+                self.write_deadline = None;
+                return Ok(if is_closed {
+                    SessionProgress::Finished
+                } else {
+                    SessionProgress::Ongoing
+                });
+            }
+
+            // The previous frame is written, so restart the write timeout for the next one.
+            self.write_deadline = None;
         }
-        let by = *self.by.get_or_insert_with(|| Deadline::after(FRAME_LIMIT));
-        if by.has_passed() { Err(SessionError::Late("sending")) } else { Ok(false) }
+
+        // The socket is full. Fail if it stays full for too long.
+        let write_deadline =
+            *self.write_deadline.get_or_insert_with(|| Deadline::after(FRAME_LIMIT));
+        if write_deadline.has_passed() {
+            return Err(SessionError::Late("sending"));
+        }
+        Ok(SessionProgress::Ongoing)
     }
 }
 
-/// The document that was encoded last: a new master sends the same one to all.
-#[derive(Default)]
-pub(super) struct Copied {
-    last: Option<Append>,
-    whole: Option<OutgoingFrame>,
-    /// By the hash of their base.
-    patches: BTreeMap<Option<Hash>, Patch>,
-    was_asked: bool,
+/// Encodes `message`, as a patch if possible, and returns the first frame to write.
+fn begin_message(
+    session: &mut Session,
+    message: &Message,
+    shared: &NetworkState,
+    link: &PeerLink,
+    cache: &mut EncodingCache,
+) -> Result<PartialWrite, SessionError> {
+    session.queue_preamble(shared)?;
+
+    if session.should_send_as_patch(message) {
+        let base = session.choose_base(message, &link.announced, &shared.recent_documents);
+        return session.begin_patch(cache.patch(message, base.as_ref())?);
+    }
+
+    // A message that is too large for a frame is dropped, which leaves nothing to write.
+    Ok(cache.outgoing_frame(message).map(PartialWrite::whole).unwrap_or_default())
 }
 
-impl Copied {
+/// Caches the encodings of the cluster configuration that was sent last, because a new master sends
+/// the same configuration to every observer.
+#[derive(Default)]
+pub(super) struct EncodingCache {
+    /// The message to which the cached encodings belong.
+    last: Option<Append>,
+    /// The message as a single frame, for observers that do not support patches.
+    whole: Option<OutgoingFrame>,
+    /// The cached message encoded as patches, keyed by the hash of each patch's base revision. The
+    /// key is `None` for a patch without a base.
+    patches: BTreeMap<Option<Hash>, Patch>,
+    /// Whether the cache was used in the current iteration of the event loop.
+    was_used: bool,
+}
+
+impl EncodingCache {
+    /// Returns `message` as a single frame. Only an `Append`, which carries the configuration, is
+    /// cached.
     fn outgoing_frame(&mut self, message: &Message) -> Option<OutgoingFrame> {
         let Message::Append(append) = message else { return outgoing_frame(message) };
         self.select(append);
-        self.whole = self.whole.take().or_else(|| outgoing_frame(message));
+        if self.whole.is_none() {
+            self.whole = outgoing_frame(message);
+        }
         self.whole.clone()
     }
 
+    /// Returns `message` encoded as a patch against `base`. Only an `Append` is cached, because
+    /// that is the message in which the master sends its configuration to every observer.
     fn patch(&mut self, message: &Message, base: Option<&Document>) -> io::Result<Patch> {
         let Message::Append(append) = message else { return patches::encode(message, base) };
         self.select(append);
-        Ok(Arc::clone(match self.patches.entry(base.map(|base| base.hash)) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => place.insert(patches::encode(message, base)?),
-        }))
+
+        let base_hash = base.map(|base| base.hash);
+        let patch = match self.patches.entry(base_hash) {
+            Entry::Occupied(cached) => cached.into_mut(),
+            Entry::Vacant(vacant) => vacant.insert(patches::encode(message, base)?),
+        };
+        Ok(Arc::clone(patch))
     }
 
-    /// Forgets the encodings of any other document.
+    /// Makes `append` the cached message. Clears the cache if it holds a different message.
     fn select(&mut self, append: &Append) {
         if !self.last.as_ref().is_some_and(|last| is_same(last, append)) {
             *self = Self { last: Some(append.clone()), ..Self::default() };
         }
-        debug_assert_eq!(self.last.as_ref(), Some(append), "what looks the same is the same");
-        self.was_asked = true;
+        debug_assert_eq!(self.last.as_ref(), Some(append), "`is_same` implies equality");
+        self.was_used = true;
     }
 
-    /// Drops the document if nothing used it in this round.
+    /// Clears the cache if it was not used in this iteration of the event loop.
     pub(super) fn end_of_round(&mut self) {
-        if !std::mem::take(&mut self.was_asked) {
+        if !std::mem::take(&mut self.was_used) {
             *self = Self::default();
         }
     }
 }
 
-/// Whether both have the same encoding; the body and charter of a clone share the original's
-/// memory.
+/// Returns whether two messages would be encoded to the same bytes. The cluster.yaml texts are
+/// compared by pointer, which is cheap, and is enough because clones of a message share one text.
 fn is_same(one: &Append, other: &Append) -> bool {
     let a = &one.document;
     let b = &other.document;
+
     one.term == other.term
-        && (a.position, a.revision, a.hash) == (b.position, b.revision, b.hash)
+        && a.position == b.position
+        && a.revision == b.revision
+        && a.hash == b.hash
         && Arc::ptr_eq(&a.body, &b.body)
         && a.byline == b.byline
 }

@@ -1,15 +1,55 @@
-//! The addresses of services: where each belongs, whether it may be added, and keeping it there.
-//! Their routes are added after them, and removed before them.
+//! Manages the floating IP addresses and the routes of services.
 //!
-//! An address has a lifetime that is renewed under the lease, so the kernel removes it if every
-//! process of quorate dies. Lifetimes are whole seconds, and the kernel is late by up to one
-//! (`check_lifetime` in net/ipv4/devinet.c, `addrconf_verify_rtnl` in net/ipv6/addrconf.c):
+//! For each address, this module chooses an interface and checks that the address may be added.
+//! While the service runs on this node, the module adds the address, renews it, and announces it to
+//! the neighbours. A service's routes are added after its addresses, and are removed before them.
+//!
+//! Each address is an `Entry`, which has three independent states:
+//!
+//! | state | meaning | changed by |
+//! |---|---|---|
+//! | *configured* | the service file lists the address | `declare` |
+//! | *wanted* | the service should run on this node | `hold`, `release` |
+//! | *held* | this process has added the address to an interface | `advance` |
+//!
+//! Callers change only the first two. `advance` then changes the kernel's state to match. *Placing*
+//! an address means choosing its interface.
+//!
+//! The three states can disagree for a while. For example, an address that is held but not
+//! configured is still waiting for its removal, and keeps its entry until then.
+//!
+//! An *obstacle* is any reason why an address cannot work. `obstacle_of` reports the first that
+//! applies:
+//!
+//! | obstacle | example | recorded by | effect on `advance` |
+//! |---|---|---|---|
+//! | `Entry::refusal` | the address is reserved | `place_all` | does not add the address, and removes it if held |
+//! | `Entry::place` is an error | no interface fits | `place_all` | does not add the address, and removes it if held |
+//! | `interface_problem` | the interface has no carrier | not stored | still adds the address, but does not announce it |
+//! | `Entry::error` | the kernel has rejected a change | `Entry::fail` | tries again later |
+//!
+//! This file has the state, and the methods that configure and query it. The submodules are:
+//!
+//! - `reconcile`: `advance`, and the kernel's notifications;
+//! - `placement`: the choice of interfaces, and the reasons to refuse an address;
+//! - `leftovers`: the cleanup after a crash;
+//! - `routes`: the routes that a service file lists;
+//! - `step_routes`: the routes that the programs of a service add;
+//! - `side_effects`: the machine's own routes and addresses, which the kernel may change too.
+//!
+//! An address has a short lifetime that is renewed while this node holds the master's lease. The
+//! kernel therefore removes the address even if every quorate process dies. Lifetimes are whole
+//! seconds, and the kernel removes an address up to one second late (`check_lifetime` in
+//! net/ipv4/devinet.c, `addrconf_verify_rtnl` in net/ipv6/addrconf.c):
 //!
 //! ```text
 //! renewed            expires           removed at the latest     the lease ends
 //!    │◄── 2 s ─────────►│◄── 1 s ───────────►│◄─── the rest ────────►│
 //! ```
 
+mod leftovers;
+mod placement;
+mod reconcile;
 mod routes;
 mod side_effects;
 mod step_routes;
@@ -25,10 +65,10 @@ use quorate_config::settings::route::ServiceRoute;
 use quorate_config::settings::service::{Service, ServiceAddress};
 use quorate_protocol::types::Moment;
 use quorate_system::interfaces::{
-    AssignedAddress, Interface, InterfaceEvents, Interfaces, NetworkView, Subscription,
+    AssignedAddress, Interface, InterfaceEvents, Interfaces, NetworkView,
 };
 use quorate_system::neighbours::{Announcer, hardware_text};
-use quorate_system::routes::{Gateway, MachineRoute, Route, RoutingTables};
+use quorate_system::routes::{Gateway, MachineRoute, RoutingTables};
 use quorate_system::{clock, tcp_reset};
 use routes::RouteEntry;
 use rustix::thread::{CapabilitySet, capabilities};
@@ -39,63 +79,86 @@ use step_routes::StepRoute;
 use crate::events::logger::repeated;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// How late the kernel may remove an address, and the time that a renewal may take.
+/// An address must expire at least this long before the lease ends. The kernel may remove an
+/// expired address up to 1 s late, and the other 20 ms allow for the time that a renewal takes.
 const KERNEL_DELAY: Duration = Duration::from_millis(1020);
-/// The lifetime where none fits into the lease.
+/// The lifetime of an address in seconds, if it cannot be tied to the master's lease
+/// (`Lifetime::Fixed`). That is the case if there is no lease, or if the lease is too short.
 const FIXED_LIFETIME_S: u32 = 2;
-/// An address with less time left is renewed when this process is awake anyway.
+/// When less than this much of an address's lifetime is left, the process renews the address if it
+/// happens to be awake. A timer forces the renewal only later, when `RENEW_LATE` is left.
 const RENEW_EARLY: Duration = Duration::from_millis(700);
-/// With less time left, the process wakes up for it.
-const RENEW_LATE: Duration = Duration::from_millis(250);
-/// A renewal has to gain this much.
+/// An address is renewed only if that extends its lifetime by at least this much.
 const GAIN_MIN: Duration = Duration::from_millis(100);
-/// The pauses after the first announcements, in seconds.
-const ANNOUNCE_PAUSES_S: [u64; 3] = [1, 1, 3];
+/// The delay before a failed change of an address or route is retried.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-/// How long addresses may outlive this process.
+/// How long addresses may remain on the machine after this process has died.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Lifetime {
-    /// They are gone by this time, at which the lease ends.
+    /// The addresses must be gone by this time, at which the lease ends.
     Within(Moment),
+    /// The addresses get a lifetime of `FIXED_LIFETIME_S`, regardless of any lease.
     Fixed,
 }
 
 impl Lifetime {
-    /// The lifetime for a renewal at `now`; zero if none fits.
+    /// Returns the lifetime in seconds for a renewal at `now`. Returns zero if not even one second
+    /// fits into the lease.
     fn seconds(self, now: Moment) -> u32 {
         let Self::Within(end) = self else { return FIXED_LIFETIME_S };
-        let boot = end.boot_ns.saturating_sub(now.boot_ns);
-        let left = Duration::from_nanos(boot.min(end.raw_ns.saturating_sub(now.raw_ns)));
+
+        // A `Moment` holds the readings of two clocks. The lease ends as soon as either clock
+        // reaches `end`, so use the smaller remainder.
+        let left_by_boot_clock = end.boot_ns.saturating_sub(now.boot_ns);
+        let left_by_raw_clock = end.raw_ns.saturating_sub(now.raw_ns);
+        let left = Duration::from_nanos(left_by_boot_clock.min(left_by_raw_clock));
+
         u32::try_from(left.saturating_sub(KERNEL_DELAY).as_secs()).unwrap_or(FIXED_LIFETIME_S)
     }
 
-    /// Whether something that expires at `old` is renewed now, to expire at `new`.
+    /// Returns whether an address or route should be renewed now. `old` is its current expiry, and
+    /// `new` is the expiry after a renewal. `None` means permanent.
     fn is_due(self, now: Moment, old: Option<Moment>, new: Option<Moment>) -> bool {
+        // A change between permanent and expiring is due at once. An address that stays permanent
+        // needs no renewal.
         let Some(old) = old else { return new.is_some() };
         let Some(new) = new else { return true };
+
+        // `may_have_reached` is true if either of a `Moment`'s two clocks has reached the argument.
+        // `has_surely_reached` requires both.
         let is_last_chance = self.last_chance().is_some_and(|at| now.may_have_reached(at));
-        (is_last_chance || now.may_have_reached(old.before(RENEW_EARLY)))
-            && new.has_surely_reached(old.after(GAIN_MIN))
+        let expires_soon = now.may_have_reached(old.before(RENEW_EARLY));
+        let gains_enough = new.has_surely_reached(old.after(GAIN_MIN));
+        (is_last_chance || expires_soon) && gains_enough
     }
 
-    /// The start of the last 100 ms in which a lifetime of one second fits.
+    /// Returns the latest time at which an address can be renewed under the current lease.
+    ///
+    /// The shortest possible lifetime is one second, and the address must expire `KERNEL_DELAY`
+    /// before the lease ends. The result is therefore `KERNEL_DELAY + SECOND` before the end of the
+    /// lease, with `GAIN_MIN` as an extra margin.
     fn last_chance(self) -> Option<Moment> {
         let Self::Within(end) = self else { return None };
         Some(end.before(KERNEL_DELAY + SECOND + GAIN_MIN))
     }
 }
 
-/// An address that this process may have added, or a route.
+/// An entry in the runner's record on disk. It describes an address or a route that has to be
+/// cleaned up if this process dies.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct RecordedAddress {
     pub(super) service: String,
     pub(super) ip: IpAddr,
     pub(super) is_permanent: bool,
-    /// Of a link-local address, which the machine may have on other interfaces.
+    /// The interface, set only for a link-local address. The machine may have the same link-local
+    /// address on other interfaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     interface: Option<String>,
-    /// With this, `ip` is one that no interface has: release 0.9 ignores the field.
+    /// The route, if this entry describes a route rather than an address.
+    ///
+    /// `ip` is then the dummy address `::`. Release 0.9 does not know `route`, so after a downgrade
+    /// it takes the entry for an address, and tries to remove `ip`. With `::`, that does no harm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     route: Option<RecordedRoute>,
 }
@@ -103,9 +166,10 @@ pub(super) struct RecordedAddress {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum RecordedRoute {
-    /// It has to be removed.
+    /// A route that was added for a service. The cleanup after a crash removes it.
     OfService(ServiceRoute),
-    /// It goes with the last address of its interface, and has to be added again.
+    /// One of the machine's own routes, which the cleanup after a crash has to add again. The
+    /// kernel removes this route when its interface loses its last address.
     OfMachine(MachineRoute),
 }
 
@@ -117,61 +181,110 @@ impl RecordedAddress {
     }
 }
 
-/// The addresses of other machines, which no service may take.
+/// The addresses of other machines, which no service may use.
 #[derive(Default, Debug)]
 pub(super) struct Reserved {
-    /// Each with the name of its node.
+    /// The address of each cluster node, with the name of that node.
     pub(super) nodes: Vec<(IpAddr, String)>,
     pub(super) gateways: Vec<Gateway>,
 }
 
+/// One address of one service, with its desired and its actual state.
 #[derive(Debug)]
 struct Entry {
     service: String,
     address: ServiceAddress,
+    /// Whether the address should get a lifetime, rather than be permanent.
     has_lifetime: bool,
+    /// The interval at which the address is announced again, after the first few announcements.
+    /// `None` means that there are no further announcements.
     announce: Option<Duration>,
-    /// False once the service no longer lists it. It is dropped when it has been removed.
+    /// Whether the service file still lists the address. If not, the entry is dropped once the
+    /// address has been removed from the machine.
     is_configured: bool,
+    /// Whether this node should have the address at the moment.
     is_wanted: bool,
-    /// Why it must not be added on this machine.
+    /// The reason why the address must not be added on this machine, if any.
     refusal: Option<String>,
-    /// The index of its interface, or why there is none.
+    /// The index of the interface that the address belongs on, or the reason why no interface fits.
     place: Result<u32, String>,
+    /// The state of the address on its interface. It is `Some` from the time this process adds the
+    /// address until it removes it.
     held: Option<Held>,
-    /// Whether it has gone or could not be added while it was wanted, and is still missing.
+    /// Whether the address is wanted but missing, because this process has removed it or could not
+    /// add it. When the address is added later, a warning about the gap is logged. An address that
+    /// has disappeared by itself is marked by `Held::is_present` instead.
+    ///
+    /// The documentation of `reconcile` lists the methods that set and clear both flags.
     is_lost: bool,
-    /// Why the last change failed, and when it is repeated.
-    error: Option<(String, Moment)>,
+    /// The last failed attempt to add or remove the address. `fail` sets it. It is cleared when a
+    /// change succeeds, or when the address is neither wanted nor held.
+    error: Option<FailedChange>,
 }
 
+/// A failed attempt to add or remove an address or a route.
+#[derive(Clone, Debug)]
+struct FailedChange {
+    message: String,
+    retry_at: Moment,
+}
+
+impl FailedChange {
+    /// Returns whether it is still too early to try the change again.
+    fn delays_retry(&self, now: Moment) -> bool {
+        !now.may_have_reached(self.retry_at)
+    }
+}
+
+/// An address that this process has added.
 #[derive(Debug)]
 struct Held {
     assigned: AssignedAddress,
+    /// Whether the kernel still has the address. It may have expired, or another program may have
+    /// removed it.
     is_present: bool,
+    /// When the kernel will remove the address, or `None` if the address is permanent.
     expires: Option<Moment>,
+    /// The number of announcements since the address was added or its link changed.
     announcements: usize,
+    /// When to announce the address next, or `None` if no announcement is planned. `announce`
+    /// schedules the following one. It is reset to the current time when the address is added, when
+    /// its link changes, and when the service's interval changes.
     next_announcement: Option<Moment>,
 }
 
+/// The addresses and routes of all services on this machine.
 #[derive(Debug)]
 pub(super) struct Addresses {
     interfaces: Interfaces,
     tables: RoutingTables,
     events: InterfaceEvents,
+    /// Announces addresses to the neighbours. Opening it fails without `CAP_NET_RAW`.
     announcer: io::Result<Announcer>,
+    /// Whether this process has `CAP_NET_ADMIN`, which is needed to change addresses and routes.
     may_change: bool,
+    /// A cached copy of the machine's interfaces and addresses. `refresh` replaces it. In between,
+    /// `assign` and `unassign` enter this process's own changes.
     view: NetworkView,
-    /// Set while `view` has to be read again.
-    is_stale: bool,
+    /// Whether the next `advance` has to call `refresh`, even if no notification arrives. That is
+    /// the case if the last attempt to read `view` has failed, or if a change of a route may have
+    /// been missed.
+    is_refresh_due: bool,
     reserved: Reserved,
+    /// The addresses of all services.
     entries: Vec<Entry>,
+    /// The routes that the service files list.
     routes: Vec<RouteEntry>,
-    /// For each interface whose only IPv4 addresses are ours.
+    /// Copies of the machine's own routes, keyed by interface index. When an interface loses its
+    /// last IPv4 address, the kernel removes all routes through it. That can happen if all its IPv4
+    /// addresses belong to services, so the routes of such interfaces are saved here, to be
+    /// restored later.
     saved_routes: BTreeMap<u32, Vec<SavedRoute>>,
+    /// The routes that the programs of services have added.
     step_routes: Vec<StepRoute>,
+    /// The names of the services that have `run` steps, which may add routes of their own.
     services_with_steps: BTreeSet<String>,
-    /// The interfaces for which `promote_secondaries` may have been set.
+    /// The indexes of the interfaces on which quorate may have enabled `promote_secondaries`.
     promoting: BTreeSet<u32>,
 }
 
@@ -181,6 +294,7 @@ impl Addresses {
         let mut interfaces = Interfaces::open()?;
         let view = interfaces.view()?;
         let may_change = capabilities(None)?.effective.contains(CapabilitySet::NET_ADMIN);
+
         Ok(Self {
             interfaces,
             tables: RoutingTables::open()?,
@@ -188,7 +302,7 @@ impl Addresses {
             announcer: Announcer::open(),
             may_change,
             view,
-            is_stale: false,
+            is_refresh_due: false,
             reserved: Reserved::default(),
             entries: Vec::new(),
             routes: Vec::new(),
@@ -197,39 +311,6 @@ impl Addresses {
             services_with_steps: BTreeSet::new(),
             promoting: BTreeSet::new(),
         })
-    }
-
-    /// Removes what an earlier process has added. An address that has no lifetime, although it was
-    /// recorded with one, has been added by somebody else since.
-    pub(super) fn remove_recorded(&mut self, recorded: &[RecordedAddress]) -> io::Result<()> {
-        let routes = recorded.iter().filter_map(|it| it.route.as_ref());
-        for route in routes.clone() {
-            let RecordedRoute::OfService(route) = route else { continue };
-            self.remove_recorded_route(route)?;
-        }
-        let is_ours = |found: &&AssignedAddress| {
-            let Some(interface) = self.view.numbered(found.index) else { return false };
-            // Servers behind a balancer with direct routing have its address on `lo`.
-            !interface.is_loopback()
-                && recorded.iter().any(|it| {
-                    it.ip == found.ip
-                        && it.interface.as_ref().is_none_or(|name| *name == interface.name)
-                        && (it.is_permanent || !found.is_permanent())
-                })
-        };
-        for address in self.view.addresses.iter().filter(is_ours).copied().collect::<Vec<_>>() {
-            log::warn!("removing {}, which an earlier process has left", address.ip);
-            self.unassign(&address)?;
-        }
-        for route in routes {
-            let RecordedRoute::OfMachine(route) = route else { continue };
-            self.restore_route(route);
-        }
-        if recorded.iter().any(|it| it.ip.is_ipv4()) {
-            self.promoting.extend(self.view.interfaces.iter().map(|it| it.index));
-            self.restore_unused_interfaces();
-        }
-        Ok(())
     }
 
     pub(super) fn view(&self) -> &NetworkView {
@@ -241,41 +322,51 @@ impl Addresses {
         self.place_all();
     }
 
-    /// Treats `held` as absent: another process of quorate has added them.
+    /// Removes the addresses in `held` from the cached view, so that they do not count as
+    /// conflicts. The caller knows that another quorate process has added them.
     pub(super) fn disregard(&mut self, held: &[IpAddr]) {
-        self.view.addresses.retain(|it| !held.contains(&it.ip));
+        self.view.addresses.retain(|address| !held.contains(&address.ip));
         self.place_all();
     }
 
-    /// Replaces the addresses and routes of the service `name`. Those that stay are not interrupted.
+    /// Replaces the configured addresses and routes of the service `name`, or removes them if
+    /// `service` is `None`. Unchanged addresses and routes are not interrupted.
     pub(super) fn configure(&mut self, name: &str, service: Option<&Service>) {
         self.declare(name, service);
         self.place_all();
     }
 
-    /// The same for one of several services. [`Self::place_all`] has to follow the last one.
+    /// Like `configure`, but for updating several services at once. The caller must call
+    /// `place_all` after the last service.
     pub(super) fn declare(&mut self, name: &str, service: Option<&Service>) {
         self.configure_routes(name, service);
-        if service.is_some_and(|it| !it.run.is_empty()) {
+        if service.is_some_and(|service| !service.run.is_empty()) {
             self.services_with_steps.insert(name.to_owned());
         } else {
             self.services_with_steps.remove(name);
         }
-        let own = self.entries.iter_mut().filter(|it| it.service == name);
-        own.for_each(|entry| entry.is_configured = false);
-        for (service, address) in
-            service.iter().flat_map(|it| it.addresses.iter().map(move |a| (it, a)))
-        {
-            let has_lifetime = service.has_lifetime;
-            let announce = service.announce;
-            match self.entries.iter_mut().find(|it| it.service == name && it.address == *address) {
+
+        // Mark all entries of the service as obsolete. The second loop revives those that the new
+        // definition still lists.
+        for entry in self.entries.iter_mut().filter(|entry| entry.service == name) {
+            entry.is_configured = false;
+        }
+
+        let Some(service) = service else { return };
+        let has_lifetime = service.has_lifetime;
+        let announce = service.announce;
+        for address in &service.addresses {
+            let is_same = |entry: &&mut Entry| entry.service == name && entry.address == *address;
+            match self.entries.iter_mut().find(is_same) {
                 Some(entry) => {
-                    (entry.is_configured, entry.has_lifetime) = (true, has_lifetime);
-                    if std::mem::replace(&mut entry.announce, announce) != announce {
-                        entry
-                            .held
-                            .iter_mut()
-                            .for_each(|it| it.next_announcement = Some(clock::now()));
+                    entry.is_configured = true;
+                    entry.has_lifetime = has_lifetime;
+
+                    // If the announcement interval has changed, announce the address immediately.
+                    let has_new_interval = entry.announce != announce;
+                    entry.announce = announce;
+                    if has_new_interval && let Some(held) = &mut entry.held {
+                        held.next_announcement = Some(clock::now());
                     }
                 }
                 None => self.entries.push(Entry {
@@ -286,6 +377,7 @@ impl Addresses {
                     is_configured: true,
                     is_wanted: false,
                     refusal: None,
+                    // This is a placeholder until `place_all` chooses the interface.
                     place: Ok(0),
                     held: None,
                     is_lost: false,
@@ -295,481 +387,203 @@ impl Addresses {
         }
     }
 
-    /// From the next `advance` on, this node has the addresses and routes of the service `name`.
+    /// Marks the addresses and routes of the service `name` as wanted on this node. The next
+    /// `advance` adds them.
     pub(super) fn hold(&mut self, name: &str) {
-        self.entries.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = true);
-        self.routes.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = true);
+        self.set_wanted(name, true);
     }
 
+    /// Marks the addresses and routes of the service `name` as unwanted. The next `advance` removes
+    /// them.
     pub(super) fn release(&mut self, name: &str) {
-        self.entries.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = false);
-        self.routes.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = false);
+        self.set_wanted(name, false);
     }
 
-    /// Why the addresses or routes of the service `name` are of no use on this node.
+    fn set_wanted(&mut self, name: &str, is_wanted: bool) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.service == name) {
+            entry.is_wanted = is_wanted;
+        }
+        for entry in self.routes.iter_mut().filter(|entry| entry.service == name) {
+            entry.is_wanted = is_wanted;
+        }
+    }
+
+    /// Returns the reason why an address or route of the service `name` cannot work on this node,
+    /// if there is one.
     pub(super) fn obstacle(&self, name: &str) -> Option<String> {
         self.address_obstacle(name).or_else(|| self.route_obstacle(name))
     }
 
+    /// Returns the reason why an address of the service `name` cannot work on this node, if there
+    /// is one. Unlike `obstacle`, this ignores the service's routes.
     pub(super) fn address_obstacle(&self, name: &str) -> Option<String> {
-        self.of(name).find_map(|entry| self.obstacle_of(entry))
+        self.entries_of(name).find_map(|entry| self.obstacle_of(entry))
     }
 
-    /// Why the interface `name` carries no traffic.
+    /// Returns the reason why the interface `name` cannot carry traffic, or `None` if it can.
     pub(super) fn interface_fault(&self, name: &str) -> Option<String> {
-        self.view.named(name).map_or_else(|| Some(no_interface(name)), Interface::fault)
+        match self.view.named(name) {
+            Some(interface) => interface.fault(),
+            None => Some(no_interface(name)),
+        }
     }
 
-    /// Says so if this machine has no interface `name`.
-    pub(super) fn absence_of(&self, name: &str) -> Option<String> {
+    /// Returns an error message if this machine has no interface called `name`.
+    pub(super) fn missing_interface_error(&self, name: &str) -> Option<String> {
         self.view.named(name).is_none().then(|| no_interface(name))
     }
 
-    /// The interfaces that have `address`.
+    /// Returns the interfaces that currently have `address`. For a link-local address, only the
+    /// interface that the service names counts.
     pub(super) fn interfaces_with(
         &self,
         address: &ServiceAddress,
     ) -> impl Iterator<Item = &Interface> {
-        let found = self.view.addresses.iter().filter(|it| it.ip == address.ip);
-        let found = found.filter_map(|it| self.view.numbered(it.index));
-        found.filter(|it| address.link().is_none_or(|name| it.name == name))
+        let found = self.view.addresses.iter().filter(|assigned| assigned.ip == address.ip);
+        let found = found.filter_map(|assigned| self.view.numbered(assigned.index));
+        found.filter(|interface| address.link().is_none_or(|name| interface.name == name))
     }
 
-    /// Whether each address and route of the service `name` is there, or cannot be.
+    /// Returns whether every address and route of the service `name` has either been added or
+    /// cannot be added.
     pub(super) fn are_settled(&self, name: &str) -> bool {
-        self.of(name).all(|entry| entry.is_present() || self.obstacle_of(entry).is_some())
+        self.entries_of(name).all(|entry| entry.is_present() || self.obstacle_of(entry).is_some())
             && self.are_routes_settled(name)
     }
 
-    /// The first address of the service `name` with its interface, or why it cannot be added.
+    /// Describes where the first address of the service `name` would be added, as in `10.0.0.5/24
+    /// on eth0`. Returns the reason if the address cannot be added.
     pub(super) fn place_of(&self, name: &str) -> Result<String, String> {
-        let entry = self.of(name).next().ok_or("it has no address")?;
-        let index = entry.refusal.clone().map_or_else(|| entry.place.clone(), Err)?;
-        let interface = self.view.numbered(index).map_or("", |it| &it.name);
+        let entry = self.entries_of(name).next().ok_or("it has no address")?;
+        if let Some(refusal) = &entry.refusal {
+            return Err(refusal.clone());
+        }
+
+        let index = entry.place.clone()?;
+        let interface = self.view.numbered(index).map_or("", |interface| &interface.name);
         Ok(format!("{}/{} on {interface}", entry.address.ip, entry.address.length))
     }
 
-    /// Asks the network for the addresses of the service `name` that could be added, and are not on
-    /// this machine. Returns those that a neighbour has, each with a description of it. It
-    /// takes long, so the runner never calls it.
+    /// Checks whether other machines on the local network are already using addresses of the
+    /// service `name`. Returns each such address, with a text that gives the answering machine's
+    /// hardware address and the local interface.
+    ///
+    /// Addresses that this machine has, or that cannot be added, are skipped. This method blocks
+    /// while it waits for replies, so the service runner never calls it.
     pub(super) fn held_elsewhere(&self, name: &str) -> io::Result<Vec<(IpAddr, String)>> {
-        let mut wanted = Vec::new();
-        for entry in self.of(name).filter(|it| self.obstacle_of(it).is_none()) {
-            let interface = entry.place.as_ref().ok().and_then(|it| self.view.numbered(*it));
-            let interface = interface.filter(|it| it.ethernet_address().is_some());
+        let mut queries = Vec::new();
+        for entry in self.entries_of(name).filter(|entry| self.obstacle_of(entry).is_none()) {
+            let Ok(index) = &entry.place else { continue };
+            let Some(interface) = self.view.numbered(*index) else { continue };
+
+            // Only an interface with an Ethernet address has neighbours to query.
+            let has_neighbours = interface.ethernet_address().is_some();
             let is_here = self.interfaces_with(&entry.address).next().is_some();
-            if !is_here && let Some(interface) = interface {
-                wanted.push((interface, entry.address.ip));
+            if has_neighbours && !is_here {
+                queries.push((interface, entry.address.ip));
             }
         }
-        if wanted.is_empty() {
+        if queries.is_empty() {
             return Ok(Vec::new());
         }
-        let holders = Announcer::open()?.holders(&wanted)?;
-        let found = wanted.iter().zip(holders).filter_map(|((interface, ip), holder)| {
-            let hardware = hardware_text(holder?);
-            Some((*ip, format!("{hardware} on {}", interface.name)))
-        });
-        Ok(found.collect())
+
+        // Ask the network who has each address. The result has one element per query: the hardware
+        // address of the machine that answered, if any.
+        let holders = Announcer::open()?.holders(&queries)?;
+        let mut found = Vec::new();
+        for ((interface, ip), holder) in queries.into_iter().zip(holders) {
+            if let Some(holder) = holder {
+                let hardware = hardware_text(holder);
+                found.push((ip, format!("{hardware} on {}", interface.name)));
+            }
+        }
+        Ok(found)
     }
 
+    /// Returns whether this process holds no address and no route.
     pub(super) fn is_empty(&self) -> bool {
         self.entries.iter().all(|entry| entry.held.is_none())
             && self.routes.iter().all(|entry| entry.held.is_none())
     }
 
-    /// Whether an address or a route is there that only this process would remove.
+    /// Returns whether this process holds an address or route that the kernel would not remove by
+    /// itself.
     pub(super) fn has_permanent(&self) -> bool {
-        self.entries.iter().filter_map(|it| it.held.as_ref()).any(|held| held.expires.is_none())
-            || self.has_permanent_route()
+        self.held_addresses().any(|held| held.expires.is_none()) || self.has_permanent_route()
     }
 
-    /// All that may be added. They are recorded in advance, so that a failover waits for no disk.
-    pub(super) fn to_record(&self) -> Vec<RecordedAddress> {
-        let usable = self.entries.iter().filter(|it| it.held.is_some() || it.refusal.is_none());
-        let routes = self.routes_to_record().chain(self.saved_routes_to_record());
-        usable.map(Entry::recorded).chain(routes).collect()
+    /// Returns the addresses that this process has added.
+    fn held_addresses(&self) -> impl Iterator<Item = &Held> {
+        self.entries.iter().filter_map(|entry| entry.held.as_ref())
     }
 
-    /// Reads the kernel's notifications.
-    pub(super) fn read_events(&mut self) {
-        let held = self.entries.iter().filter_map(|it| it.held.as_ref());
-        let changes = self.events.changes(|new| held.clone().any(|it| it.assigned.is_same(new)));
-        // A renewal adds a missing address without saying so. Only the notification tells.
-        for held in self.entries.iter_mut().filter_map(|it| it.held.as_mut()) {
-            held.is_present &= !changes.removed.iter().any(|it| it.is_same(&held.assigned));
-        }
-        let is_rerouted = changes.routes.iter().any(|it| self.is_placed_by(it.route()));
-        if changes.outdates_view || is_rerouted {
-            self.refresh();
-        }
-        for change in changes.routes {
-            self.note_route_change(&change);
-            self.follow_saved_routes(&change);
-            self.follow_step_routes(change);
-        }
-        if changes.is_incomplete && self.watches_step_routes() {
-            self.read_step_routes();
-        }
+    /// Returns the address entries that the service `name` currently lists.
+    fn entries_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
+        self.entries.iter().filter(move |entry| entry.service == name && entry.is_configured)
     }
 
-    /// Removes, adds, renews and announces what is due. Only what is in `recorded` is added.
-    pub(super) fn advance(&mut self, lifetime: Lifetime, recorded: &[RecordedAddress]) {
-        self.read_events();
-        if self.is_stale {
-            self.refresh();
-        }
-        self.invalidate_step_routes();
-        self.remove_unwanted_routes();
-        self.remove_unwanted();
-        for index in 0..self.entries.len() {
-            let entry = &self.entries[index];
-            if entry.is_needed() && recorded.contains(&entry.recorded()) {
-                self.sync_address(index, lifetime);
-            }
-        }
-        self.subscribe();
-        self.sync_routes(lifetime, recorded);
-        self.sync_step_routes();
-        for index in 0..self.entries.len() {
-            self.announce(index);
-        }
-        // The steps do not wait for an address that cannot be added.
-        for entry in self.entries.iter_mut().filter(|it| it.is_wanted && it.held.is_none()) {
-            entry.is_lost |=
-                entry.refusal.is_some() || entry.place.is_err() || entry.error.is_some();
-        }
-    }
-
-    /// When `advance` has something to do.
-    pub(super) fn next_wake(&self, now: Moment, lifetime: Lifetime) -> Option<Moment> {
-        let held = self.entries.iter().filter_map(|it| it.held.as_ref());
-        let routes = self.routes.iter().filter_map(|it| it.held.as_ref()?.expires);
-        let renewals = held.clone().filter_map(|it| it.expires).chain(routes);
-        let renewals =
-            renewals.flat_map(|it| [Some(it.before(RENEW_LATE)), lifetime.last_chance()]);
-        let errors = self.entries.iter().map(|it| &it.error);
-        let retries = errors.chain(self.routes.iter().map(|it| &it.error)).flatten().map(|it| it.1);
-        let ahead = renewals.flatten().chain(retries).filter(|at| !now.may_have_reached(*at));
-        ahead
-            .chain(held.filter_map(|it| it.next_announcement))
-            .chain(self.is_stale.then(|| now.after(RETRY_AFTER)))
-            .reduce(Moment::earliest)
-    }
-
-    fn subscribe(&mut self) {
-        let has_routes = self.routes.iter().any(|it| it.is_wanted)
-            || self.watches_step_routes()
-            || self.has_choice_of_interfaces()
-            || self.saved_routes.values().any(|it| !it.is_empty());
-        let wanted =
-            if has_routes { Subscription::WithRoutes } else { Subscription::WithoutRoutes };
-        // A network manager adds a route just after its address, perhaps before this subscription.
-        self.is_stale |= wanted != self.events.subscription() && self.has_choice_of_interfaces();
-        if let Err(error) = self.events.subscribe(wanted) {
-            repeated(Level::Error, format!("cannot watch the routes: {error}"));
-        }
-    }
-
-    /// The addresses and gateways that have no `dev`, and are in the networks of several interfaces.
-    fn ambiguous(&self) -> impl Iterator<Item = IpAddr> {
-        let addresses = self.entries.iter().map(|it| &it.address);
-        let addresses = addresses.filter(|it| it.interface.is_none()).map(|it| it.ip);
-        let routes = self.routes.iter().map(|it| &it.route);
-        let gateways = routes.filter(|it| it.interface.is_none()).filter_map(|it| it.gateway);
-        addresses.chain(gateways).filter(|ip| {
-            let mut networks = self.view.addresses.iter().filter(|it| it.contains(*ip));
-            networks.next().is_some_and(|first| networks.any(|it| it.index != first.index))
-        })
-    }
-
-    fn has_choice_of_interfaces(&self) -> bool {
-        self.ambiguous().next().is_some()
-    }
-
-    fn is_placed_by(&self, route: &Route) -> bool {
-        route.is_direct() && self.ambiguous().any(|ip| route.has_on_link(ip))
-    }
-
-    fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
-        self.entries.iter().filter(move |it| it.service == name && it.is_configured)
-    }
-
+    /// Returns the reason why the address of `entry` cannot work: it is refused, its interface is
+    /// unusable, or the last change has failed.
     fn obstacle_of(&self, entry: &Entry) -> Option<String> {
-        let of_interface = || match &entry.place {
+        if let Some(refusal) = &entry.refusal {
+            return Some(refusal.clone());
+        }
+
+        let interface_problem = match &entry.place {
+            Ok(index) => self.interface_problem(*index),
             Err(why) => Some(why.clone()),
-            Ok(index) => {
-                let interface = self.view.numbered(*index)?;
-                if let Some(fault) = interface.fault() {
-                    return Some(fault);
-                }
-                if interface.ethernet_address().is_some()
-                    && let Err(error) = &self.announcer
-                {
-                    Some(format!("cannot announce addresses ({error}): it takes CAP_NET_RAW"))
-                } else {
-                    None
-                }
-            }
         };
-        entry.refusal.clone().or_else(of_interface).or_else(|| entry.error.clone().map(|it| it.0))
+        interface_problem.or_else(|| entry.error.as_ref().map(|error| error.message.clone()))
     }
 
-    fn refresh(&mut self) {
-        let view = self.interfaces.view();
-        self.is_stale = view.is_err();
-        let old = match view {
-            Ok(view) => std::mem::replace(&mut self.view, view),
-            Err(error) => {
-                return repeated(Level::Error, format!("cannot list the interfaces: {error}"));
-            }
-        };
-        for entry in &mut self.entries {
-            entry.error.iter_mut().for_each(|error| error.1 = clock::now());
-            let Some(held) = &mut entry.held else { continue };
-            let index = held.assigned.index;
-            held.is_present &= self.view.addresses.iter().any(|it| it.is_same(&held.assigned));
-            // The carrier is back, or the interface has another hardware address.
-            let state = |view: &NetworkView| {
-                view.numbered(index).map(|it| (it.fault(), it.ethernet_address()))
-            };
-            if state(&old) != state(&self.view) {
-                (held.announcements, held.next_announcement) = (0, Some(clock::now()));
-            }
+    /// Returns the reason why an address cannot work on the interface `index`, if there is one.
+    fn interface_problem(&self, index: u32) -> Option<String> {
+        let interface = self.view.numbered(index)?;
+        if let Some(fault) = interface.fault() {
+            return Some(fault);
         }
-        // The route to the network of a permanent address is not renewed, and goes with its link.
-        let held = self.entries.iter().filter_map(|it| it.held.as_ref());
-        let permanent = held.filter(|it| it.is_present && it.expires.is_none());
-        for address in permanent.map(|it| it.assigned).collect::<Vec<_>>() {
-            self.route_prefix(&address, None);
+
+        let needs_announcements = interface.ethernet_address().is_some();
+        if needs_announcements && let Err(error) = &self.announcer {
+            return Some(format!("cannot announce addresses ({error}): it takes CAP_NET_RAW"));
         }
-        self.invalidate_routes();
-        self.place_all();
-        self.yield_to_own_addresses();
+        None
     }
 
-    /// Decides where each address and route belongs, and whether it may be added.
-    pub(super) fn place_all(&mut self) {
-        for index in 0..self.entries.len() {
-            let entry = &self.entries[index];
-            let refusal = self.refusal(entry);
-            let place = self.place(entry);
-            let entry = &mut self.entries[index];
-            (entry.refusal, entry.place) = (refusal, place);
-        }
-        self.place_routes();
-    }
-
-    fn refusal(&self, entry: &Entry) -> Option<String> {
-        let ip = entry.address.ip;
-        if let Some((_, node)) = self.reserved.nodes.iter().find(|it| it.0 == ip) {
-            let why = format!("{ip} is the address of the node {node}: choose an unused address");
-            return Some(why);
-        }
-        if let Some(why) = self.gateway_refusal(entry) {
-            return Some(why);
-        }
-        let is_broadcast_of = |own: &AssignedAddress| {
-            let hosts = |length| u32::MAX.checked_shr(u32::from(length)).unwrap_or(0);
-            // A network of two addresses has no broadcast address (RFC 3021).
-            matches!(ip, IpAddr::V4(it) if !it.to_bits() & hosts(own.length) == 0)
-                && own.length < 31
-        };
-        let network = self.view.network_of(ip, self.view.addresses.iter().copied());
-        if network.as_ref().is_some_and(is_broadcast_of) {
-            return Some(format!("{ip} is the broadcast address of its network: choose another"));
-        }
-        if !self.may_change {
-            return Some(format!("cannot add {ip}: it takes root, or CAP_NET_ADMIN"));
-        }
-        let mut same = self.entries.iter().filter(|it| it.address.is_same(&entry.address));
-        let first = same.clone().find(|it| it.is_configured);
-        if let Some(other) = first.filter(|it| it.service != entry.service) {
-            return Some(format!(
-                "{ip} belongs to the service {}: remove it from one",
-                other.service
-            ));
-        }
-        if same.any(|it| it.held.is_some()) {
-            return None;
-        }
-        // Servers behind a balancer with direct routing have its address on `lo`.
-        let interface = self
-            .interfaces_with(&entry.address)
-            .find(|it| !it.is_loopback() || entry.address.interface.as_ref() == Some(&it.name))?;
-        Some(format!(
-            "{ip} is already on {}, and quorate did not add it: choose an unused address, or \
-             remove it there",
-            interface.name
-        ))
-    }
-
-    /// The followers of a pair of routers may use the address of the master as their gateway.
-    fn gateway_refusal(&self, entry: &Entry) -> Option<String> {
-        let ip = entry.address.ip;
-        let link = entry.address.link();
-        let is_meant = |it: &&Gateway| {
-            let interface = it.index.and_then(|index| self.view.numbered(index));
-            it.ip == ip && link.zip(interface).is_none_or(|(name, it)| it.name == name)
-        };
-        let mut gateways = self.reserved.gateways.iter().filter(is_meant);
-        gateways.any(|it| !self.bypasses(&entry.service, it)).then(|| {
-            format!(
-                "{ip} is the address of a gateway: choose an unused address. If the master is \
-                 that gateway, give its service a `route` in place of each route through {ip}"
-            )
-        })
-    }
-
-    fn place(&self, entry: &Entry) -> Result<u32, String> {
-        let ip = entry.address.ip;
-        if let Some(name) = &entry.address.interface {
-            return self.view.named(name).map(|it| it.index).ok_or_else(|| no_interface(name));
-        }
-        let best = self.view.network_of(ip, self.own_addresses().copied()).map(|it| it.index);
-        // The machine's own address may be away for a moment, as during a DHCP renewal.
-        let last = entry.held.as_ref().map(|held| held.assigned.index);
-        best.or(last.filter(|index| self.view.numbered(*index).is_some())).ok_or_else(|| {
-            format!("no interface is in the network of {ip}: name one, as in \"{ip} dev eth0\"")
-        })
-    }
-
+    /// Returns whether this process has added `address`.
     fn holds(&self, address: &AssignedAddress) -> bool {
-        self.entries.iter().filter_map(|it| it.held.as_ref()).any(|it| it.assigned.is_same(address))
+        self.held_addresses().any(|held| held.assigned.is_same(address))
     }
 
-    /// The addresses of the machine that this process has not added.
+    /// Returns the machine's own addresses, which are all addresses that this process has not
+    /// added.
     fn own_addresses(&self) -> impl Iterator<Item = &AssignedAddress> {
-        self.view.addresses.iter().filter(|it| !self.holds(it))
-    }
-
-    fn remove_unwanted(&mut self) {
-        let now = clock::now();
-        let must_go = |entry: &Entry| {
-            let is_misplaced = |held: &Held| entry.place.as_ref() != Ok(&held.assigned.index);
-            entry.held.as_ref().is_some_and(|held| !entry.is_needed() || is_misplaced(held))
-        };
-        let going: Vec<usize> =
-            (0..self.entries.len()).filter(|it| must_go(&self.entries[*it])).collect();
-        let assigned = |index: usize| Some(self.entries[index].held.as_ref()?.assigned);
-        let addresses: Vec<_> = going.iter().copied().filter_map(assigned).collect();
-        reset_connections(&addresses);
-        for (index, address) in going.into_iter().zip(addresses) {
-            let outcome = self.unassign(&address);
-            let entry = &mut self.entries[index];
-            let ip = address.ip;
-            match outcome {
-                Ok(()) => (entry.held, entry.error, entry.is_lost) = (None, None, true),
-                Err(error) => entry.fail(format!("cannot remove {ip}: {error}"), now),
-            }
-        }
-        self.restore_unused_interfaces();
-        let before = self.entries.len();
-        self.entries.retain(|entry| entry.is_configured || entry.held.is_some());
-        let idle = self.entries.iter_mut().filter(|it| !it.is_wanted && it.held.is_none());
-        idle.for_each(|entry| (entry.error, entry.is_lost) = (None, false));
-        if self.entries.len() != before {
-            self.place_all();
-        }
-    }
-
-    fn sync_address(&mut self, index: usize, lifetime: Lifetime) {
-        let entry = &self.entries[index];
-        let now = clock::now();
-        let seconds = entry.has_lifetime.then(|| lifetime.seconds(now));
-        let expires = seconds.map(|seconds| now.after(SECOND * seconds));
-        let present = entry.held.as_ref().filter(|held| held.is_present);
-        let is_due = present.is_none_or(|held| lifetime.is_due(now, held.expires, expires));
-        let is_paused = entry.error.as_ref().is_some_and(|error| !now.may_have_reached(error.1));
-        if !is_due || is_paused || seconds == Some(0) {
-            return;
-        }
-        let Ok(interface) = &entry.place else { return };
-        let ServiceAddress { ip, length, label, .. } = entry.address.clone();
-        let assigned = AssignedAddress::new(ip, length, *interface);
-        let is_new = present.is_none();
-        let was_held = entry.held.is_some();
-        // A renewal cannot give a lifetime to a route that has none.
-        let was_permanent = entry.held.as_ref().is_some_and(|held| held.expires.is_none());
-        let outcome = if was_permanent
-            && seconds.is_some()
-            && let Some(outdated) = assigned.prefix_route()
-        {
-            self.tables.remove(&outdated)
-        } else {
-            Ok(false)
-        };
-        let outcome = outcome.and_then(|_| self.assign(&assigned, label.as_deref(), seconds));
-        if is_new && was_held && outcome.is_ok() {
-            self.restore_routes(assigned.index);
-            self.displace_routes_from(ip);
-        }
-        let entry = &mut self.entries[index];
-        if let Err(error) = outcome {
-            return entry.fail(format!("cannot add {}: {error}", assigned.ip), now);
-        }
-        entry.error = None;
-        if std::mem::take(&mut entry.is_lost) || is_new && was_held {
-            log::warn!("service {}: {ip} was missing, and has been added", entry.service);
-        }
-        match &mut entry.held {
-            Some(held) if !is_new => held.expires = expires,
-            held => {
-                let announcements = 0;
-                let next_announcement = Some(now);
-                *held = Some(Held {
-                    assigned,
-                    is_present: true,
-                    expires,
-                    announcements,
-                    next_announcement,
-                });
-            }
-        }
-    }
-
-    fn announce(&mut self, index: usize) {
-        let entry = &mut self.entries[index];
-        let Some(held) = &mut entry.held else { return };
-        let now = clock::now();
-        if held.next_announcement.take_if(|at| now.may_have_reached(*at)).is_none() {
-            return;
-        }
-        let interface = self.view.numbered(held.assigned.index).filter(|it| it.fault().is_none());
-        let is_ours = held.is_present && entry.is_wanted;
-        if !is_ours {
-            return;
-        }
-        let Some(interface) = interface else { return };
-        let Ok(announcer) = &mut self.announcer else { return };
-        if let Err(error) = announcer.announce(interface, entry.address.ip) {
-            repeated(
-                Level::Warn,
-                format!("cannot announce {} on {}: {error}", entry.address.ip, interface.name),
-            );
-        }
-        let first = ANNOUNCE_PAUSES_S.get(held.announcements).copied().map(Duration::from_secs);
-        held.next_announcement = first.or(entry.announce).map(|pause| now.after(pause));
-        held.announcements += 1;
+        self.view.addresses.iter().filter(|address| !self.holds(address))
     }
 }
 
 impl Entry {
+    /// Returns whether the address should be on this machine at the moment.
     fn is_needed(&self) -> bool {
         self.is_wanted && self.is_configured && self.refusal.is_none()
     }
 
+    /// Returns whether this process has added the address, and the kernel still has it.
     fn is_present(&self) -> bool {
         self.held.as_ref().is_some_and(|held| held.is_present)
     }
 
-    /// Whether the kernel would remove it if this process were killed.
+    /// Returns whether the address has a limited lifetime, so that the kernel would remove it if
+    /// this process were killed. If the address has not been added yet, returns whether it is
+    /// configured to get one.
     fn expires(&self) -> bool {
         self.has_lifetime && self.held.as_ref().is_none_or(|held| held.expires.is_some())
     }
 
+    /// Returns the address on its chosen interface, or `None` if no interface fits.
     fn placed(&self) -> Option<AssignedAddress> {
-        Some(AssignedAddress::new(self.address.ip, self.address.length, *self.place.as_ref().ok()?))
+        let index = *self.place.as_ref().ok()?;
+        Some(AssignedAddress::new(self.address.ip, self.address.length, index))
     }
 
     fn recorded(&self) -> RecordedAddress {
@@ -782,9 +596,10 @@ impl Entry {
         }
     }
 
+    /// Logs a failed change of the address, and schedules a retry.
     fn fail(&mut self, why: String, now: Moment) {
         repeated(Level::Error, format!("service {}: {why}", self.service));
-        self.error = Some((why, now.after(RETRY_AFTER)));
+        self.error = Some(FailedChange { message: why, retry_at: now.after(RETRY_AFTER) });
     }
 }
 
@@ -794,7 +609,8 @@ impl AsFd for Addresses {
     }
 }
 
-/// Clients that still wait get a reset, which cannot be sent once the address is gone.
+/// Resets the TCP connections of `addresses`, so that clients do not wait for a timeout. This must
+/// happen before the addresses are removed, because no reset can be sent afterwards.
 pub(super) fn reset_connections(addresses: &[AssignedAddress]) {
     if !addresses.is_empty()
         && let Err(error) = tcp_reset::reset_connections(addresses)

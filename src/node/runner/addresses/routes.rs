@@ -1,90 +1,128 @@
-//! The routes of services: where each leads, whether it ends by itself, and keeping it there.
+//! Manages the routes that service files list. Chooses the interface of each route, and adds and
+//! renews the route. The child module `expiry` determines whether the kernel would remove a route
+//! by itself.
 //!
-//! If every process of quorate dies, the kernel removes
+//! A service's route is tagged with quorate's own routing protocol number, and is added beside any
+//! existing route instead of replacing it. The machine's own routes therefore apply again once the
+//! service has moved to another node.
 //!
-//! - an IPv6 route by its own lifetime, which is renewed like that of an address;
-//! - an IPv4 route, which can have no lifetime, with its source address if it is in the main table,
-//!   and with the last address of its interface (`fib_del_ifaddr` and `fib_inetaddr_event` in
-//!   net/ipv4/fib_frontend.c).
+//! A `RouteEntry` has its route in three forms: as the service file lists it (`route`), as it
+//! should be on this machine (`place`), and as it was added (`held`). If the last two differ,
+//! `remove_unwanted_routes` removes the added route, and `sync_route` then adds the new form, if
+//! any.
 //!
-//! Every other route is permanent.
+//! The `RouteState` of an added route determines what `sync_route` does with it:
 //!
-//! A route has a protocol number of its own and replaces no other, so that the machine's own routes
-//! apply again when the service has left.
+//! | state | set by | action |
+//! |---|---|---|
+//! | `Present` | `sync_route`, on success | `renew`, if a renewal is due |
+//! | `MayBeMissing` | a change of an interface or address, or the removal of a competing route | `renew` |
+//! | `Displaced` | a new competing route, the loss of the source address, or a failed change | `add` |
+//!
+//! `renew` adds the route if it is missing, and otherwise only renews its lifetime. `add` removes
+//! the route and adds it afresh. That puts an IPv4 route in front of competing routes, and fails
+//! for an IPv6 route that has a competitor. Two routes *compete* if they have the same destination,
+//! table and metric.
+
+mod expiry;
 
 use std::io;
 use std::net::IpAddr;
 
 use log::Level;
 use quorate_config::settings::route::ServiceRoute;
-use quorate_config::settings::service::{Service, ServiceAddress};
+use quorate_config::settings::service::Service;
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
 use quorate_system::interfaces::{AssignedAddress, is_link_local};
 use quorate_system::routes::{self, Gateway, MachineRoute, RT_TABLE_MAIN, Route, RouteChange};
 
 use super::{
-    Addresses, Entry, Lifetime, RETRY_AFTER, RecordedAddress, RecordedRoute, SECOND, no_interface,
+    Addresses, Entry, FailedChange, Lifetime, RETRY_AFTER, RecordedAddress, RecordedRoute, SECOND,
+    no_interface,
 };
 use crate::events::logger::repeated;
 
+/// One route of one service, with its desired and its actual state.
 #[derive(Debug)]
 pub(super) struct RouteEntry {
     pub(super) service: String,
     pub(super) route: ServiceRoute,
+    /// Whether the service is configured to let its addresses and routes expire. Even if it is, an
+    /// IPv4 route gets no lifetime, because the kernel supports lifetimes only for IPv6 routes.
     has_lifetime: bool,
-    /// False once the service no longer lists it. It is dropped when it has been removed.
+    /// Whether the service file still lists the route. If not, the entry is dropped once the route
+    /// has been removed from the machine.
     is_configured: bool,
+    /// Whether this node should have the route at the moment.
     pub(super) is_wanted: bool,
-    /// The route on this machine, or why it must not be added.
+    /// The route with its interface and source filled in for this machine, or the reason why the
+    /// route must not be added.
     place: Result<Route, String>,
+    /// The route as it was added. `sync_route` sets this, and `remove_unwanted_routes` clears it.
+    /// It stays `Some` if the kernel or another program removes the route.
     pub(super) held: Option<HeldRoute>,
-    /// Why the last change failed, and when it is repeated.
-    pub(super) error: Option<(String, Moment)>,
+    /// The last failed attempt to add or remove the route. `fail` sets it. It is cleared when a
+    /// change succeeds, or when the route is neither wanted nor held.
+    pub(super) error: Option<FailedChange>,
 }
 
+/// A route that this process has added.
 #[derive(Debug)]
 pub(super) struct HeldRoute {
     route: Route,
     state: RouteState,
+    /// When the route's own lifetime ends, or `None` if it has none.
     pub(super) expires: Option<Moment>,
 }
 
-/// From the best to the worst.
+/// The state of a route that this process has added. The variants are ordered from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum RouteState {
     Present,
-    /// The kernel does not report the IPv4 routes that it removes with an address or a link.
+    /// The route may be gone. The kernel sends no notification for the IPv4 routes that it removes
+    /// together with an address or a link.
     MayBeMissing,
-    /// It has to be added anew: it is missing, has lost its source, or has got a competitor.
+    /// The route has to be added again: it is missing, it has lost its source address, or a
+    /// competing route has appeared.
     Displaced,
 }
 
-/// What `service test` finds out about a route that can be added.
+/// The findings of `quorate service test` about a route that can be added.
 #[derive(Debug)]
 pub(in crate::runner) struct ExaminedRoute {
-    /// Why it carries no traffic at the moment.
+    /// The reason why the route's interface cannot carry traffic at the moment, if any.
     pub(in crate::runner) fault: Option<String>,
-    /// Whether it would stay if every process of quorate were killed, although the service has
-    /// lifetimes.
+    /// Whether the route would stay on the machine if all quorate processes crashed, although the
+    /// service's configuration asks for its addresses and routes to expire.
     pub(in crate::runner) cannot_expire: bool,
 }
 
 impl Addresses {
+    /// Replaces the configured routes of the service `name`. Unchanged routes keep their state.
     pub(super) fn configure_routes(&mut self, name: &str, service: Option<&Service>) {
-        let own = self.routes.iter_mut().filter(|it| it.service == name);
-        own.for_each(|entry| entry.is_configured = false);
+        // Mark all routes of the service as obsolete. The second loop revives those that the new
+        // definition still lists.
+        for entry in self.routes.iter_mut().filter(|entry| entry.service == name) {
+            entry.is_configured = false;
+        }
+
         let Some(Service { routes, has_lifetime, .. }) = service else { return };
         for route in routes {
-            match self.routes.iter_mut().find(|it| it.service == name && it.route == *route) {
-                Some(entry) => (entry.is_configured, entry.has_lifetime) = (true, *has_lifetime),
+            let is_same = |entry: &&mut RouteEntry| entry.service == name && entry.route == *route;
+            match self.routes.iter_mut().find(is_same) {
+                Some(entry) => {
+                    entry.is_configured = true;
+                    entry.has_lifetime = *has_lifetime;
+                }
                 None => self.routes.push(RouteEntry {
                     service: name.to_owned(),
                     route: route.clone(),
                     has_lifetime: *has_lifetime,
                     is_configured: true,
                     is_wanted: false,
-                    place: Ok(unplaced(route)),
+                    // This is a placeholder until `place_routes` chooses the interface.
+                    place: Ok(without_interface(route)),
                     held: None,
                     error: None,
                 }),
@@ -92,72 +130,58 @@ impl Addresses {
         }
     }
 
+    /// Returns the reason why a route of the service `name` cannot work on this node, if there is
+    /// one.
     pub(super) fn route_obstacle(&self, name: &str) -> Option<String> {
-        self.routes_of(name).find_map(|entry| {
-            let error = || entry.error.clone().map(|it| it.0);
-            let fault = |route| self.fault_of(route).or_else(error);
-            entry.place.as_ref().map_or_else(|why| Some(why.clone()), fault)
+        self.routes_of(name).find_map(|entry| match &entry.place {
+            Err(why) => Some(why.clone()),
+            Ok(route) => {
+                let last_error = || entry.error.as_ref().map(|error| error.message.clone());
+                self.fault_of(route).or_else(last_error)
+            }
         })
     }
 
-    /// Whether each route of the service `name` is there, or cannot be.
+    /// Returns whether every route of the service `name` has either been added or cannot be added
+    /// at the moment.
     pub(super) fn are_routes_settled(&self, name: &str) -> bool {
-        let is_present = |held: &HeldRoute| held.state == RouteState::Present;
+        // No route can be added while an address of its service is missing.
+        let lacks_address = self.entries_of(name).any(|address| !address.is_present());
+
         self.routes_of(name).all(|entry| {
-            entry.held.as_ref().is_some_and(is_present)
-                || entry.place.is_err()
-                || entry.error.is_some()
-                || self.of(name).any(|it| !it.is_present())
+            let is_added =
+                entry.held.as_ref().is_some_and(|held| held.state == RouteState::Present);
+            let has_problem = entry.place.is_err() || entry.error.is_some();
+            is_added || has_problem || lacks_address
         })
-    }
-
-    pub(super) fn has_permanent_route(&self) -> bool {
-        let mut held = self.routes.iter().filter_map(|it| it.held.as_ref());
-        let addresses = self.entries.iter().filter(|it| it.held.is_some());
-        held.any(|it| it.expires.is_none() && !self.ends_with(&it.route, addresses.clone()))
-    }
-
-    /// Whether an address or a route of `service` would stay if every process of quorate were
-    /// killed. The answer does not depend on what is in force.
-    pub(in crate::runner) fn would_outlive(&self, service: &Service) -> bool {
-        if !service.has_lifetime {
-            return !service.addresses.is_empty() || !service.routes.is_empty();
-        }
-        let own = || self.own_addresses().filter(|it| it.ip.is_ipv4());
-        let ends_with = |route: &ServiceRoute, address: &ServiceAddress| {
-            let network = AssignedAddress::new(address.ip, address.length, 0);
-            let is_only_way = route
-                .gateway
-                .is_some_and(|ip| network.contains(ip) && !own().any(|it| it.contains(ip)))
-                && (route.interface.is_none() || route.interface == address.interface);
-            let is_source = route.source.map_or(is_only_way, |ip| ip == address.ip);
-            let interface = address.interface.as_ref().and_then(|name| self.view.named(name));
-            let is_alone = interface.is_some_and(|it| own().all(|own| own.index != it.index));
-            is_source && route.table == RT_TABLE_MAIN
-                || is_alone && (is_only_way || route.interface == address.interface)
-        };
-        let addresses = service.addresses.iter().filter(|it| it.ip.is_ipv4());
-        let mut routes = service.routes.iter().filter(|it| it.destination.is_ipv4());
-        routes.any(|route| !addresses.clone().any(|address| ends_with(route, address)))
     }
 
     pub(super) fn routes_to_record(&self) -> impl Iterator<Item = RecordedAddress> {
         self.routes.iter().map(RouteEntry::recorded)
     }
 
-    /// Whether, on the master, the service `name` has a route in place of each through `gateway`.
+    /// Returns whether this machine can do without `gateway` while the service `name` runs. That is
+    /// the case if the service overrides every route through `gateway` with a route of its own that
+    /// goes elsewhere.
     pub(super) fn bypasses(&self, name: &str, gateway: &Gateway) -> bool {
         gateway.routes.iter().all(|theirs| {
-            self.routes_of(name).map(|it| unplaced(&it.route)).any(|ours| {
-                ours.has_target_of(theirs)
-                    && ours.metric <= theirs.metric
-                    && (ours.gateway != Some(gateway.ip) || is_link_local(gateway.ip))
+            self.routes_of(name).map(|entry| without_interface(&entry.route)).any(|ours| {
+                // `has_target_of` compares the destination and the table. The lower metric wins.
+                let takes_precedence = ours.has_target_of(theirs) && ours.metric <= theirs.metric;
+                // Equal link-local addresses do not count as the same gateway, because a link-local
+                // address may belong to a different machine on each interface.
+                let uses_same_gateway =
+                    ours.gateway == Some(gateway.ip) && !is_link_local(gateway.ip);
+                takes_precedence && !uses_same_gateway
             })
         })
     }
 
-    /// Each route of the service `name`, or why it cannot be added. It reads the routing tables, so
-    /// the runner's own thread never calls it.
+    /// Checks whether each route of the service `name` could be added. Returns each route with an
+    /// `ExaminedRoute`, which holds any warnings, or with the reason why it cannot be added.
+    ///
+    /// This reads the routing tables, which can be slow, so the runner's main thread never calls
+    /// it.
     pub(in crate::runner) fn examine_routes(
         &self,
         name: &str,
@@ -165,40 +189,61 @@ impl Addresses {
         if self.routes_of(name).next().is_none() {
             return Vec::new();
         }
-        // With tables that are too large to read, the kernel decides when the route is added.
-        let own: Option<Vec<Route>> =
-            routes::of_machine().ok().map(|it| it.iter().filter_map(MachineRoute::route).collect());
+
+        // If the routing tables are too large to read, skip the comparison with them. The kernel
+        // then reports any conflict when the route is added.
+        let machine_routes: Option<Vec<Route>> = routes::of_machine()
+            .ok()
+            .map(|all| all.iter().filter_map(MachineRoute::route).collect());
+
         let examine = |entry: &RouteEntry| {
             let route = entry.place.clone()?;
             let fault = self.fault_of(&route);
             if fault.is_none()
-                && let Some(own) = &own
+                && let Some(machine_routes) = &machine_routes
             {
-                self.check_against(entry, &route, own)?;
+                self.check_against(entry, &route, machine_routes)?;
             }
+
             let expires =
-                route.destination.is_ipv6() || self.ends_with(&route, self.entries.iter());
+                route.destination.is_ipv6() || self.expires_with(&route, self.entries.iter());
             Ok(ExaminedRoute { fault, cannot_expire: entry.has_lifetime && !expires })
         };
-        let own = self.routes.iter().filter(|it| it.service == name && it.is_configured);
-        own.map(|it| (&it.route, examine(it))).collect()
+
+        let own = self.routes.iter().filter(|entry| entry.service == name && entry.is_configured);
+        own.map(|entry| (&entry.route, examine(entry))).collect()
     }
 
+    /// Checks that `route` can be added beside the machine's existing routes, `machine_routes`. For
+    /// IPv6, none of those may have the same destination, table and metric. If `route` has a
+    /// gateway, the gateway must be directly reachable on the route's interface.
     fn check_against(
         &self,
         entry: &RouteEntry,
         route: &Route,
-        own: &[Route],
+        machine_routes: &[Route],
     ) -> Result<(), String> {
-        if route.destination.is_ipv6() && own.iter().any(|it| it.competes_with(route)) {
-            return Err(competition(&entry.route));
+        if route.destination.is_ipv6()
+            && machine_routes.iter().any(|other| other.competes_with(route))
+        {
+            return Err(conflict_message(&entry.route));
         }
+
         let Some(gateway) = route.gateway else { return Ok(()) };
-        let links = own.iter().filter(|it| it.has_on_link(gateway)).filter_map(|it| it.index);
-        let mut links = links.chain(self.links_to(&entry.service, gateway).map(|it| it.index));
-        if links.any(|index| Some(index) == route.index) {
+        // Find the interfaces on which the gateway is directly reachable. `has_on_link` is true for
+        // a route that leads to the given address without a gateway of its own.
+        let by_routes = machine_routes
+            .iter()
+            .filter(|other| other.has_on_link(gateway))
+            .filter_map(|other| other.index);
+        let by_addresses =
+            self.networks_containing(&entry.service, gateway).map(|network| network.index);
+
+        let mut interfaces_with_gateway = by_routes.chain(by_addresses);
+        if interfaces_with_gateway.any(|index| Some(index) == route.index) {
             return Ok(());
         }
+
         Err(format!(
             "route {}: {gateway} is in no network of that interface: correct `via` or `dev`, or \
              give the service's address its length",
@@ -212,169 +257,233 @@ impl Addresses {
         }
     }
 
+    /// Chooses the interface and the source address for the route of `entry`. Returns the reason if
+    /// the route must not be added.
     fn place_route(&self, entry: &RouteEntry) -> Result<Route, String> {
         let RouteEntry { route, service, .. } = entry;
         let refuse = |why: String| format!("route {route}: {why}");
         if !self.may_change {
             return Err(refuse("it takes root, or CAP_NET_ADMIN".into()));
         }
-        let first = self.routes.iter().find(|it| it.is_configured && it.route.competes_with(route));
-        if let Some(other) = first.filter(|it| it.service != *service) {
+
+        // If several services list competing routes, the first of them keeps its route.
+        let mut configured = self.routes.iter().filter(|other| other.is_configured);
+        if let Some(other) = configured.find(|other| other.route.competes_with(route))
+            && other.service != *service
+        {
             let why = format!("the service {} has it too: remove it from one", other.service);
             return Err(refuse(why));
         }
-        let is_usable = |ip: &IpAddr| {
-            self.own_addresses().any(|it| it.ip == *ip)
-                || self.of(service).any(|it| it.address.ip == *ip)
-        };
-        if let Some(ip) = route.source.filter(|ip| !is_usable(ip)) {
-            return Err(refuse(format!("{ip} is an address of neither this service nor the node")));
-        }
-        let index = match (&route.interface, route.gateway) {
-            (Some(name), _) => self.view.named(name).map(|it| it.index).ok_or(no_interface(name)),
-            (None, gateway) => {
-                let best =
-                    gateway.and_then(|ip| self.view.network_of(ip, self.links_to(service, ip)));
-                let best = best.map(|it| it.index);
-                // The machine's own address may be away for a moment, as during a DHCP renewal.
-                let last = entry.held.as_ref().and_then(|held| held.route.index);
-                best.or(last.filter(|index| self.view.numbered(*index).is_some())).ok_or_else(
-                    || "no interface is in the network of the gateway: name one with `dev`".into(),
-                )
+
+        if let Some(ip) = route.source {
+            let is_of_node = self.own_addresses().any(|own| own.ip == ip);
+            let is_of_service = self.entries_of(service).any(|listed| listed.address.ip == ip);
+            if !is_of_node && !is_of_service {
+                let why = format!("{ip} is an address of neither this service nor the node");
+                return Err(refuse(why));
             }
-        };
-        let index = index.map_err(refuse)?;
+        }
+
+        let index = self.choose_route_interface(entry).map_err(refuse)?;
         let source = route.source.or_else(|| self.implied_source(entry, index));
-        Ok(Route { index: Some(index), source, ..unplaced(route) })
+        Ok(Route { index: Some(index), source, ..without_interface(route) })
     }
 
-    /// The networks with `ip` that the machine and the service `name` have.
-    fn links_to<'a>(&'a self, name: &'a str, ip: IpAddr) -> impl Iterator<Item = AssignedAddress> {
+    /// Returns the index of the interface for the route of `entry`: the interface that `dev` names,
+    /// or else the one whose network contains the gateway.
+    fn choose_route_interface(&self, entry: &RouteEntry) -> Result<u32, String> {
+        if let Some(name) = &entry.route.interface {
+            let interface = self.view.named(name).ok_or_else(|| no_interface(name))?;
+            return Ok(interface.index);
+        }
+
+        if let Some(gateway) = entry.route.gateway {
+            let networks = self.networks_containing(&entry.service, gateway);
+            if let Some(network) = self.view.network_of(gateway, networks) {
+                return Ok(network.index);
+            }
+        }
+
+        // Keep the route on the interface that already has it. The interface is normally found by
+        // the machine's own address in the gateway's network, but that address may be missing for a
+        // moment, as during a DHCP renewal.
+        if let Some(index) = entry.held.as_ref().and_then(|held| held.route.index)
+            && self.view.numbered(index).is_some()
+        {
+            return Ok(index);
+        }
+
+        Err("no interface is in the network of the gateway: name one with `dev`".into())
+    }
+
+    /// Returns the directly connected networks that contain `ip`. They come from the machine's own
+    /// addresses, and from the addresses and on-link routes of the service `name`.
+    fn networks_containing<'a>(
+        &'a self,
+        name: &'a str,
+        ip: IpAddr,
+    ) -> impl Iterator<Item = AssignedAddress> {
         let addresses =
-            self.own_addresses().copied().chain(self.of(name).filter_map(Entry::placed));
-        let routes = self.routes_of(name).filter(move |it| unplaced(&it.route).has_on_link(ip));
-        let routes = routes.filter_map(|it| {
-            let interface = self.view.named(it.route.interface.as_ref()?)?;
-            Some(AssignedAddress::new(it.route.destination, it.route.length, interface.index))
+            self.own_addresses().copied().chain(self.entries_of(name).filter_map(Entry::placed));
+
+        // The destination of a route without a gateway is a directly connected network too. Convert
+        // each such destination to an `AssignedAddress`, the type in which this function returns
+        // networks.
+        let routes = self
+            .routes_of(name)
+            .filter(move |entry| without_interface(&entry.route).has_on_link(ip));
+        let routes = routes.filter_map(|entry| {
+            let interface = self.view.named(entry.route.interface.as_ref()?)?;
+            Some(AssignedAddress::new(entry.route.destination, entry.route.length, interface.index))
         });
-        addresses.filter(move |it| it.contains(ip)).chain(routes)
+
+        addresses.filter(move |address| address.contains(ip)).chain(routes)
     }
 
-    /// If only an address of the service is in the network of the gateway, the kernel chooses that
-    /// as the source. Naming it changes nothing, except that the route ends with the address.
+    /// Chooses a source address for an IPv4 route that specifies none. If the route's gateway is
+    /// reachable only through an address of the service, returns that address.
+    ///
+    /// Naming the source explicitly does not change the routing. Its purpose is cleanup: when the
+    /// address expires, the kernel removes the routes that name it as their source.
     fn implied_source(&self, entry: &RouteEntry, index: u32) -> Option<IpAddr> {
-        let gateway = entry.route.gateway.filter(|it| it.is_ipv4())?;
-        let reaches = |it: &AssignedAddress| it.index == index && it.contains(gateway);
-        if entry.route.table != RT_TABLE_MAIN || self.own_addresses().any(reaches) {
+        let gateway = entry.route.gateway.filter(|gateway| gateway.is_ipv4())?;
+        let reaches_gateway =
+            |address: &AssignedAddress| address.index == index && address.contains(gateway);
+        if entry.route.table != RT_TABLE_MAIN || self.own_addresses().any(reaches_gateway) {
             return None;
         }
-        self.of(&entry.service).filter_map(Entry::placed).find(reaches).map(|it| it.ip)
+
+        self.entries_of(&entry.service)
+            .filter_map(Entry::placed)
+            .find(reaches_gateway)
+            .map(|address| address.ip)
     }
 
-    /// Whether the kernel removes `route` when the lifetimes of `addresses` end.
-    fn ends_with<'a>(
-        &self,
-        route: &Route,
-        mut addresses: impl Iterator<Item = &'a Entry> + Clone,
-    ) -> bool {
-        let is_beside = |it: &AssignedAddress| it.ip.is_ipv4() && Some(it.index) == route.index;
-        let mut beside =
-            addresses.clone().filter(|it| it.placed().as_ref().is_some_and(is_beside)).peekable();
-        let with_interface = beside.peek().is_some()
-            && beside.all(Entry::expires)
-            && !self.own_addresses().any(is_beside);
-        let with_source = route.table == RT_TABLE_MAIN
-            && addresses.any(|it| Some(it.address.ip) == route.source && it.expires());
-        route.destination.is_ipv4() && (with_interface || with_source)
-    }
-
-    pub(super) fn note_route_change(&mut self, change: &RouteChange) {
+    /// Handles a route that the kernel reports as added or removed. If this process has added a
+    /// route with the same destination, table and metric, the change may have replaced or removed
+    /// that route. Marks each such route for repair.
+    pub(super) fn mark_competing_routes_for_repair(&mut self, change: &RouteChange) {
         let (RouteChange::Added(changed, _) | RouteChange::Removed(changed)) = change;
         let state = match change {
             RouteChange::Added(..) => RouteState::Displaced,
             RouteChange::Removed(_) => RouteState::MayBeMissing,
         };
+
         for entry in &mut self.routes {
-            if unplaced(&entry.route).competes_with(changed) {
+            if without_interface(&entry.route).competes_with(changed) {
                 entry.invalidate(state);
             }
         }
     }
 
-    /// An interface or an address has changed.
-    pub(super) fn invalidate_routes(&mut self) {
+    /// Marks all routes as possibly missing, and makes failed changes due for a retry. Called after
+    /// an interface or an address has changed.
+    pub(super) fn mark_routes_possibly_missing(&mut self) {
         for entry in &mut self.routes {
             entry.invalidate(RouteState::MayBeMissing);
-            entry.error.iter_mut().for_each(|error| error.1 = clock::now());
+            if let Some(error) = &mut entry.error {
+                error.retry_at = clock::now();
+            }
         }
     }
 
-    /// An IPv6 route outlives its source address, without the source (`rt6_remove_prefsrc`).
-    pub(super) fn displace_routes_from(&mut self, source: IpAddr) {
-        let affected = self.routes.iter_mut().filter(|it| it.route.source == Some(source));
-        affected.for_each(|entry| entry.invalidate(RouteState::Displaced));
+    /// Schedules the routes whose source address is `source` to be added again. This is needed
+    /// after an IPv6 address has disappeared: the kernel keeps such routes, but clears their source
+    /// address (`rt6_remove_prefsrc`).
+    pub(super) fn mark_routes_from_source_for_repair(&mut self, source: IpAddr) {
+        for entry in self.routes.iter_mut().filter(|entry| entry.route.source == Some(source)) {
+            entry.invalidate(RouteState::Displaced);
+        }
     }
 
+    /// Removes the routes that are not needed any more or whose interface or source has changed,
+    /// and drops the obsolete entries.
     pub(super) fn remove_unwanted_routes(&mut self) {
         for entry in &mut self.routes {
-            let is_needed =
-                |route| entry.is_wanted && entry.is_configured && entry.place == Ok(route);
-            let Some(held) = entry.held.as_ref().filter(|held| !is_needed(held.route)) else {
+            let Some(held) = &entry.held else { continue };
+            if entry.is_wanted && entry.is_configured && entry.place == Ok(held.route) {
                 continue;
-            };
+            }
             match self.tables.remove(&held.route) {
-                Ok(_) => (entry.held, entry.error) = (None, None),
+                Ok(_) => {
+                    entry.held = None;
+                    entry.error = None;
+                }
                 Err(error) => entry.fail(format!("cannot remove route {}: {error}", entry.route)),
             }
         }
+
+        // Drop each route that has been removed both from the service file and from the machine.
+        // Then clear the last error of each route that has been released and is off the machine.
         self.routes.retain(|entry| entry.is_configured || entry.held.is_some());
-        let idle = self.routes.iter_mut().filter(|it| !it.is_wanted && it.held.is_none());
-        idle.for_each(|entry| entry.error = None);
+        for entry in &mut self.routes {
+            if !entry.is_wanted && entry.held.is_none() {
+                entry.error = None;
+            }
+        }
     }
 
+    /// Adds or renews the wanted routes. A route has to wait until all addresses of its service are
+    /// present, and until it is listed in `recorded`, the on-disk list of what to clean up after a
+    /// crash.
     pub(super) fn sync_routes(&mut self, lifetime: Lifetime, recorded: &[RecordedAddress]) {
         let is_ready = |entry: &RouteEntry| {
             entry.is_wanted
                 && entry.is_configured
                 && recorded.contains(&entry.recorded())
-                && self.of(&entry.service).all(Entry::is_present)
+                && self.entries_of(&entry.service).all(Entry::is_present)
         };
         let mut ready: Vec<_> =
-            (0..self.routes.len()).filter(|it| is_ready(&self.routes[*it])).collect();
-        // A gateway may be reached through a route that is listed later.
-        ready.sort_by_key(|it| self.routes[*it].route.gateway.is_some());
+            (0..self.routes.len()).filter(|index| is_ready(&self.routes[*index])).collect();
+
+        // Add routes without a gateway first, because another route may need them to reach its
+        // gateway.
+        ready.sort_by_key(|index| self.routes[*index].route.gateway.is_some());
         for index in ready {
             self.sync_route(index, lifetime);
         }
     }
 
+    /// Adds the route of the entry at `index` if it may be missing, or renews it if that is due.
     fn sync_route(&mut self, index: usize, lifetime: Lifetime) {
         let entry = &mut self.routes[index];
         let now = clock::now();
         let Ok(route) = entry.place else { return };
+
+        // `seconds` and `expires` are `None` for a route without a lifetime.
         let has_lifetime = entry.has_lifetime && route.destination.is_ipv6();
         let seconds = has_lifetime.then(|| lifetime.seconds(now));
         let expires = seconds.map(|seconds| now.after(SECOND * seconds));
-        let is_paused = entry.error.as_ref().is_some_and(|error| !now.may_have_reached(error.1));
-        if is_paused || seconds == Some(0) {
+
+        let is_awaiting_retry = entry.error.as_ref().is_some_and(|error| error.delays_retry(now));
+        let is_lease_too_short = seconds == Some(0);
+        if is_awaiting_retry || is_lease_too_short {
             return;
         }
-        // A renewal cannot give a lifetime to a route that has none.
-        let held = entry.held.as_ref().filter(|held| held.expires.is_some() == has_lifetime);
-        let outcome = match held.map(|held| (held.state, held.expires)) {
-            Some((RouteState::Present, old)) if !lifetime.is_due(now, old, expires) => return,
-            Some((RouteState::Present | RouteState::MayBeMissing, _)) => {
-                self.tables.renew(&route, seconds)
+
+        let outcome = match &entry.held {
+            None => self.tables.add(&route, seconds),
+            // The route has to change from permanent to expiring, or the reverse. Use `add`,
+            // because `renew` cannot give a lifetime to a permanent route.
+            Some(held) if held.expires.is_some() != has_lifetime => {
+                self.tables.add(&route, seconds)
             }
-            Some((RouteState::Displaced, _)) | None => self.tables.add(&route, seconds),
+            Some(held) => match held.state {
+                RouteState::Present if !lifetime.is_due(now, held.expires, expires) => return,
+                RouteState::Present | RouteState::MayBeMissing => {
+                    self.tables.renew(&route, seconds)
+                }
+                RouteState::Displaced => self.tables.add(&route, seconds),
+            },
         };
+
         match outcome {
             Ok(()) => {
                 entry.held = Some(HeldRoute { route, state: RouteState::Present, expires });
                 entry.error = None;
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                entry.fail(competition(&entry.route));
+                entry.fail(conflict_message(&entry.route));
             }
             Err(error) => entry.fail(format!("cannot add route {}: {error}", entry.route)),
         }
@@ -382,16 +491,23 @@ impl Addresses {
 
     /// Removes a route that an earlier process may have added.
     pub(super) fn remove_recorded_route(&mut self, route: &ServiceRoute) -> io::Result<()> {
-        if self.may_change && self.tables.remove(&unplaced(route))? {
+        if !self.may_change {
+            return Ok(());
+        }
+
+        let has_existed = self.tables.remove(&without_interface(route))?;
+        if has_existed {
             log::warn!("removed route {route}, which an earlier process had left");
         }
         Ok(())
     }
 
+    /// Returns the route entries that the service `name` currently lists.
     fn routes_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a RouteEntry> {
-        self.routes.iter().filter(move |it| it.service == name && it.is_configured)
+        self.routes.iter().filter(move |entry| entry.service == name && entry.is_configured)
     }
 
+    /// Returns the reason why the interface of `route` cannot carry traffic, if there is one.
     fn fault_of(&self, route: &Route) -> Option<String> {
         self.view.numbered(route.index?)?.fault()
     }
@@ -402,24 +518,30 @@ impl RouteEntry {
         RecordedAddress::of_route(&self.service, RecordedRoute::OfService(self.route.clone()))
     }
 
+    /// Downgrades the state of the added route to `state`, for example from `Present` to
+    /// `MayBeMissing`. Never improves the state.
     fn invalidate(&mut self, state: RouteState) {
-        self.held.iter_mut().for_each(|held| held.state = held.state.max(state));
+        if let Some(held) = &mut self.held {
+            held.state = held.state.max(state);
+        }
     }
 
+    /// Logs a failed change of the route, and schedules a retry.
     fn fail(&mut self, why: String) {
         repeated(Level::Error, format!("service {}: {why}", self.service));
         self.invalidate(RouteState::Displaced);
-        self.error = Some((why, clock::now().after(RETRY_AFTER)));
+        let retry_at = clock::now().after(RETRY_AFTER);
+        self.error = Some(FailedChange { message: why, retry_at });
     }
 }
 
-/// `route` on any interface.
-fn unplaced(route: &ServiceRoute) -> Route {
+/// Converts `route` to a kernel route that is not bound to an interface.
+fn without_interface(route: &ServiceRoute) -> Route {
     let ServiceRoute { destination, length, gateway, source, metric, table, .. } = *route;
     Route { destination, length, gateway, index: None, source, metric, table }
 }
 
-fn competition(route: &ServiceRoute) -> String {
+fn conflict_message(route: &ServiceRoute) -> String {
     format!(
         "route {route}: the node has a route to {} with the same metric: choose another `metric`",
         route.target()

@@ -1,11 +1,11 @@
-//! What the kernel changes beside an address, and how that is prevented or undone.
+//! Prevents or reverts the side effects that adding or removing an address has in the kernel.
 //!
-//! | event | the kernel | so |
+//! | event | side effect in the kernel | countermeasure |
 //! |---|---|---|
-//! | the oldest IPv4 address of a network goes | removes the others of that network | `promote_secondaries` is set while a service has an address with a network there |
-//! | the last IPv4 address of an interface goes | removes all routes through the interface | those of the machine are saved before the first address, and added again |
-//! | an IPv4 address comes whose network is a part of the machine's own | makes it the source for that part | it gets no prefix route |
-//! | an IPv6 address comes or goes | gives its lifetime to the machine's route to that network, or removes the route | it gets a prefix route of its own |
+//! | the oldest IPv4 address of a network is removed | the other addresses of that network are removed too | `promote_secondaries` is enabled on the interface while a service has an address with a network there |
+//! | the last IPv4 address of an interface is removed | all routes through the interface are removed | the machine's routes are saved before the first address is added, and are restored afterwards |
+//! | an IPv4 address is added in a subnet of the machine's own network | the address becomes the source for that subnet | the address is added without a prefix route |
+//! | an IPv6 address is added or removed | the machine's route to that network gets the address's lifetime, or is removed | quorate adds a separate prefix route for the address |
 
 use std::io;
 
@@ -16,46 +16,70 @@ use quorate_system::routes::{self, MachineRoute, Route, RouteChange};
 use super::{Addresses, FIXED_LIFETIME_S, RecordedAddress, RecordedRoute};
 use crate::events::logger::repeated;
 
-/// A route that an interface had before its first IPv4 address.
+/// A lifetime in seconds that stands for "permanent" when lifetimes are compared.
+const PERMANENT_S: u32 = u32::MAX;
+
+/// One of the machine's own routes, saved before a service added the first IPv4 address to the
+/// route's interface.
 #[derive(Clone, Debug)]
 pub(super) struct SavedRoute {
     route: MachineRoute,
-    /// Whether another program has removed it since.
+    /// Whether another program has removed the route since it was saved. Such a route is not
+    /// restored. `update_saved_routes` sets this flag, and clears it if the route is added back.
     is_withdrawn: bool,
 }
 
 impl Addresses {
-    /// Adds `address`, or renews it.
+    /// Adds `address` to its interface, or renews its lifetime. If `lifetime_s` is `None`, the
+    /// address is permanent.
     pub(super) fn assign(
         &mut self,
         address: &AssignedAddress,
         label: Option<&str>,
         lifetime_s: Option<u32>,
     ) -> io::Result<()> {
+        // When an interface loses its last IPv4 address, the kernel removes all routes through it.
+        // If `address` will be the only IPv4 address there, save those routes, so that they can be
+        // restored later.
         if self.is_sole_ipv4(address, &[]) {
             self.save_routes(address.index);
         }
-        // The kernel may be the one that removes it.
+
+        // When `address` expires later, the kernel could remove the other addresses of the same
+        // network along with it. Prevent that by enabling `promote_secondaries` in advance.
         self.protect_secondaries(address);
-        let is_around = |own: &AssignedAddress| {
+
+        // The kernel normally adds a route to the network of a new address. Suppress that route
+        // where it would interfere with the machine's own routes (see the module documentation):
+        //
+        // - for any IPv6 address;
+        // - for an address whose network lies inside one of the machine's, such as a /28 inside a
+        //   /24.
+        let is_wider_network = |own: &AssignedAddress| {
             own.index == address.index && own.length < address.length && own.contains(address.ip)
         };
-        let prefix_route = if address.ip.is_ipv6() || self.own_addresses().any(is_around) {
+        let prefix_route = if address.ip.is_ipv6() || self.own_addresses().any(is_wider_network) {
             PrefixRoute::Omitted
         } else {
             PrefixRoute::Automatic
         };
+
         let added = self.interfaces.add(address, label, lifetime_s, prefix_route)?;
-        match self.view.addresses.iter_mut().find(|it| it.is_same(address)) {
-            Some(known) => known.lifetime_s = lifetime_s,
+        match self.view.addresses.iter_mut().find(|cached| cached.is_same(address)) {
+            Some(cached) => cached.lifetime_s = lifetime_s,
             None => self.view.addresses.push(added),
         }
-        self.route_prefix(address, lifetime_s);
+
+        self.renew_prefix_route(address, lifetime_s);
         Ok(())
     }
 
-    /// Gives an IPv6 address the route to its network, or renews that.
-    pub(super) fn route_prefix(&mut self, address: &AssignedAddress, lifetime_s: Option<u32>) {
+    /// Adds or renews the route to the network of an IPv6 address. Does nothing for IPv4.
+    pub(super) fn renew_prefix_route(
+        &mut self,
+        address: &AssignedAddress,
+        lifetime_s: Option<u32>,
+    ) {
         let is_up = self.view.numbered(address.index).is_some_and(Interface::is_up);
         if is_up
             && let Some(route) = address.prefix_route()
@@ -66,7 +90,9 @@ impl Addresses {
         }
     }
 
-    /// Saves the routes that would go with `addresses`, which another process may have added.
+    /// Prepares for the removal of `addresses`, by saving those of the machine's routes that the
+    /// kernel would remove together with them. The addresses need not have been added by this
+    /// process.
     pub(in crate::runner) fn prepare_removal(&mut self, addresses: &[AssignedAddress]) {
         for address in addresses {
             if self.is_sole_ipv4(address, addresses) {
@@ -75,34 +101,49 @@ impl Addresses {
         }
     }
 
+    /// Removes `address` from its interface, and repairs the routes that this affects.
     pub(in crate::runner) fn unassign(&mut self, address: &AssignedAddress) -> io::Result<()> {
         self.protect_secondaries(address);
         self.interfaces.remove(address)?;
-        self.view.addresses.retain(|it| !it.is_same(address));
-        self.restore_routes(address.index);
+        self.view.addresses.retain(|cached| !cached.is_same(address));
+        self.restore_saved_routes(address.index);
+
+        // Quorate adds a route to the address's network (a *prefix route*) only for IPv6, so for
+        // IPv4 there is nothing more to clean up.
         let Some(route) = address.prefix_route() else { return Ok(()) };
-        // Addresses of one network share the route, even if different processes hold them.
-        let shares = |it: &&AssignedAddress| it.has_our_flags() && it.prefix_route() == Some(route);
-        let others = self.view.addresses.iter().filter(shares);
-        let lifetime_s = others.map(|it| it.lifetime_s.unwrap_or(u32::MAX)).max();
-        if let (true, Some(seconds)) = (self.tables.remove(&route)?, lifetime_s) {
-            let seconds = (seconds != u32::MAX).then_some(seconds.max(FIXED_LIFETIME_S));
-            self.route_prefix(address, seconds);
+
+        // All service addresses in one network share a single route to that network, even if
+        // different processes have added them. Remove that route. If other addresses still need it,
+        // add it again with the longest of their lifetimes.
+        let shares_route =
+            |other: &&AssignedAddress| other.has_our_flags() && other.prefix_route() == Some(route);
+        let others = self.view.addresses.iter().filter(shares_route);
+        let longest_s = others.map(|other| other.lifetime_s.unwrap_or(PERMANENT_S)).max();
+
+        let has_existed = self.tables.remove(&route)?;
+        if has_existed && let Some(longest_s) = longest_s {
+            let lifetime_s =
+                if longest_s == PERMANENT_S { None } else { Some(longest_s.max(FIXED_LIFETIME_S)) };
+            self.renew_prefix_route(address, lifetime_s);
         }
         Ok(())
     }
 
-    /// Ends what was set up for the addresses of an interface, once it has none of ours.
+    /// Cleans up each interface from which this process has removed its last IPv4 service address:
+    /// drops the interface's saved routes, and resets `promote_secondaries`.
     pub(super) fn restore_unused_interfaces(&mut self) {
-        let held = self.entries.iter().filter_map(|it| it.held.as_ref()).map(|it| it.assigned);
-        let used: Vec<u32> = held.filter(|it| it.ip.is_ipv4()).map(|it| it.index).collect();
+        let held = self.held_addresses().map(|held| held.assigned);
+        let used: Vec<u32> =
+            held.filter(|address| address.ip.is_ipv4()).map(|address| address.index).collect();
+
         self.saved_routes.retain(|index, _| used.contains(index));
         for index in self.promoting.clone().into_iter().filter(|index| !used.contains(index)) {
             self.restore_promotion(index);
         }
     }
 
-    /// Switches `promote_secondaries` off if a process of quorate has switched it on.
+    /// Disables `promote_secondaries` on the interface `index`, if a quorate process has enabled
+    /// it.
     pub(in crate::runner) fn restore_promotion(&mut self, index: u32) {
         self.promoting.remove(&index);
         let Some(interface) = self.view.numbered(index) else { return };
@@ -111,12 +152,19 @@ impl Addresses {
         }
     }
 
-    /// Whether the other addresses of its network survive the removal of `address`.
+    /// Enables `promote_secondaries` on the interface of `address` if that is needed. Returns
+    /// whether the other addresses in the same network will survive the removal of `address`.
+    ///
+    /// `assign` and `unassign` ignore the result, because a service's address has to be added or
+    /// removed in any case. Only `remove_addresses_that_hide_own` obeys it, because its removal is
+    /// optional.
     fn protect_secondaries(&mut self, address: &AssignedAddress) -> bool {
+        // Only an IPv4 address with a prefix shorter than /32 can have secondary addresses.
         let has_network = address.ip.is_ipv4() && address.length < 32;
         if !has_network {
             return true;
         }
+
         let Some(interface) = self.view.numbered(address.index) else { return true };
         self.promoting.insert(address.index);
         let warn = |error: &io::Error| {
@@ -126,23 +174,27 @@ impl Addresses {
         self.interfaces.promote_secondaries(interface).inspect_err(warn).is_ok()
     }
 
-    /// The oldest IPv4 address of a network is the source of outgoing connections, also of those to
-    /// other nodes. If that has become one of ours, it is added anew, behind the machine's own.
-    pub(super) fn yield_to_own_addresses(&mut self) {
-        let hides_own = |ours: &&AssignedAddress| {
-            // Two holders of the hook `vip` would yield to each other for ever.
-            let is_behind = |it: &AssignedAddress| {
-                (it.index, it.length) == (ours.index, ours.length)
-                    && it.is_secondary()
-                    && ours.contains(it.ip)
-                    && it.lifetime_s.is_none_or(|seconds| seconds > FIXED_LIFETIME_S)
-            };
-            self.holds(ours) && !ours.is_secondary() && self.own_addresses().any(is_behind)
-        };
-        for address in self.view.addresses.iter().filter(hides_own).copied().collect::<Vec<_>>() {
-            if self.protect_secondaries(&address)
-                && let Err(error) = self.interfaces.remove(&address)
-            {
+    /// Makes sure that outgoing connections, including those to other nodes, come from the
+    /// machine's own address rather than from a service's.
+    ///
+    /// The kernel uses the oldest IPv4 address of a network (the *primary* one) as the source. If
+    /// that is a service's address, this method removes it. When it is added again later, the
+    /// machine's own address is the older one.
+    ///
+    /// The method bypasses `unassign`, and leaves the entry and the cached view unchanged.
+    /// `read_events` later sees the removal as the loss of the address, and `advance` adds the
+    /// address again.
+    pub(super) fn remove_addresses_that_hide_own(&mut self) {
+        let mut to_remove = self.view.addresses.clone();
+        to_remove.retain(|address| self.hides_own_address(address));
+
+        for address in to_remove {
+            // `address` is the primary address of its network. When that is removed, the kernel
+            // removes the secondary ones too, including the machine's own, unless
+            // `promote_secondaries` is enabled. So remove `address` only if enabling that option
+            // has succeeded.
+            let is_protected = self.protect_secondaries(&address);
+            if is_protected && let Err(error) = self.interfaces.remove(&address) {
                 repeated(
                     Level::Warn,
                     format!("{} stays the source of connections: {error}", address.ip),
@@ -151,13 +203,44 @@ impl Addresses {
         }
     }
 
-    /// Whether `address` is an IPv4 address, and its interface has none beside `all`.
-    fn is_sole_ipv4(&self, address: &AssignedAddress, all: &[AssignedAddress]) -> bool {
-        let is_beside = |it: &&AssignedAddress| it.ip.is_ipv4() && it.index == address.index;
-        let mut beside = self.view.addresses.iter().filter(is_beside);
-        address.ip.is_ipv4() && beside.all(|it| all.iter().any(|one| one.is_same(it)))
+    /// Returns whether this process has added `ours`, and `ours` has become the primary address of
+    /// a network, so that the machine's own address there is only secondary.
+    fn hides_own_address(&self, ours: &AssignedAddress) -> bool {
+        if !self.holds(ours) || ours.is_secondary() {
+            return false;
+        }
+
+        self.own_addresses().any(|other| {
+            let is_in_same_network =
+                other.index == ours.index && other.length == ours.length && ours.contains(other.ip);
+            // An address with a short lifetime belongs to another quorate process, such as a second
+            // instance of the `vip` hook. Do not count it as the machine's own. Otherwise each
+            // process would remove its address in favor of the other's, and they would take turns
+            // forever.
+            let is_short_lived =
+                other.lifetime_s.is_some_and(|seconds| seconds <= FIXED_LIFETIME_S);
+            is_in_same_network && other.is_secondary() && !is_short_lived
+        })
     }
 
+    /// Returns whether `address` is IPv4, and its interface has no IPv4 addresses except those in
+    /// `ignored`.
+    ///
+    /// The two callers ask different questions:
+    ///
+    /// - `assign` ignores nothing, and so asks whether `address` will be the first one. The answer
+    ///   is false for a renewal, because the interface already has `address`.
+    /// - `prepare_removal` ignores the addresses to remove, and so asks whether none will be left.
+    fn is_sole_ipv4(&self, address: &AssignedAddress, ignored: &[AssignedAddress]) -> bool {
+        let is_on_interface =
+            |other: &&AssignedAddress| other.ip.is_ipv4() && other.index == address.index;
+        let mut on_interface = self.view.addresses.iter().filter(is_on_interface);
+        address.ip.is_ipv4()
+            && on_interface.all(|other| ignored.iter().any(|listed| listed.is_same(other)))
+    }
+
+    /// Saves the machine's IPv4 routes through the interface `index`, unless they are already
+    /// saved.
     fn save_routes(&mut self, index: u32) {
         self.saved_routes.entry(index).or_insert_with(|| {
             let mut saved = routes::of_machine().unwrap_or_else(|error| {
@@ -165,40 +248,57 @@ impl Addresses {
                 repeated(Level::Warn, format!("{why}, since they cannot be read: {error}"));
                 Vec::new()
             });
-            let is_affected = |it: Route| it.destination.is_ipv4() && it.index == Some(index);
-            saved.retain(|it| !it.is_automatic() && it.route().is_some_and(is_affected));
-            // A gateway may be reached through one of the others.
-            saved.sort_by_key(|it| it.route().is_some_and(|it| it.gateway.is_some()));
+
+            // Skip the routes that the kernel creates for addresses, because it manages them
+            // itself.
+            let is_affected =
+                |route: Route| route.destination.is_ipv4() && route.index == Some(index);
+            saved.retain(|route| !route.is_automatic() && route.route().is_some_and(is_affected));
+
+            // Put routes without a gateway first, because another route may need them to reach its
+            // gateway.
+            saved.sort_by_key(|saved| saved.route().is_some_and(|route| route.gateway.is_some()));
             saved.into_iter().map(|route| SavedRoute { route, is_withdrawn: false }).collect()
         });
     }
 
-    pub(super) fn restore_routes(&mut self, index: u32) {
+    /// Adds the saved routes of the interface `index` again.
+    pub(super) fn restore_saved_routes(&mut self, index: u32) {
         let all = self.saved_routes.get(&index).cloned().unwrap_or_default();
-        all.iter().filter(|it| !it.is_withdrawn).for_each(|it| self.restore_route(&it.route));
+        for saved in all.iter().filter(|saved| !saved.is_withdrawn) {
+            self.restore_route(&saved.route);
+        }
     }
 
+    /// Adds one of the machine's own routes again. A failure is only logged.
     pub(super) fn restore_route(&mut self, saved: &MachineRoute) {
-        if let (Err(error), Some(route)) = (self.tables.restore(saved), saved.route()) {
+        if let Err(error) = self.tables.restore(saved)
+            && let Some(route) = saved.route()
+        {
             let Route { destination, length, .. } = route;
             log::warn!("the route to {destination}/{length} has gone with an address: {error}");
         }
     }
 
-    pub(super) fn follow_saved_routes(&mut self, change: &RouteChange) {
+    /// Handles a route notification from the kernel, and tracks whether another program has removed
+    /// or added back a saved route.
+    pub(super) fn update_saved_routes(&mut self, change: &RouteChange) {
         let (RouteChange::Added(route, _) | RouteChange::Removed(route)) = change;
         let all = self.saved_routes.values_mut().flatten();
-        for saved in all.filter(|it| it.route.route() == Some(*route)) {
+        for saved in all.filter(|saved| saved.route.route() == Some(*route)) {
             saved.is_withdrawn = matches!(change, RouteChange::Removed(_));
         }
     }
 
     pub(super) fn is_saved(&self, route: &Route) -> bool {
-        self.saved_routes.values().flatten().any(|it| it.route.route() == Some(*route))
+        self.saved_routes.values().flatten().any(|saved| saved.route.route() == Some(*route))
     }
 
     pub(super) fn saved_routes_to_record(&self) -> impl Iterator<Item = RecordedAddress> {
-        let saved = self.saved_routes.values().flatten().filter(|it| !it.is_withdrawn);
-        saved.map(|it| RecordedAddress::of_route("", RecordedRoute::OfMachine(it.route.clone())))
+        let saved = self.saved_routes.values().flatten().filter(|saved| !saved.is_withdrawn);
+        // The machine's own routes belong to no service, so the service name is empty.
+        saved.map(|saved| {
+            RecordedAddress::of_route("", RecordedRoute::OfMachine(saved.route.clone()))
+        })
     }
 }

@@ -1,9 +1,14 @@
-//! The routes that steps set on the addresses of services, and their return with an address (R293).
+//! Restores the routes that a service's steps (its programs and units) have added, after the
+//! address that those routes depend on has disappeared and come back (R293).
 //!
-//! The kernel removes a route with its source address, with the last IPv4 address of its interface,
-//! and when that interface goes down. The step does not run again, so its routes are taken from the
-//! kernel's notifications. Those do not identify a step: every static route counts that is added
-//! while the address is held. The routes are forgotten with the address, and are never recorded.
+//! The kernel removes a route when its source address is removed, when its interface loses its last
+//! IPv4 address, and when that interface goes down. The step that added the route will not add it
+//! again. So this module notes each route when the kernel reports it as added, and adds it again
+//! later.
+//!
+//! The kernel does not say which program has added a route. So every static route that appears
+//! while the address is on this machine is assumed to come from the steps. The routes are kept only
+//! in memory, and are forgotten when the service gives up the address.
 
 use log::Level;
 use quorate_system::interfaces::{AssignedAddress, Interface};
@@ -12,17 +17,26 @@ use quorate_system::routes::{self, MachineRoute, Route, RouteChange};
 use super::{Addresses, Held};
 use crate::events::logger::repeated;
 
-/// Restoring more would delay the renewal of the addresses.
+/// The maximum number of routes that are remembered. Restoring more routes would delay the renewal
+/// of the addresses.
 const STEP_ROUTES_MAX: usize = 4096;
 
+/// A route that appeared while a service's address was on this machine. A step of the service has
+/// presumably added it.
 #[derive(Debug)]
 pub(super) struct StepRoute {
     route: Route,
+    /// The route exactly as the kernel reported it, which is used to add it again.
     reported: MachineRoute,
+    /// Whether the route has to be restored, because an address or link that it depends on was
+    /// missing at some point.
     may_be_missing: bool,
 }
 
 impl StepRoute {
+    /// Returns whether the kernel may remove the route together with `address`. This is assumed for
+    /// every multipath route of the same IP version, because the interfaces of its next hops are
+    /// not known.
     fn may_depend_on(&self, address: &AssignedAddress) -> bool {
         if self.route.destination.is_ipv4() != address.ip.is_ipv4() {
             return false;
@@ -34,36 +48,47 @@ impl StepRoute {
 }
 
 impl Addresses {
+    /// Returns whether the routes that steps add have to be tracked. That is the case if at least
+    /// one service has steps, and this process has added at least one address.
     pub(super) fn watches_step_routes(&self) -> bool {
-        !self.services_with_steps.is_empty() && self.entries.iter().any(|it| it.held.is_some())
+        !self.services_with_steps.is_empty()
+            && self.entries.iter().any(|entry| entry.held.is_some())
     }
 
-    pub(super) fn follow_step_routes(&mut self, change: RouteChange) {
+    /// Handles a route notification from the kernel. Remembers an added route, and forgets a route
+    /// that was removed on purpose.
+    pub(super) fn update_step_routes(&mut self, change: RouteChange) {
         match change {
             RouteChange::Added(route, reported) => self.remember(route, reported),
             RouteChange::Removed(route) => {
-                let found = self.step_routes.iter().position(|it| it.route == route);
+                let found =
+                    self.step_routes.iter().position(|step_route| step_route.route == route);
                 let Some(index) = found else { return };
-                if !self.explains_removal(&self.step_routes[index]) {
+                if !self.may_be_removed_by_kernel(&self.step_routes[index]) {
                     self.step_routes.remove(index);
                 }
             }
         }
     }
 
-    /// Reads the tables in place of notifications that were lost.
+    /// Rebuilds the list of routes from the kernel's routing tables, after notifications have been
+    /// lost.
     pub(super) fn read_step_routes(&mut self) {
-        let mut known = std::mem::take(&mut self.step_routes);
+        let mut remembered = std::mem::take(&mut self.step_routes);
         let all = match routes::of_machine() {
             Ok(all) => all,
             Err(error) => {
-                self.step_routes = known;
+                self.step_routes = remembered;
                 let why = "the routes of steps may not return with an address";
                 return repeated(Level::Warn, format!("{why}, since they cannot be read: {error}"));
             }
         };
-        known.retain(|it| !self.is_supported(it));
-        self.step_routes = known;
+
+        // Rebuild the list of remembered routes from the kernel's routing tables (`all`). A route
+        // whose address or link is missing at the moment may be absent from those tables, but still
+        // has to be restored later. So keep those routes from the old list.
+        remembered.retain(|step_route| !self.are_dependencies_present(step_route));
+        self.step_routes = remembered;
         for reported in all {
             if let Some(route) = reported.route() {
                 self.remember(route, reported);
@@ -71,23 +96,28 @@ impl Addresses {
         }
     }
 
-    /// Notes the routes that may have gone with an address or a link.
-    pub(super) fn invalidate_step_routes(&mut self) {
+    /// Marks the routes that the kernel may have removed together with an address or a link.
+    pub(super) fn mark_step_routes_to_restore(&mut self) {
         for index in 0..self.step_routes.len() {
-            if !self.is_supported(&self.step_routes[index]) {
+            if !self.are_dependencies_present(&self.step_routes[index]) {
                 self.step_routes[index].may_be_missing = true;
             }
         }
     }
 
-    /// Forgets the routes of released addresses, and adds those again whose addresses are back.
+    /// Forgets the routes of released addresses, and restores the routes whose addresses have come
+    /// back.
     pub(super) fn sync_step_routes(&mut self) {
         let mut all = std::mem::take(&mut self.step_routes);
-        all.retain(|it| self.watches_step_routes() && self.held_for(it).next().is_some());
-        // A gateway may be reached through one of the others.
-        all.sort_by_key(|it| it.route.gateway.is_some() || it.reported.is_multipath());
-        for step_route in all.iter_mut().filter(|it| it.may_be_missing) {
-            if !self.is_supported(step_route) {
+        all.retain(|route| self.watches_step_routes() && self.may_depend_on_held(route));
+
+        // Restore routes without a gateway first, because another route may need them to reach its
+        // gateway.
+        all.sort_by_key(|step_route| {
+            step_route.route.gateway.is_some() || step_route.reported.is_multipath()
+        });
+        for step_route in all.iter_mut().filter(|step_route| step_route.may_be_missing) {
+            if !self.are_dependencies_present(step_route) {
                 continue;
             }
             step_route.may_be_missing = false;
@@ -99,19 +129,28 @@ impl Addresses {
                 );
             }
         }
+
         self.step_routes = all;
     }
 
+    /// Remembers a route that the kernel has reported as added, so that it can be restored if it
+    /// vanishes together with a service address. Ignores the route if no step of a service can have
+    /// added it, or if it cannot depend on such an address.
     fn remember(&mut self, route: Route, reported: MachineRoute) {
+        // Skip a route that the machine had before the service's address was added. The
+        // `side_effects` module has saved it, and restores it.
         if self.is_saved(&route) {
             return;
         }
-        // The kernel reports a replacement as an addition.
-        self.step_routes.retain(|it| !it.route.competes_with(&route));
+
+        // Drop any route that the new one replaces, because the kernel reports a replacement only
+        // as an addition.
+        self.step_routes.retain(|old| !old.route.competes_with(&route));
         let new = StepRoute { route, reported, may_be_missing: false };
-        if !new.reported.is_static() || self.held_for(&new).next().is_none() {
+        if !new.reported.is_static() || !self.may_depend_on_held(&new) {
             return;
         }
+
         if self.step_routes.len() >= STEP_ROUTES_MAX {
             let why = format!("only {STEP_ROUTES_MAX} routes of steps will return with an address");
             return repeated(Level::Warn, why);
@@ -119,22 +158,34 @@ impl Addresses {
         self.step_routes.push(new);
     }
 
-    /// Whether the kernel may have reported its own removal of the route. Of the IPv4 routes, it
-    /// reports only those that go with their source.
-    fn explains_removal(&self, step_route: &StepRoute) -> bool {
+    /// Called when the kernel reports that `step_route` was removed. Returns whether the kernel
+    /// itself may have removed it, because its address or link is gone. Otherwise a program has
+    /// removed it on purpose.
+    ///
+    /// When the kernel itself removes an IPv4 route without a source address, it reports nothing. A
+    /// report about such a route therefore always means that a program has removed it.
+    fn may_be_removed_by_kernel(&self, step_route: &StepRoute) -> bool {
         let Route { destination, source, .. } = step_route.route;
-        (destination.is_ipv6() || source.is_some()) && !self.is_supported(step_route)
+        let would_be_reported = destination.is_ipv6() || source.is_some();
+        would_be_reported && !self.are_dependencies_present(step_route)
     }
 
-    /// Whether the addresses on which the route may depend are there, on interfaces that are up.
-    fn is_supported(&self, step_route: &StepRoute) -> bool {
+    /// Returns whether every service address that the route may depend on is present, and its
+    /// interface is up.
+    fn are_dependencies_present(&self, step_route: &StepRoute) -> bool {
         self.held_for(step_route).all(|held| {
             held.is_present && self.view.numbered(held.assigned.index).is_some_and(Interface::is_up)
         })
     }
 
+    /// Returns whether the route may depend on any address that this process has added.
+    fn may_depend_on_held(&self, step_route: &StepRoute) -> bool {
+        self.held_for(step_route).next().is_some()
+    }
+
+    /// Returns the addresses that this process has added and that the route may depend on.
     fn held_for(&self, step_route: &StepRoute) -> impl Iterator<Item = &Held> {
-        let held = self.entries.iter().filter_map(|it| it.held.as_ref());
-        held.filter(|it| step_route.may_depend_on(&it.assigned))
+        let held = self.entries.iter().filter_map(|entry| entry.held.as_ref());
+        held.filter(|held| step_route.may_depend_on(&held.assigned))
     }
 }

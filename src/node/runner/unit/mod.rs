@@ -1,13 +1,18 @@
-//! Starts and stops a unit of systemd, OpenRC or runit, through the init's own programs.
+//! Starts and stops units of systemd, OpenRC and runit by running the init system's own tools.
 //!
-//! What an init reports about one name is not enough. A unit is stopped when its parts and all
-//! their processes are gone, and it runs only while the parts that it starts run.
+//! The state that an init system reports for a single unit is not sufficient, because other units
+//! may start and stop with it. These are its *parts*. A unit counts as stopped only when its parts
+//! and all their processes are gone. It counts as running only while the parts that it starts are
+//! running.
 //!
-//! | init | parts | processes |
+//! | init | parts | processes are found by |
 //! |---|---|---|
-//! | systemd | units that stop with it, its triggers, what only an umbrella starts | the control groups |
-//! | OpenRC | what only an umbrella needs | the control group, and `RC_SVCNAME` in the environment |
+//! | systemd | units that stop with it, its triggers, units that only an umbrella starts | the control groups |
+//! | OpenRC | services that only an umbrella needs | the control group, and `RC_SVCNAME` in the environment |
 //! | runit | none | the session of `runsv` |
+//!
+//! An *umbrella* is a unit that does nothing but start other units. A *trigger* is a systemd unit
+//! that activates another unit, such as a socket or a timer.
 
 mod systemd;
 mod openrc;
@@ -28,27 +33,34 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::runner::helper;
 
-/// The kernel and the init need a moment after a kill. What takes longer is reported.
+/// How long to wait for a unit to stop after it was killed. The kernel and the init system need a
+/// moment to notice the kill. After this time the stop is reported as failed.
 const KILLED_WITHIN: Duration = Duration::from_secs(1);
-/// Where `sv` looks for services, by distribution, unless `SVDIR` is set (sv(8)).
+/// The directories in which `sv` searches for services unless `SVDIR` is set (sv(8)). The location
+/// depends on the distribution.
 pub const RUNIT_DIRECTORIES: [&str; 4] =
     ["/etc/service", "/var/service", "/service", "/run/runit/service"];
-/// The services of quorate itself, which are never a part of a unit.
+/// The names of quorate's own units. They are never treated as parts of another unit, so they are
+/// never started or stopped along with one.
 const OWN_UNITS: [&str; 2] = ["quorate", "quorate-services"];
-/// How much of a log is shown after a failure.
+/// The number of log lines that are shown after a failure.
 const LOG_LINES: &str = "20";
+/// The shortest pause between two attempts in `repeat`.
 const POLL_MIN: Duration = Duration::from_millis(5);
+/// The longest pause between two attempts in `repeat`.
 const POLL_MAX: Duration = Duration::from_millis(250);
 
-/// Whether systemd keeps to the order of other units when it stops one.
+/// Whether systemd respects the ordering dependencies on other units when it stops a unit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum JobOrder {
+    /// The unit's stop job waits for the jobs that are ordered before it, as usual.
     Kept,
-    /// For a runner that is stopping itself: the unit's stop job would wait for the runner's.
+    /// The unit's stop job runs at once. This is needed while the service runner itself is being
+    /// stopped, because systemd would make the unit's stop job wait for the runner's stop job.
     Ignored,
 }
 
-/// A unit together with its parts.
+/// A unit of an init system, together with the other units that start or stop with it (its parts).
 #[derive(Clone, Copy, Debug)]
 pub struct Unit<'a> {
     pub init: Init,
@@ -56,7 +68,8 @@ pub struct Unit<'a> {
 }
 
 impl Unit<'_> {
-    /// Waits for as long as the unit is starting; the caller's supervisor has the time limit.
+    /// Starts the unit and verifies that it runs. This blocks for as long as the unit is starting.
+    /// It needs no timeout of its own, because the process that supervises the caller enforces one.
     pub(super) fn start(self) -> Result<(), UnitFault> {
         let has_started = match self.init {
             Init::Systemd => systemd::start(self.name)?,
@@ -66,12 +79,14 @@ impl Unit<'_> {
         if has_started { self.verify() } else { Err(UnitFault::NotStarted) }
     }
 
+    /// Checks that the unit and the parts that it starts are running.
     pub(super) fn verify(self) -> Result<(), UnitFault> {
         let states = match self.init {
             Init::Systemd => systemd::states(self.name)?,
             Init::OpenRc => openrc::states(self.name)?,
             Init::Runit => vec![(self.name.to_owned(), runit::state(self.name)?)],
         };
+
         for (name, state) in states {
             let state = match state {
                 UnitState::Running => continue,
@@ -79,13 +94,15 @@ impl Unit<'_> {
                 UnitState::Changing => "changing",
                 UnitState::Crashed => "crashed",
             };
-            let part = (name != self.name).then_some(name);
+            let part = if name == self.name { None } else { Some(name) };
             return Err(UnitFault::NotRunning { part, state });
         }
         Ok(())
     }
 
-    /// The message of the hook `service`. `phrase` leads to the state, as in "should run and is".
+    /// Formats `fault` as an error message of the `service` hook that ships with quorate. `phrase`
+    /// goes between the unit's name and its state. For example, the phrase "should run and is"
+    /// gives "nginx should run and is: stopped".
     pub(super) fn hook_message(self, fault: UnitFault, phrase: &str) -> String {
         let name = self.name;
         match fault {
@@ -101,20 +118,24 @@ impl Unit<'_> {
         }
     }
 
-    /// The command that shows its last log lines. The lines may hold secrets, and a failure is
-    /// published, so they stay on this machine.
+    /// Returns a hint that tells the user which command shows the unit's last log lines. The hint
+    /// does not quote those lines: they may contain secrets, and the hint is sent to other machines
+    /// in failure messages.
     pub fn log_advice(self) -> String {
         match self.log_command() {
             Some(argv) => format!("see `{}`", argv.join(" ")),
-            // It logs to syslog, or has printed to the log of the service runner.
+            // The unit has no log file. It logs to syslog, or its output is in the service runner's
+            // log.
             None => format!("see `grep -rIs {} /var/log | tail -n {LOG_LINES}`", self.name),
         }
     }
 
-    /// Its last log lines, as far as this user may read them; none if it has no log of its own.
+    /// Returns the unit's last log lines, as far as the current user may read them. Returns `None`
+    /// if the unit has no log of its own.
     pub fn log(self) -> Result<Option<String>, String> {
         let Some(argv) = self.log_command() else { return Ok(None) };
         let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+
         let output = capture(&argv)?;
         if !output.status.success() {
             return Err(failure_text(argv[0], &output));
@@ -122,6 +143,8 @@ impl Unit<'_> {
         Ok(Some(stdout(&output)))
     }
 
+    /// Returns the command line that prints the unit's last log lines, or `None` if the unit has no
+    /// log of its own.
     fn log_command(self) -> Option<Vec<String>> {
         let file = match self.init {
             Init::Systemd => {
@@ -135,8 +158,8 @@ impl Unit<'_> {
         Some(["tail", "-n", LOG_LINES, &file.to_string_lossy()].map(String::from).into())
     }
 
-    /// Whether the unit, its parts and their processes are known to be gone, and nothing is about
-    /// to start them. It changes nothing. An error means that the state is unknown.
+    /// Returns whether the unit, its parts and all their processes are gone, and nothing is about
+    /// to restart them. This only reads the state. An error means that the state is unknown.
     pub fn is_stopped(&self) -> Result<bool, String> {
         match self.init {
             Init::Systemd => systemd::is_stopped(self.name),
@@ -145,21 +168,31 @@ impl Unit<'_> {
         }
     }
 
-    /// Asks it to stop, and kills it after `within`.
+    /// Requests that the unit stops, and kills its processes if it has not stopped after `within`.
     pub(super) fn stop(self, within: Duration, order: JobOrder) -> Result<(), String> {
         let mut stop: Box<dyn UnitStop> = match self.init {
             Init::Systemd => Box::new(systemd::SystemdStop::new(self.name, order)),
             Init::OpenRc => Box::new(openrc::OpenRcStop::new(self.name)),
             Init::Runit => Box::new(runit::RunitStop::new(self.name)),
         };
-        repeat(within, || stop.ask())
-            // On a busy machine, one attempt can take the whole limit, and it looks before it kills.
-            .or_else(|_| stop.kill())
-            .or_else(|_| repeat(KILLED_WITHIN, || stop.kill()))
+
+        if repeat(within, || stop.ask()).is_ok() {
+            return Ok(());
+        }
+
+        // `kill` sends the signals, and succeeds only if the unit has stopped. Call it once before
+        // the timeout `KILLED_WITHIN` starts, because on a busy machine the first call alone could
+        // take that long. The repeated calls below then wait for the signals to take effect.
+        if stop.kill().is_ok() {
+            return Ok(());
+        }
+
+        repeat(KILLED_WITHIN, || stop.kill())
             .map_err(|why| format!("{} still runs, or may: {why}", self.name))
     }
 
-    /// The names of its parts, as the init spells them.
+    /// Returns the names of the unit's parts, the other units that start or stop with it. The names
+    /// are in the form that the init system uses.
     pub fn parts(self) -> Result<Vec<String>, String> {
         match self.init {
             Init::Systemd => systemd::parts(self.name),
@@ -168,8 +201,8 @@ impl Unit<'_> {
         }
     }
 
-    /// The programs that its start runs, as far as the init knows them. An error says why the init
-    /// would not start it.
+    /// Returns the programs that starting the unit would run, as far as the init system knows them.
+    /// An error explains why the init system would not start the unit.
     pub(super) fn programs(self) -> Result<Vec<String>, String> {
         match self.init {
             Init::Systemd => systemd::programs(self.name),
@@ -178,8 +211,12 @@ impl Unit<'_> {
         }
     }
 
-    /// Returns warnings. An error says why it cannot be a step on this machine: if its stop ends
-    /// nothing, or the init starts it again, the service would run on two nodes.
+    /// Checks whether the unit is suitable as a step of a service on this machine, and returns
+    /// warnings.
+    ///
+    /// An error explains why the unit is unsuitable. For example, its processes might keep running
+    /// when it is stopped, or the init system might restart it. In both cases the service would run
+    /// on two nodes after a failover.
     pub(super) fn examine(self) -> Result<Vec<String>, String> {
         match self.init {
             Init::Systemd => systemd::examine(self.name),
@@ -189,20 +226,23 @@ impl Unit<'_> {
     }
 }
 
-/// Why a unit is not known to run.
+/// The reason why a unit could not be confirmed to be running.
 #[derive(Debug)]
 pub(super) enum UnitFault {
+    /// The init system's start command failed.
     NotStarted,
     NotRunning {
+        /// The part that is not running, or `None` if it is the unit itself.
         part: Option<String>,
         state: &'static str,
     },
-    /// The init could not be asked.
+    /// Querying the init system failed with this error.
     Unknown(String),
 }
 
 impl UnitFault {
-    /// The reason for the failure of a step. It is shown long afterwards, so it is in the past tense.
+    /// Returns the fault as the failure reason of a service step. The text is in the past tense,
+    /// because it may be shown long after the failure.
     pub(super) fn reason(self) -> String {
         match self {
             Self::NotStarted => "it did not start".to_owned(),
@@ -225,19 +265,24 @@ impl From<String> for UnitFault {
 enum UnitState {
     Running,
     Stopped,
+    /// The unit is starting or stopping, or its state cannot be classified.
     Changing,
-    /// OpenRC counts it as started, but its process is gone.
+    /// OpenRC considers the service started, but the service's process is gone.
     Crashed,
 }
 
-/// A stop under way. Each method is called repeatedly, and succeeds once the unit is known to be
-/// stopped. Until then its error says what is left, or why that is unknown.
+/// An ongoing attempt to stop a unit. Each method is called repeatedly, and succeeds once the unit
+/// is known to be stopped. Until then, the error describes what is still running, or why the state
+/// is unknown.
 trait UnitStop {
+    /// Requests a graceful stop.
     fn ask(&mut self) -> Result<(), String>;
+    /// Kills the unit's processes.
     fn kill(&mut self) -> Result<(), String>;
 }
 
-/// Returns the first success, or the last error after `limit`.
+/// Calls `attempt` until it succeeds, with growing pauses. Returns the last error if `limit` passes
+/// first.
 fn repeat(limit: Duration, mut attempt: impl FnMut() -> Result<(), String>) -> Result<(), String> {
     let began = Stopwatch::start();
     loop {
@@ -245,25 +290,34 @@ fn repeat(limit: Duration, mut attempt: impl FnMut() -> Result<(), String>) -> R
         if outcome.is_ok() || began.left_of(limit).is_zero() {
             return outcome;
         }
-        pause((began.elapsed() / 8).clamp(POLL_MIN, POLL_MAX).min(began.left_of(limit)));
+
+        // Pause for an eighth of the time that has elapsed so far. A quick stop is then noticed
+        // early, and a slow stop needs few attempts.
+        let interval = (began.elapsed() / 8).clamp(POLL_MIN, POLL_MAX);
+        pause(interval.min(began.left_of(limit)));
     }
 }
 
+/// Returns the error message for a unit that is not installed.
 fn missing(init: Init, name: &str) -> String {
     format!("{} has no unit {name}: install it, or correct the name", init.word())
 }
 
+/// Returns the warning that a unit starts at boot. `remedy` is the command that disables it.
 fn starts_at_boot(name: &str, remedy: &str) -> String {
     format!("{name} starts at boot, also where this node is not master: run `{remedy}`")
 }
 
-/// The refusal of an umbrella that has no part. `others` are the units that it starts.
+/// Returns the error message for a unit that has no process of its own and only starts the units
+/// `others`. These would keep running when the unit is stopped.
 fn has_no_parts(name: &str, others: &[&str]) -> String {
     let keys: Vec<_> = others.iter().map(|it| format!("run.unit={it}")).collect();
     let remedy = if keys.is_empty() { "the unit of the program".into() } else { keys.join(" ") };
     format!("{name} has no process of its own, and its stop would end nothing: use {remedy}")
 }
 
+/// Returns the warning that `other`, which the unit `name` starts, keeps running after `name`
+/// stops.
 fn outlives(name: &str, other: &str) -> String {
     format!(
         "{name} starts {other}, which other units need too, so it keeps running after a stop: \
@@ -271,6 +325,7 @@ fn outlives(name: &str, other: &str) -> String {
     )
 }
 
+/// Returns the error message for a unit that depends on one of quorate's own units.
 fn depends_on_quorate(name: &str) -> String {
     format!(
         "{name} depends on quorate, so a restart of quorate would start it on a node that is not \
@@ -278,7 +333,8 @@ fn depends_on_quorate(name: &str) -> String {
     )
 }
 
-/// The processes in a control group and below it; none if the group does not exist.
+/// Returns the processes in a control group and its descendants. The list is empty if the group
+/// does not exist.
 fn processes_in(group: &Path) -> Result<Vec<i32>, String> {
     match Cgroup::at(group).members() {
         Err(_) if matches!(group.try_exists(), Ok(false)) => Ok(Vec::new()),
@@ -286,7 +342,8 @@ fn processes_in(group: &Path) -> Result<Vec<i32>, String> {
     }
 }
 
-/// Identifies the present content of a file or directory; none if it does not exist.
+/// Returns the inode number and ctime of `path`, which change whenever the file or directory is
+/// modified. Returns `None` if the path does not exist.
 fn stamp(path: impl AsRef<Path>) -> Option<(u64, i64, i64)> {
     let found = fs::metadata(path).ok()?;
     Some((found.ino(), found.ctime(), found.ctime_nsec()))
@@ -294,14 +351,16 @@ fn stamp(path: impl AsRef<Path>) -> Option<(u64, i64, i64)> {
 
 fn signal_all(pids: &[i32], signal: Signal) {
     for pid in pids.iter().copied().filter_map(Pid::from_raw) {
-        // It may have ended meanwhile; the next look at the unit decides.
+        // The process may have exited already. The next check of the unit's state shows whether the
+        // signal worked.
         let _ = kill_process(pid, signal);
     }
 }
 
+/// Builds the command that runs `argv`, a tool of the init system, with untranslated output.
 #[expect(clippy::disallowed_methods, reason = "the programs of an init are started here only")]
 fn command(argv: &[&str]) -> Command {
-    // A script of the init must not inherit the runner's OOM score.
+    // Init scripts must not inherit the service runner's protection from the OOM killer.
     let prefix = if is_spared_from_oom_killer() { &helper::UNSPARED[..] } else { &[] };
     let argv = [prefix, argv].concat();
     let mut command = Command::new(argv[0]);
@@ -309,11 +368,13 @@ fn command(argv: &[&str]) -> Command {
     command
 }
 
-/// Runs a program of the init, whose output goes to ours.
+/// Runs a tool of the init system and returns whether it succeeded. The tool inherits this
+/// process's stdout and stderr.
 pub fn succeeds(argv: &[&str]) -> Result<bool, String> {
     command(argv).status().map(|status| status.success()).map_err(|it| cannot_run(argv[0], &it))
 }
 
+/// Runs a tool of the init system, and returns its exit status and output.
 fn capture(argv: &[&str]) -> Result<Output, String> {
     command(argv).output().map_err(|error| cannot_run(argv[0], &error))
 }
@@ -326,7 +387,7 @@ fn cannot_run(program: &str, error: &io::Error) -> String {
     format!("cannot run {program}: {error}")
 }
 
-/// What a program has said about its failure.
+/// Formats the exit status of a failed program, together with the first line of its output.
 fn failure_text(program: &str, output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
     let line = text.lines().next().map(|line| format!(": {}", line.trim())).unwrap_or_default();

@@ -1,5 +1,11 @@
-//! Services of OpenRC, by `rc-service`. OpenRC kills nothing, and may not know that what it has
-//! started is dead, nor that what it has stopped is alive. So the processes are looked at too.
+//! Controls OpenRC services through `rc-service`.
+//!
+//! OpenRC does not kill processes itself. It may also fail to notice that a started service has
+//! died, or that a stopped service is still alive. This module therefore inspects the processes
+//! too.
+//!
+//! An *umbrella* is a service that does nothing but start other services. The services that only
+//! the umbrella needs are its *parts*, and they are started and stopped together with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -19,45 +25,58 @@ use super::{
     succeeds,
 };
 
-/// The exit codes of `status` (openrc-run(8), sh/supervise-daemon.sh).
+// The exit codes of `rc-service NAME status` (openrc-run(8), sh/supervise-daemon.sh).
 const STARTED: i32 = 0;
 const ERROR: i32 = 1;
 const STOPPED: i32 = 3;
 const CRASHED: i32 = 32;
 const UNSUPERVISED: i32 = 64;
-/// A service has a link in the directory of each state that it is in (`rc_service_state` in librc.c).
+
+/// The subdirectories of /run/openrc that represent service states. A service has a symlink in the
+/// directory of each state that it is in (`rc_service_state` in librc.c).
 const STATE_DIRECTORIES: [&str; 4] = ["stopping", "starting", "inactive", "started"];
-/// What precedes the name of a service in the path of its control group, by `rc_cgroup_mode` and
-/// by release (sh/rc-cgroup.sh).
+/// The possible prefixes of a service's name in the path of its control group. The prefix depends
+/// on `rc_cgroup_mode` and on the OpenRC release (sh/rc-cgroup.sh).
 const GROUP_PREFIXES: [&str; 5] = ["openrc.", "unified/openrc.", "", "unified/", "openrc/"];
 
+/// Starts the parts of the service and then the service itself. Returns whether all starts
+/// succeeded.
 pub(super) fn start(name: &str) -> Result<bool, String> {
-    // What has crashed counts as started until it is zapped, and so does what it needs.
-    for name in [name.to_owned()].into_iter().chain(related(name, &["ineed"])?) {
-        await_lock(&name)?;
-        forget_if_crashed(&name)?;
+    // OpenRC considers a crashed service started until it is reset with `zap`. Reset the service
+    // and its dependencies first if they have crashed.
+    for service in [name.to_owned()].into_iter().chain(related(name, &["ineed"])?) {
+        await_lock(&service)?;
+        forget_if_crashed(&service)?;
     }
-    for name in parts(name)?.iter().map(String::as_str).chain([name]) {
-        forget_if_crashed(name)?;
-        if !succeeds(&["rc-service", "--ifstopped", name, "start"])? {
+
+    // Check each service for a crash again. A part may be only wanted (`iwant`), and the loop above
+    // has not covered such parts.
+    for service in parts(name)?.iter().map(String::as_str).chain([name]) {
+        forget_if_crashed(service)?;
+        if !succeeds(&["rc-service", "--ifstopped", service, "start"])? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// The file of `error_log` or `output_log` (openrc-run(8)), if the service names it plainly.
+/// Returns the log file that the service sets in `error_log` or `output_log` (openrc-run(8)). The
+/// value must be a literal path, in which only `RC_SVCNAME` is expanded.
 pub(super) fn log_file(name: &str) -> Option<PathBuf> {
     let read = |directory| fs::read_to_string(format!("/etc/{directory}/{name}")).ok();
     let text = ["init.d", "conf.d"].into_iter().filter_map(read).collect::<Vec<_>>().join("\n");
+
     ["error_log=", "output_log="].into_iter().find_map(|key| {
         let value = text.lines().find_map(|line| line.trim().strip_prefix(key))?;
         let value = value.replace("${RC_SVCNAME}", name).replace("$RC_SVCNAME", name);
-        Some(PathBuf::from(value.trim_matches(['"', '\'']))).filter(|it| it.is_file())
+        let path = PathBuf::from(value.trim_matches(['"', '\'']));
+        path.is_file().then_some(path)
     })
 }
 
-/// `start` fails while the service is locked, as it is during a restart of quorate.
+/// Waits until OpenRC has released the service's lock, because `rc-service NAME start` fails while
+/// the lock is held. For example, a start or stop may still be in progress during a restart of
+/// quorate.
 fn await_lock(name: &str) -> Result<(), String> {
     let path = lock_file(name);
     match File::open(&path).and_then(|file| Ok(flock(&file, FlockOperation::LockShared)?)) {
@@ -66,19 +85,21 @@ fn await_lock(name: &str) -> Result<(), String> {
     }
 }
 
-/// Whether OpenRC is starting or stopping the service. It then refuses a `stop`.
+/// Returns whether OpenRC is currently starting or stopping the service. During that time OpenRC
+/// rejects a `stop`.
 fn is_locked(name: &str) -> bool {
     File::open(lock_file(name)).is_ok_and(|file| {
         flock(&file, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK)
     })
 }
 
-/// openrc-run locks this file while it changes the service (`svc_lock` in shared/misc.c).
+/// Returns the path of the file that openrc-run locks while it starts or stops the service
+/// (`svc_lock` in shared/misc.c).
 fn lock_file(name: &str) -> String {
     format!("/run/openrc/exclusive/{name}")
 }
 
-/// The state of the service, and of each part.
+/// Returns the states of the service and of each of its parts.
 pub(super) fn states(name: &str) -> Result<Vec<(String, UnitState)>, String> {
     family(name)?.into_iter().map(|name| state(&name).map(|state| (name, state))).collect()
 }
@@ -87,36 +108,53 @@ pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
     Ok(states(name)?.iter().all(|(_, state)| *state == UnitState::Stopped))
 }
 
-/// What an umbrella starts, unless a runlevel or another service starts it too. Each part comes
-/// after those that it needs.
+/// Returns the other services that start and stop together with the service `name` (its *parts*),
+/// with dependencies first.
+///
+/// A service has parts only if it does nothing but start other services. Each of those is then a
+/// part, unless a runlevel or an unrelated service starts it too.
 pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {
     if !is_umbrella(name) {
         return Ok(Vec::new());
     }
+
     let started = related(name, &["ineed", "iwant"])?;
+    let belongs_to_umbrella =
+        |service: &String| started.contains(service) && !is_in_runlevel(service);
+
     let mut parts = Vec::new();
-    for part in started.iter().filter(|it| !is_in_runlevel(it) && !OWN_UNITS.contains(&&it[..])) {
-        let is_inside = |it: &String| it == name || started.contains(it) && !is_in_runlevel(it);
-        if related(part, &["needsme", "wantsme"])?.iter().all(is_inside) {
+    for part in &started {
+        if is_in_runlevel(part) || OWN_UNITS.contains(&part.as_str()) {
+            continue;
+        }
+
+        let dependents = related(part, &["needsme", "wantsme"])?;
+        if dependents.iter().all(|it| it == name || belongs_to_umbrella(it)) {
             parts.push(part.clone());
         }
     }
     Ok(parts)
 }
 
+/// Returns an error if the service is not installed.
 pub(super) fn expect_installed(name: &str) -> Result<(), String> {
-    // OpenRC also looks in other directories (`rc_service_resolve` in librc.c).
+    // OpenRC also searches directories other than /etc/init.d (`rc_service_resolve` in librc.c).
     let exists = Path::new("/etc/init.d").join(name).exists()
         || capture(&["rc-service", "--exists", name])?.status.success();
-    exists.then_some(()).ok_or_else(|| missing(Init::OpenRc, name))
+    if exists { Ok(()) } else { Err(missing(Init::OpenRc, name)) }
 }
 
+/// Returns warnings about using the service as a step, or an error if it is unsuitable as a step.
 pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
     expect_installed(name)?;
     let needed = related(name, &["ineed"])?;
-    if needed.iter().any(|it| OWN_UNITS.contains(&&it[..])) {
+    if needed.iter().any(|it| OWN_UNITS.contains(&it.as_str())) {
         return Err(depends_on_quorate(name));
     }
+
+    // An *umbrella* service only starts other services. Stopping it is useless if none of them
+    // stops with it, so reject it in that case. Otherwise, warn about each one that would keep
+    // running.
     let mut warnings = Vec::new();
     if is_umbrella(name) {
         let parts = parts(name)?;
@@ -127,17 +165,21 @@ pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
         }
         warnings.extend(others.filter(|it| !is_in_runlevel(it)).map(|it| outlives(name, it)));
     }
+
+    // Warn if a runlevel contains the service, or another service that starts it.
     let mut starters = [name.to_owned()].into_iter().chain(related(name, &["needsme", "wantsme"])?);
     let starter = starters.find(|it| is_in_runlevel(it));
     warnings.extend(starter.map(|it| starts_at_boot(name, &format!("rc-update del {it}"))));
     Ok(warnings)
 }
 
+/// An ongoing attempt to stop an OpenRC service and its parts.
 pub(super) struct OpenRcStop<'a> {
     name: &'a str,
-    /// The `rc-service NAME stop` of each service that was asked.
+    /// The `rc-service NAME stop` processes that have been started, by service name. An entry stays
+    /// after its process has exited, so that each service's stop script runs only once.
     scripts: BTreeMap<String, Child>,
-    /// The services whose remaining processes have got SIGTERM.
+    /// The services whose leftover processes have already been sent SIGTERM.
     terminated: BTreeSet<String>,
 }
 
@@ -146,21 +188,31 @@ impl<'a> OpenRcStop<'a> {
         Self { name, scripts: BTreeMap::new(), terminated: BTreeSet::new() }
     }
 
-    fn ask_one(&mut self, name: &str) -> Result<(), String> {
+    /// Advances the stop of one service by one step. `Ok` only means that no error occurred, not
+    /// that the service has stopped.
+    fn advance_stop(&mut self, name: &str) -> Result<(), String> {
+        // First step: start the stop script.
         let Some(script) = self.scripts.get_mut(name) else {
-            // The script is run only once, so it waits for its turn.
+            // OpenRC rejects a stop while the service is locked, and the stop command is run only
+            // once. So leave the command to a later call of this function, when the lock is free.
             if is_locked(name) {
                 return Ok(());
             }
+
             let mut stop = command(&["rc-service", name, "stop"]);
             let spawned = stop.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
             let script = spawned.map_err(|error| cannot_run("rc-service", &error))?;
             self.scripts.insert(name.to_owned(), script);
             return Ok(());
         };
-        if matches!(script.try_wait(), Ok(None)) {
+
+        // Second step: wait for the script to exit.
+        let is_script_running = matches!(script.try_wait(), Ok(None));
+        if is_script_running {
             return Ok(());
         }
+
+        // Third step: send SIGTERM, only once, to the processes that the script has left behind.
         if status(name)? == STOPPED && self.terminated.insert(name.to_owned()) {
             signal_all(&processes(name)?, Signal::TERM);
         }
@@ -169,11 +221,11 @@ impl<'a> OpenRcStop<'a> {
 }
 
 impl UnitStop for OpenRcStop<'_> {
-    /// Stops one service at a time, each before those that it needs.
+    /// Stops one service at a time. Each service is stopped before its dependencies.
     fn ask(&mut self) -> Result<(), String> {
         for name in family(self.name)? {
             if state(&name)? != UnitState::Stopped {
-                self.ask_one(&name)?;
+                self.advance_stop(&name)?;
                 return Err(format!("{name} has not stopped"));
             }
         }
@@ -181,48 +233,59 @@ impl UnitStop for OpenRcStop<'_> {
     }
 
     fn kill(&mut self) -> Result<(), String> {
+        // Kill every service even if an earlier one fails, and return the first error.
         family(self.name)?.iter().map(|name| kill(name)).fold(Ok(()), Result::and)
     }
 }
 
+/// Kills the processes of one service. Succeeds if the service is stopped afterwards.
 fn kill(name: &str) -> Result<(), String> {
-    // After a lost lease, there may be no time to ask for the status before the kill.
+    // Refuse to kill a running service that has no pid file, because OpenRC would not notice that
+    // its process has died.
+    //
+    // The condition tests for the pid file first, to avoid the slow `status` call where possible.
+    // After a lost lease, the kill is urgent.
     if option(name, "pidfile").is_none() && status(name)? != STOPPED {
         if !is_umbrella(name) {
             return Err(format!("OpenRC does not know the process of {name}: shorten its retry"));
         }
+        // The service only starts other services and has no process of its own, so resetting its
+        // state is enough to stop it.
         zap(name)?;
     }
-    // This includes the script that is stopping it.
+
+    // This also kills the service's stop script, if that is still running.
     signal_all(&processes(name)?, Signal::KILL);
     forget_if_crashed(name)?;
-    (state(name)? == UnitState::Stopped)
-        .then_some(())
-        .ok_or_else(|| format!("{name} has not stopped"))
+
+    let has_stopped = state(name)? == UnitState::Stopped;
+    if has_stopped { Ok(()) } else { Err(format!("{name} has not stopped")) }
 }
 
-/// The service and its parts, in the order in which they stop.
+/// Returns the service and its parts (the services that start and stop with it), in the order in
+/// which they are stopped.
 pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
     Ok([name.to_owned()].into_iter().chain(parts(name)?.into_iter().rev()).collect())
 }
 
-/// Whether its script has dependencies, and neither a command nor a function that starts anything.
+/// Returns whether the service only starts its dependencies, that is, whether its script defines no
+/// command, no supervisor, and no start or stop function.
 fn is_umbrella(name: &str) -> bool {
-    let acts = |line: &str| {
+    let does_work = |line: &str| {
         ["command", "start", "stop", "supervisor"].iter().any(|word| line.contains(word))
     };
-    shell_code(name).is_some_and(|code| !code.lines().any(acts))
+    shell_code(name).is_some_and(|code| !code.lines().any(does_work))
 }
 
-/// The files that openrc-run reads for the service. An instance such as `net.eth0` also has the
-/// settings of `net` (sh/openrc-run.sh).
+/// Returns the script and the settings files that openrc-run reads for the service. An instance
+/// such as `net.eth0` also uses the settings of `net` (sh/openrc-run.sh).
 fn shell_files(name: &str) -> [String; 3] {
     let base = name.split('.').next().unwrap_or(name);
     [format!("/etc/init.d/{name}"), format!("/etc/conf.d/{name}"), format!("/etc/conf.d/{base}")]
 }
 
-/// The other files that openrc-run reads before it runs the service's script: the settings of all
-/// services, and those of this one for the current runlevel (sh/openrc-run.sh).
+/// Returns the other files that openrc-run reads before it runs the service's script: the global
+/// settings, and the service's settings for the current runlevel (sh/openrc-run.sh).
 fn further_settings(name: &str) -> Vec<PathBuf> {
     let mut files = vec![PathBuf::from("/etc/rc.conf")];
     let entries = fs::read_dir("/etc/rc.conf.d").into_iter().flatten().flatten();
@@ -235,52 +298,61 @@ fn further_settings(name: &str) -> Vec<PathBuf> {
     files
 }
 
-/// The code in the [`shell_files`]. None if the script is not one for openrc-run.
+/// Returns the code in the service's [`shell_files`]. Returns `None` if the script is not an
+/// openrc-run script, or if the code sources further files.
 fn shell_code(name: &str) -> Option<String> {
     let files = shell_files(name);
-    let script = fs::read_to_string(&files[0]).ok()?;
+    let [script_path, ..] = &files;
+    let script = fs::read_to_string(script_path).ok()?;
     if script.contains("openrc-run") { code_in(&files) } else { None }
 }
 
-/// The lines of these files without comments. None if they read further files, so that these lines
-/// are not all of their code.
+/// Returns the contents of `files` without comment lines. Returns `None` if the code sources
+/// further files, because the result would then be incomplete.
 fn code_in(files: &[impl AsRef<Path>]) -> Option<String> {
     let contents: Vec<_> = files.iter().flat_map(fs::read).collect();
     let texts: Vec<_> = contents.iter().map(|bytes| String::from_utf8_lossy(bytes)).collect();
     let lines = texts.iter().flat_map(|text| text.lines()).map(str::trim);
     let lines: Vec<_> = lines.filter(|line| !line.starts_with('#')).collect();
 
-    let reads_file = |line: &&str| {
-        let mut commands = line.split([';', '&', '|', '{']).map(str::trim_start);
-        line.contains("source ")
-            || line.contains("sourcex ")
-            || commands.any(|command| command.starts_with(". ") || command.starts_with("then . "))
-    };
-    (!lines.iter().any(reads_file)).then(|| lines.join("\n"))
+    if lines.iter().any(|line| sources_a_file(line)) { None } else { Some(lines.join("\n")) }
 }
 
-/// Whether OpenRC's own function answers `status`, and no supervisor of another init is asked
-/// (`default_status` in sh/openrc-run.sh).
+/// Returns whether a line of shell code reads another file with `source`, `sourcex` or `.`.
+fn sources_a_file(line: &str) -> bool {
+    let mut commands = line.split([';', '&', '|', '{']).map(str::trim_start);
+    line.contains("source ")
+        || line.contains("sourcex ")
+        || commands.any(|command| command.starts_with(". ") || command.starts_with("then . "))
+}
+
+/// Returns whether OpenRC's built-in function handles `status` for this service (`default_status`
+/// in sh/openrc-run.sh). This is not the case if the service defines its own status function, or
+/// uses the supervisor of another init system.
 fn has_default_status(name: &str) -> bool {
     let Some(code) = shell_code(name) else { return false };
     let Some(settings) = code_in(&further_settings(name)) else { return false };
-    let words = format!("{code}\n{settings}").replace([' ', '\t', '"', '\''], "");
+    // Remove blanks and quotes, so that `status ()` and `supervisor="s6"` match the patterns too.
+    let compact_code = format!("{code}\n{settings}").replace([' ', '\t', '"', '\''], "");
 
-    let own = ["status(", "status_pre(", "status_post(", "functionstatus"];
-    let foreign = ["supervisor=s6", "supervisor=runit"];
-    !own.iter().chain(&foreign).any(|mark| words.contains(mark))
+    let status_functions = ["status(", "status_pre(", "status_post(", "functionstatus"];
+    let foreign_supervisors = ["supervisor=s6", "supervisor=runit"];
+    !status_functions.iter().chain(&foreign_supervisors).any(|mark| compact_code.contains(mark))
 }
 
-/// Everything on which [`state`] depends; none if it depends on more than files and known processes.
+/// Returns a fingerprint of everything that determines the result of [`state`]. Returns `None` if
+/// the result depends on more than files and known processes.
 pub(super) fn traces(name: &str) -> Option<String> {
     if !has_default_status(name) {
         return None;
     }
+
     let files = shell_files(name).map(stamp);
     let is_in = |state| Path::new("/run/openrc").join(state).join(name).is_symlink();
     let states = STATE_DIRECTORIES.map(is_in);
 
-    // Of a started service, only the daemons count: their workers come and go.
+    // For a started service, the fingerprint covers only the main daemon processes, because their
+    // workers come and go all the time.
     let processes = if is_in("started") {
         format!("{:?}", daemons(name)?)
     } else {
@@ -289,10 +361,14 @@ pub(super) fn traces(name: &str) -> Option<String> {
     Some(format!("{files:?} {states:?} {processes}"))
 }
 
-/// The process of each pid file that OpenRC has recorded for the service, if that process is alive.
-/// None if OpenRC finds a daemon by its command line (`rc_service_daemons_crashed` in librc-daemon.c).
+/// Returns one entry for each pid file that OpenRC has recorded for the service: the pid and start
+/// time of its process, or `None` if that process is dead.
+///
+/// The whole result is `None` if OpenRC identifies a daemon by its command line instead of a pid
+/// file (`rc_service_daemons_crashed` in librc-daemon.c).
 fn daemons(name: &str) -> Option<Vec<Option<(i32, u64)>>> {
     let mut pid_files = Vec::from_iter(option(name, "pidfile").filter(|file| !file.is_empty()));
+    // OpenRC keeps one file for each daemon that it has started for the service.
     for entry in fs::read_dir(format!("/run/openrc/daemons/{name}")).into_iter().flatten() {
         let record = fs::read_to_string(entry.ok()?.path()).ok()?;
         let file = record.lines().find_map(|line| line.strip_prefix("pidfile="));
@@ -310,7 +386,8 @@ fn daemons(name: &str) -> Option<Vec<Option<(i32, u64)>>> {
     Some(daemons)
 }
 
-/// The services in these relations to it, also through other services (openrc-run(8)).
+/// Returns the services that have one of the `relations` (such as `ineed`) to the service `name`,
+/// directly or through other services (openrc-run(8)).
 fn related(name: &str, relations: &[&str]) -> Result<Vec<String>, String> {
     let mut found = Vec::new();
     for relation in relations {
@@ -323,31 +400,52 @@ fn related(name: &str, relations: &[&str]) -> Result<Vec<String>, String> {
     Ok(found)
 }
 
+/// Returns whether the service is in any runlevel, which means that OpenRC starts it by itself.
 fn is_in_runlevel(name: &str) -> bool {
     let levels = fs::read_dir("/etc/runlevels").into_iter().flatten().flatten();
     levels.into_iter().any(|level| level.path().join(name).exists())
 }
 
+/// Returns the state of the service, from OpenRC's status and from the processes that exist.
+///
+/// The result can contradict `status`, which is only OpenRC's own view. For example, a service with
+/// the status `STOPPED` is `Changing` for as long as it has processes.
 fn state(name: &str) -> Result<UnitState, String> {
-    Ok(match (status(name)?, processes(name)?.is_empty()) {
-        (CRASHED | UNSUPERVISED, _) => UnitState::Crashed,
-        (STOPPED, true) => UnitState::Stopped,
-        (STARTED, _) | (_, true) if has_dead_pid(name) => UnitState::Crashed,
-        (STARTED, _) => UnitState::Running,
-        _ => UnitState::Changing,
-    })
+    let code = status(name)?;
+    let has_processes = !processes(name)?.is_empty();
+    if code == CRASHED || code == UNSUPERVISED {
+        return Ok(UnitState::Crashed);
+    }
+    if code == STOPPED && !has_processes {
+        return Ok(UnitState::Stopped);
+    }
+
+    // OpenRC may not notice that the service's main process has died, so check the pid file. If
+    // that process is dead, the service has crashed in either of two cases:
+    //
+    // - OpenRC considers the service started.
+    // - The service is starting or stopping, and none of its processes is left.
+    if (code == STARTED || !has_processes) && has_dead_pid(name) {
+        return Ok(UnitState::Crashed);
+    }
+    Ok(if code == STARTED { UnitState::Running } else { UnitState::Changing })
 }
 
+/// Returns the exit code of `rc-service NAME status`, such as `STARTED` or `STOPPED`.
 fn status(name: &str) -> Result<i32, String> {
     let output = capture(&["rc-service", name, "status"])?;
     let code = output.status.code().ok_or_else(|| failure_text("rc-service", &output))?;
-    // A script that was uninstalled while its service was stopped has no status.
-    let is_gone = code == ERROR
+
+    // `rc-service NAME status` fails if the service's script has been uninstalled. Recognize that
+    // case by repeating the command with `--ifexists`, which then succeeds. An uninstalled service
+    // counts as stopped, unless OpenRC still marks it as started.
+    let is_uninstalled = code == ERROR
         && Path::new("/run/openrc/started").join(name).symlink_metadata().is_err()
         && capture(&["rc-service", "--ifexists", name, "status"])?.status.success();
-    Ok(if is_gone { STOPPED } else { code })
+    Ok(if is_uninstalled { STOPPED } else { code })
 }
 
+/// If the service has crashed, kills its remaining processes and resets its state in OpenRC.
 fn forget_if_crashed(name: &str) -> Result<(), String> {
     if state(name)? == UnitState::Crashed {
         signal_all(&processes(name)?, Signal::KILL);
@@ -356,12 +454,16 @@ fn forget_if_crashed(name: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Resets OpenRC's state of the service to stopped, without running the stop script.
 fn zap(name: &str) -> Result<(), String> {
     capture(&["rc-service", name, "zap"]).map(drop)
 }
 
-/// The processes in its control group, and those of this PID namespace that have its name in their
-/// environment. A server that sets its process title, as nginx does, overwrites the environment.
+/// Returns the processes of the service. These are the members of its control group, and the
+/// processes in this PID namespace whose environment variable `RC_SVCNAME` names the service.
+///
+/// The variable alone is not enough. A server that sets its process title, as nginx does,
+/// overwrites its environment.
 fn processes(name: &str) -> Result<Vec<i32>, String> {
     let mark = format!("RC_SVCNAME={name}").into_bytes();
     let namespace_of = |who: &str| fs::read_link(format!("/proc/{who}/ns/pid")).ok();
@@ -369,12 +471,17 @@ fn processes(name: &str) -> Result<Vec<i32>, String> {
         environment_of(*pid).is_some_and(|it| it.contains(&mark))
             && namespace_of(&pid.to_string()) == namespace_of("self")
     };
+
     let entries = fs::read_dir("/proc").map_err(|it| format!("cannot list the processes: {it}"))?;
     let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     let mut found: Vec<_> = pids.filter(is_marked).collect();
+
     for prefix in GROUP_PREFIXES {
         let group = Path::new("/sys/fs/cgroup").join(format!("{prefix}{name}"));
-        // With version 1, /sys/fs/cgroup/NAME would be the whole hierarchy of a controller.
+        // Accept the directory only if its parent is a control group too, that is, has a file
+        // `cgroup.procs`. This excludes the root of a cgroup v1 hierarchy. For example,
+        // /sys/fs/cgroup/cpu is the root of the `cpu` controller, not the group of a service named
+        // `cpu`.
         let is_group = group.parent().is_some_and(|it| it.join("cgroup.procs").exists());
         if is_group && group.is_dir() {
             found.extend(processes_in(&group)?);
@@ -383,18 +490,21 @@ fn processes(name: &str) -> Result<Vec<i32>, String> {
     Ok(found)
 }
 
+/// Returns a value that OpenRC has recorded for the service, such as `pidfile`.
 fn option(name: &str, option: &str) -> Option<String> {
     let value = fs::read_to_string(format!("/run/openrc/options/{name}/{option}")).ok()?;
     Some(value.trim_end().to_owned())
 }
 
-/// Whether OpenRC knows its process, and that is gone.
+/// Returns whether the service has a pid file that names a dead process.
 fn has_dead_pid(name: &str) -> bool {
-    let pid = option(name, "pidfile").and_then(|file| pid_in(name, &file));
-    pid.is_some_and(|pid| Process::read(pid).is_ok_and(|found| found.is_none_or(|it| it.is_dead())))
+    let Some(file) = option(name, "pidfile") else { return false };
+    let Some(pid) = pid_in(name, &file) else { return false };
+    Process::read(pid).is_ok_and(|process| process.is_none_or(|it| it.is_dead()))
 }
 
-/// The number in a pid `file` of the service.
+/// Returns the pid in the service's pid file `file`. The path is relative to the service's chroot,
+/// if it has one.
 fn pid_in(name: &str, file: &str) -> Option<i32> {
     let text = fs::read_to_string(option(name, "chroot").unwrap_or_default() + file).ok()?;
     text.split_whitespace().next()?.parse().ok()

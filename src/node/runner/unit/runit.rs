@@ -1,6 +1,8 @@
-//! Services of runit, by `sv`. runit knows only the one process that it has started. What that
-//! leaves behind, such as the workers of a killed nginx, stays in the session that `runsvdir -P`
-//! gives each `runsv` (runsvdir(8)).
+//! Controls runit services through `sv`.
+//!
+//! runit tracks only the one process that it started. Processes that are left behind, such as the
+//! workers of a killed nginx, are found by their session: `runsvdir -P` gives each `runsv` a
+//! session of its own (runsvdir(8)).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,64 +17,90 @@ use super::{
     starts_at_boot, stdout, succeeds,
 };
 
-/// `sv start` waits 7 s for `./check` (sv(8)). A process of this age has outlasted the wait.
+/// If a service's process is at least this many seconds old when `sv start` gives up, it has stayed
+/// alive for the whole wait. `sv start` gives up after 7 s (sv(8)), so the value is just below 7.
 const OUTLASTED_S: u64 = 6;
 
-/// Waits for as long as one process is starting. A service that exits again and again fails after
-/// 7 s, which a longer `sv -w` would put off.
+/// Starts the service and returns whether that succeeded.
+///
+/// `sv start` gives up after 7 s. If the service's process has stayed alive all that time, it is
+/// merely slow to start, so the command is repeated. A longer timeout (`sv -w`) would do too, but a
+/// service that keeps crashing would then be noticed later.
 pub(super) fn start(name: &str) -> Result<bool, String> {
     while !succeeds(&["sv", "start", name])? {
-        // `run: NAME: (pid 7) 8s, normally down`
-        let shown = status(name).unwrap_or_default();
-        let age = shown.split_once(") ").and_then(|(_, rest)| rest.split_once('s')?.0.parse().ok());
-        if !shown.starts_with("run:") || age.is_none_or(|age: u64| age < OUTLASTED_S) {
+        let status_line = status(name).unwrap_or_default();
+        let is_still_starting = status_line.starts_with("run:")
+            && age_s(&status_line).is_some_and(|age| age >= OUTLASTED_S);
+        if !is_still_starting {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// The file of its svlogd(8), in the places that runit's own examples and distributions use.
+/// Parses the age of the process in seconds from a status line such as
+/// `run: NAME: (pid 7) 8s, normally down`.
+fn age_s(status_line: &str) -> Option<u64> {
+    let (_, after_pid) = status_line.split_once(") ")?;
+    let (seconds, _) = after_pid.split_once('s')?;
+    seconds.parse().ok()
+}
+
+/// Returns the service's current svlogd(8) log file. The search covers the directories that runit's
+/// examples and the distributions use.
 pub(super) fn log_file(name: &str) -> Option<PathBuf> {
     let own = directory(name).map(|it| it.join("log/main"));
     let shared = ["/var/log", "/var/log/runit"].map(|it| Path::new(it).join(name));
     own.into_iter().chain(shared).map(|it| it.join("current")).find(|it| it.is_file())
 }
 
+/// Returns the state of the service. If `sv status` fails, the service counts as changing.
 pub(super) fn state(name: &str) -> Result<UnitState, String> {
-    Ok(status(name).map_or(UnitState::Changing, |shown| state_in(&shown)))
+    Ok(status(name).map_or(UnitState::Changing, |line| state_in(&line)))
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
     Ok(is_down(name)? && orphans(name)?.is_empty())
 }
 
-/// Everything on which [`state`] and [`is_stopped`] depend; none while no runsv supervises it.
+/// Returns a fingerprint of everything that determines the results of [`state`] and [`is_stopped`].
+/// Returns `None` while no runsv supervises the service.
 ///
-/// `sv status` opens the pipe `ok` to see that runsv is alive, and then prints the record `status`.
-/// Its last byte is 0 while the service is down (`svstatus_get` in sv.c, `update_status` in runsv.c).
+/// This mirrors `sv status`, which opens the pipe `supervise/ok` to check that runsv is alive, and
+/// then reads the file `supervise/status`. The last byte of that file is 0 while the service is
+/// down (`svstatus_get` in sv.c, `update_status` in runsv.c).
 pub(super) fn traces(name: &str) -> Option<String> {
     let supervise = directory(name)?.join("supervise");
     let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
     open(supervise.join("ok"), flags, Mode::empty()).ok()?;
     let status = fs::read(supervise.join("status")).ok()?;
 
-    let orphans = if status.last() == Some(&0) { orphans(name).ok()? } else { Vec::new() };
+    let is_reported_down = status.last() == Some(&0);
+    let orphans = if is_reported_down { orphans(name).ok()? } else { Vec::new() };
     Some(format!("{status:?} {orphans:?}"))
 }
 
-/// The file that runsv(8) starts.
+/// Returns the path of the `run` script that runsv(8) starts.
 pub(super) fn program(name: &str) -> Result<String, String> {
     let directory = directory(name).ok_or_else(|| missing(Init::Runit, name))?;
     Ok(directory.join("run").display().to_string())
 }
 
+/// Returns warnings about using the service as a step, or an error if runit does not know it.
 pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
-    let shown = status(name).map_err(|_| missing(Init::Runit, name))?;
-    let at_boot = shown.contains("normally up")
-        || shown.starts_with("run:") && !shown.contains("normally down");
+    let status_line = status(name).map_err(|_| missing(Init::Runit, name))?;
     let mut warnings = Vec::new();
-    warnings.extend(at_boot.then(|| starts_at_boot(name, &format!("touch /etc/sv/{name}/down"))));
+
+    // Find out whether the service starts at boot. `sv status` prints "normally up" or "normally
+    // down" only if the state at boot differs from the current one. So the service starts at boot
+    // if it is "normally up", or if it is running and is not "normally down".
+    let is_up_at_boot = status_line.contains("normally up")
+        || (status_line.starts_with("run:") && !status_line.contains("normally down"));
+    if is_up_at_boot {
+        warnings.push(starts_at_boot(name, &format!("touch /etc/sv/{name}/down")));
+    }
+
+    // Leftover processes can be found only if runsv leads a session of its own.
     if runsv(name, &snapshot()?).is_some_and(|it| it.session != it.pid) {
         warnings.push(format!(
             "processes that {name} leaves behind cannot be found: start runsvdir with -P"
@@ -81,8 +109,10 @@ pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
     Ok(warnings)
 }
 
+/// An ongoing attempt to stop a runit service.
 pub(super) struct RunitStop<'a> {
     name: &'a str,
+    /// Whether `sv down` has succeeded.
     has_asked: bool,
 }
 
@@ -95,16 +125,21 @@ impl<'a> RunitStop<'a> {
 impl UnitStop for RunitStop<'_> {
     fn ask(&mut self) -> Result<(), String> {
         let name = self.name;
-        // Also if it is not running now: runit may be about to start it again.
+        // Send `down` even if the service is not running, because runit may be about to restart it.
         if !self.has_asked {
             self.has_asked = capture(&["sv", "down", name])?.status.success();
         }
+
         if !is_down(name)? {
             return Err(format!("{name} has not stopped"));
         }
+
         let orphans = orphans(name)?;
         signal_all(&orphans, Signal::KILL);
-        orphans.first().map_or(Ok(()), |pid| Err(format!("{name} has left the process {pid}")))
+        match orphans.first() {
+            Some(pid) => Err(format!("{name} has left the process {pid}")),
+            None => Ok(()),
+        }
     }
 
     fn kill(&mut self) -> Result<(), String> {
@@ -113,52 +148,62 @@ impl UnitStop for RunitStop<'_> {
     }
 }
 
-/// The status of the service, without that of its log service.
+/// Returns the output of `sv status`, without the part about the service's log service.
 fn status(name: &str) -> Result<String, String> {
     let output = capture(&["sv", "status", name])?;
-    let shown = stdout(&output).split(';').next().unwrap_or_default().to_owned();
-    let is_known = ["run:", "down:", "finish:"].iter().any(|it| shown.starts_with(it));
-    is_known.then_some(shown).ok_or_else(|| failure_text("sv status", &output))
+    let status_line = stdout(&output).split(';').next().unwrap_or_default().to_owned();
+    let is_known = ["run:", "down:", "finish:"].iter().any(|it| status_line.starts_with(it));
+    if is_known { Ok(status_line) } else { Err(failure_text("sv status", &output)) }
 }
 
-fn state_in(shown: &str) -> UnitState {
-    if shown.starts_with("run:") {
+/// Parses a line of `sv status`. A service that is down with "want up" is about to be restarted.
+fn state_in(status_line: &str) -> UnitState {
+    if status_line.starts_with("run:") {
         UnitState::Running
-    } else if shown.starts_with("down:") && !shown.contains("want up") {
+    } else if status_line.starts_with("down:") && !status_line.contains("want up") {
         UnitState::Stopped
     } else {
         UnitState::Changing
     }
 }
 
-/// After `sv kill`, runsv counts the service as down before its process has ended (runsv.c).
+/// Returns whether the service is down and its process has exited. The pid file is checked too,
+/// because after `sv kill` runsv reports the service as down before the process has exited
+/// (runsv.c).
 fn is_down(name: &str) -> Result<bool, String> {
     let pid = || fs::read_to_string(directory(name)?.join("supervise/pid")).ok();
     Ok(state_in(&status(name)?) == UnitState::Stopped && pid().is_none_or(|it| it.is_empty()))
 }
 
+/// Returns the service's leftover processes, which are found by sharing a session with its runsv.
+/// Returns an empty list if runsv is not a session leader.
 fn orphans(name: &str) -> Result<Vec<i32>, String> {
     let all = snapshot()?;
     let Some(runsv) = runsv(name, &all).filter(|it| it.session == it.pid) else {
         return Ok(Vec::new());
     };
-    // Its log service goes on.
+
+    // Descendants of runsv are not orphans. They include the log service, which keeps running.
     let supervised = all.below(&[runsv.pid], |_| false);
     let members = all.processes.iter().filter(|it| it.session == runsv.pid && *it != runsv);
-    Ok(members.filter(|it| !it.is_dead() && !supervised.contains(it)).map(|it| it.pid).collect())
+    let orphans = members.filter(|it| !it.is_dead() && !supervised.contains(it));
+    Ok(orphans.map(|it| it.pid).collect())
 }
 
+/// Finds the runsv process that supervises the service in this PID namespace. Each runsv has the
+/// directory of its service as its working directory.
 fn runsv<'a>(name: &str, all: &'a Snapshot) -> Option<&'a Process> {
     let directory = directory(name)?;
     let link = |who: &str, name: &str| fs::read_link(format!("/proc/{who}/{name}")).ok();
-    all.processes.iter().find(|it| {
-        let pid = it.pid.to_string();
-        name_of(it.pid) == "runsv"
+    all.processes.iter().find(|process| {
+        let pid = process.pid.to_string();
+        name_of(process.pid) == "runsv"
             && link(&pid, "cwd").as_ref() == Some(&directory)
             && link(&pid, "ns/pid") == link("self", "ns/pid")
     })
 }
 
+/// Returns the canonical path of the service's directory. `SVDIR` is searched first, if it is set.
 fn directory(name: &str) -> Option<PathBuf> {
     let chosen = std::env::var("SVDIR").ok();
     let directories = chosen.as_deref().into_iter().chain(RUNIT_DIRECTORIES);

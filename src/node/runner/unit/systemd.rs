@@ -1,72 +1,76 @@
-//! Units of systemd, by `systemctl`. The properties are those of org.freedesktop.systemd1(5).
+//! Controls systemd units through `systemctl`. The child module `properties` reads the state of a
+//! single unit.
 //!
-//! systemd reports each unit alone. Debian's postgresql.service is `/bin/true`, and is inactive
-//! long before the server, which is `PartOf=` it. A socket or timer starts a stopped service again.
-//! With `KillMode=process`, an inactive unit still has processes (systemd.kill(5)). So every
-//! question is asked of the unit's whole family, and of its control groups.
+//! systemd reports the state of each unit in isolation, which can be misleading. For example,
+//! Debian's postgresql.service only runs `/bin/true`. It becomes inactive long before the database
+//! server, which is a separate unit with `PartOf=`. A socket or timer can restart a stopped
+//! service. With `KillMode=process`, an inactive unit can still have processes (systemd.kill(5)).
+//!
+//! This module therefore always examines the unit's whole `Family`, including the control groups.
+//! It uses these terms:
+//!
+//! - A *part* is another unit that starts or stops with the unit.
+//! - The *family* is the unit together with its parts.
+//! - An *umbrella* is a unit that does nothing but start other units, such as a target.
+//! - A *trigger* is a unit that activates another unit, such as a socket or a timer.
+//!
+//! The code relies on these predicates of `Member`, which `properties` defines:
+//!
+//! | predicate | the unit … |
+//! |---|---|
+//! | `is_idle` | is inactive or failed, and has no pending job; it may still have processes |
+//! | `is_transient` | is a oneshot service that becomes inactive right after its start |
+//! | `may_be_inactive` | need not run: it is transient, not loaded, skipped or started on demand |
+//! | `relies_on_exec_stop` | is a oneshot service that stays active and cleans up in `ExecStop=` |
+//! | `can_be_a_part` | is a stoppable service, mount or trigger, or a target defined in /etc |
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
+mod properties;
+
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
-use quorate_system::cgroup;
 use quorate_system::clock::pause;
 use quorate_system::init::Init;
-use quorate_system::procfs::Snapshot;
 use rustix::process::Signal;
 
+use self::properties::{Member, RESTARTS_WITH, STARTED_BY, STARTS, TIED, show};
 use super::{
-    JobOrder, OWN_UNITS, UnitState, UnitStop, capture, depends_on_quorate, failure_text,
-    has_no_parts, missing, outlives, processes_in, signal_all, stamp, starts_at_boot, stdout,
-    succeeds,
+    JobOrder, OWN_UNITS, UnitState, UnitStop, capture, depends_on_quorate, has_no_parts, missing,
+    outlives, signal_all, stamp, starts_at_boot, succeeds,
 };
-use crate::runner::examination::may_be_on_volume;
 
-/// The units that stop with a unit, those that it activates, and those that activate it.
-const TIED: [&str; 4] = ["ConsistsOf", "PropagatesStopTo", "Triggers", "TriggeredBy"];
-/// The units that start with a unit, and the reverse.
-const STARTS: [&str; 4] = ["Wants", "Requires", "BindsTo", "Upholds"];
-const STARTED_BY: [&str; 4] = ["WantedBy", "RequiredBy", "BoundBy", "UpheldBy"];
-/// The units whose restart restarts a unit (systemd.unit(5)).
-const RESTARTS_WITH: [&str; 4] = ["Requires", "Requisite", "BindsTo", "PartOf"];
-const OTHER_PROPERTIES: &str = "Id,LoadState,ActiveState,UnitFileState,FragmentPath,Job,After,\
-    CanStop,Type,RemainAfterExit,ExecStart,ExecStop,ControlPID,ControlGroup,Slice,\
-    ConditionResult,ConditionTimestampMonotonic";
-/// With any of these, a unit sees other files than the machine (systemd.exec(5)).
-const OWN_FILES: [&str; 6] = [
-    "RootDirectory",
-    "RootImage",
-    "BindPaths",
-    "BindReadOnlyPaths",
-    "MountImages",
-    "ExtensionImages",
-];
-/// systemd's own hierarchy on a machine without control groups of version 2.
-const LEGACY_HIERARCHY: &str = "/sys/fs/cgroup/systemd";
+/// The interval at which `start` checks whether the unit's parts have finished starting.
 const START_POLL: Duration = Duration::from_millis(50);
 
+/// Starts the unit and waits for its parts. Returns whether the start commands succeeded.
 pub(super) fn start(name: &str) -> Result<bool, String> {
     let family = Family::of(name)?;
-    // They may have failed too often in an earlier mastership.
+
+    // The units may have hit systemd's start limit when this node was last master.
     systemctl(&["reset-failed"], &family.members)?;
-    // The last stop has stopped the enabled triggers too, and a service may need its socket.
+
+    // First start the enabled sockets, timers and similar units that belong to this unit. They were
+    // stopped together with it, and the service may need its socket.
     let triggers = family.parts().iter().filter(|it| it.is_trigger() && it.is_enabled());
     let triggers: Vec<_> = triggers.map(|it| it.name.as_str()).collect();
     if !triggers.is_empty() && !succeeds(&[&["systemctl", "start"], &triggers[..]].concat())? {
         return Ok(false);
     }
+
     if !succeeds(&["systemctl", "start", name])? {
         return Ok(false);
     }
-    // systemctl has waited only for the parts that are ordered before the unit.
+
+    // Other units may start together with this one. `systemctl start` waits only for those that are
+    // ordered before it, so wait for the rest here.
     while !family.parts().is_empty() && Family::of(name)?.lasting_parts().any(Member::has_job) {
         pause(START_POLL);
     }
     Ok(true)
 }
 
-/// The state of the unit, and of each part that has to run with it.
+/// Returns the states of the unit and of each part that must run together with it.
 pub(super) fn states(name: &str) -> Result<Vec<(String, UnitState)>, String> {
     let family = Family::of(name)?;
     let parts = family.lasting_parts().map(|it| (it.name.clone(), it.state()));
@@ -74,19 +78,24 @@ pub(super) fn states(name: &str) -> Result<Vec<(String, UnitState)>, String> {
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
-    Ok(Family::of(name)?.remainder()?.is_none())
+    Ok(Family::of(name)?.why_not_stopped()?.is_none())
 }
 
-/// The full names of the unit and its parts.
+/// Returns the full names of the unit and its parts.
 pub(super) fn family(name: &str) -> Result<Vec<String>, String> {
     Ok(Family::of(name)?.members.into_iter().map(|member| member.name).collect())
 }
 
-/// What changes when the inactive service `name` starts; none for other units.
+/// Returns a fingerprint that changes when the inactive service `name` starts. It consists of the
+/// modification stamps of two directories:
 ///
-/// systemd keeps a link in /run/systemd/units from a service's first process to its end
-/// (`unit_export_state_files` in src/core/unit.c), and each reload replaces the directory of
-/// generated units. No file shows that an active service is stopping, or that a socket listens.
+/// - /run/systemd/units, in which systemd creates a symlink as soon as a service starts its first
+///   process (`unit_export_state_files` in src/core/unit.c);
+/// - /run/systemd/generator, which `systemctl daemon-reload` replaces.
+///
+/// Returns `None` for an active service, because no file shows that it is stopping. Also returns
+/// `None` for units that are not services, because no file shows, for example, that a socket is
+/// listening.
 pub(super) fn traces(name: &str) -> Option<String> {
     let units = Path::new("/run/systemd/units");
     let changes = stamp(units)?;
@@ -99,46 +108,64 @@ pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {
     Ok(Family::of(name)?.parts().iter().map(|it| it.name.clone()).collect())
 }
 
+/// Returns the programs that the unit and its long-running parts need in order to start. Returns an
+/// error if the unit is masked or not installed.
 pub(super) fn programs(name: &str) -> Result<Vec<String>, String> {
     let family = Family::of(name)?;
     let unit = family.unit();
-    // systemd keeps a unit whose file was deleted, until its next reload.
-    let file = Some(unit.get("FragmentPath")).filter(|it| !it.is_empty());
+
     if unit.get("LoadState") == "masked" {
         return Err(format!("the unit {name} is masked: run `systemctl unmask {name}`"));
-    } else if !unit.is_loaded() || file.is_some_and(|it| !Path::new(it).exists()) {
+    }
+
+    // systemd keeps a unit loaded until the next daemon reload, even if its file was deleted.
+    let file = unit.get("FragmentPath");
+    if !unit.is_loaded() || (!file.is_empty() && !Path::new(file).exists()) {
         return Err(missing(Init::Systemd, name));
     }
+
     Ok([unit].into_iter().chain(family.lasting_parts()).flat_map(Member::programs).collect())
 }
 
+/// Returns warnings about using the unit as a step, or an error if it is unsuitable as a step.
 pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
     let family = Family::of(name)?;
     if let Some(why) = family.refusal(name) {
         return Err(why);
     }
+
+    // Warn about each unit of the family that would be started at boot.
     let mut warnings = Vec::new();
     for member in &family.members {
         let is_unit = member.name == family.unit().name;
-        let shown = if is_unit { name } else { &member.name };
+        let display_name = if is_unit { name } else { &member.name };
         let starters = show(member.list(&STARTED_BY).filter(|it| !family.has(it)))?;
-        let is_for_boot = |it: &Member| it.is_a("target") && it.state() == UnitState::Running;
-        if member.is_enabled() && (is_unit || starters.iter().any(is_for_boot)) {
-            warnings.push(starts_at_boot(shown, &format!("systemctl disable {shown}")));
+
+        // Decide whether `member` starts at boot. For the main unit, the one that the service file
+        // names, being enabled is enough. Any other member must be enabled and also be wanted by an
+        // active target outside the family.
+        let is_active_target = |it: &Member| it.is_a("target") && it.state() == UnitState::Running;
+        if member.is_enabled() && (is_unit || starters.iter().any(is_active_target)) {
+            let remedy = format!("systemctl disable {display_name}");
+            warnings.push(starts_at_boot(display_name, &remedy));
         } else if let Some(starter) = starters.iter().find(|it| it.is_enabled()) {
-            warnings.push(starts_at_boot(shown, &format!("systemctl disable {}", starter.name)));
+            let remedy = format!("systemctl disable {}", starter.name);
+            warnings.push(starts_at_boot(display_name, &remedy));
         }
     }
+
     warnings.extend(family.shared_services().map(|other| outlives(name, other)));
     Ok(warnings)
 }
 
+/// An ongoing attempt to stop a systemd unit and its parts.
 pub(super) struct SystemdStop<'a> {
     name: &'a str,
     order: JobOrder,
-    /// The members whose remaining processes have got SIGTERM.
+    /// The units whose leftover processes have already been sent SIGTERM.
     terminated: BTreeSet<String>,
-    /// The family at the last look.
+    /// The unit and its parts, as an earlier call of `ask` or `kill` found them. Both store the
+    /// family when they return because it has not stopped yet, and `kill` takes it out again.
     last: Option<Family>,
 }
 
@@ -149,47 +176,67 @@ impl<'a> SystemdStop<'a> {
 }
 
 impl UnitStop for SystemdStop<'_> {
-    /// Stops the triggers first, and the other members in the reverse of their order. systemd
-    /// would keep to that order only within one transaction, and only with `JobOrder::Kept`.
+    /// Stops the units that can start others (sockets, timers and so on) first, and then the
+    /// remaining units in the reverse of their start order.
+    ///
+    /// The order cannot be left to systemd. It orders stop jobs only within one `systemctl stop`
+    /// command, and not at all with `JobOrder::Ignored`.
     fn ask(&mut self) -> Result<(), String> {
         let family = Family::of(self.name)?;
-        let Some(remainder) = family.remainder()? else { return Ok(()) };
+        let Some(why_not_stopped) = family.why_not_stopped()? else { return Ok(()) };
+
+        // Stop the units in reverse start order: a unit is stopped only after all units that start
+        // after it (`After=`). Units that can start others, such as sockets and timers, are stopped
+        // at once.
         let (idle, busy): (Vec<_>, Vec<_>) = family.members.iter().partition(|it| it.is_idle());
         let is_due = |member: &&Member| {
-            let is_later = |it: &&Member| it.list(&["After"]).any(|it| it == member.name);
-            member.get("ActiveState") != "deactivating"
-                && (member.is_trigger() || !busy.iter().any(is_later))
+            let must_wait = !member.is_trigger() && busy.iter().any(|it| it.starts_after(member));
+            !member.is_deactivating() && !must_wait
         };
         stop(busy.iter().copied().filter(is_due), self.order)?;
+
+        // A unit that systemd considers stopped may still have processes. Send them SIGTERM once.
         for member in idle {
             if self.terminated.insert(member.name.clone()) {
                 signal_all(&member.processes()?, Signal::TERM);
             }
         }
+
         self.last = Some(family);
-        Err(remainder)
+        Err(why_not_stopped)
     }
 
     fn kill(&mut self) -> Result<(), String> {
-        // After a lost lease, there may be no time for another call of systemctl.
+        // First kill the processes of the units that the previous attempt has found (`self.last`).
+        // Listing the units afresh means running systemctl, which is slow, and after a lost lease
+        // the kill is urgent.
         for member in self.last.take().iter().flat_map(Family::killable) {
             signal_all(&member.processes()?, Signal::KILL);
         }
+
         let family = Family::of(self.name)?;
-        let Some(remainder) = family.remainder()? else { return Ok(()) };
-        // Without a stop job, `Restart=` would undo the kill.
+        let Some(why_not_stopped) = family.why_not_stopped()? else { return Ok(()) };
+
+        // Queue a stop job. Without one, `Restart=` would start a killed unit again.
         stop(family.members.iter().filter(|it| !it.is_idle()), JobOrder::Ignored)?;
-        // This also works for a hook that may control units, but not signal their processes.
+
+        // Also kill through `systemctl`. This code may run in a hook that has permission to control
+        // units, but not to send signals to their processes.
         systemctl(&["kill", "--signal=KILL"], family.killable())?;
-        let cleaning = family.members.iter().filter(|it| it.needs_its_stop());
-        for member in cleaning.filter(|it| it.get("ActiveState") == "deactivating") {
-            signal_all(&member.processes_beside_its_stop()?, Signal::KILL);
+
+        // A unit that cleans up in `ExecStop=` must finish that command, so only its other
+        // processes are killed.
+        let cleaning = family.members.iter().filter(|it| it.relies_on_exec_stop());
+        for member in cleaning.filter(|it| it.is_deactivating()) {
+            signal_all(&member.processes_except_stop_command()?, Signal::KILL);
         }
+
         self.last = Some(family);
-        Err(remainder)
+        Err(why_not_stopped)
     }
 }
 
+/// Queues stop jobs for `members`, without waiting for the jobs to finish.
 fn stop<'a>(members: impl Iterator<Item = &'a Member>, order: JobOrder) -> Result<(), String> {
     let mode = match order {
         JobOrder::Kept => "--job-mode=replace",
@@ -198,7 +245,8 @@ fn stop<'a>(members: impl Iterator<Item = &'a Member>, order: JobOrder) -> Resul
     systemctl(&["--no-block", mode, "stop"], members)
 }
 
-/// A refusal is no error here: the next look at the units decides.
+/// Runs `systemctl` with `argv` on `members`. The exit status is ignored, because the next query of
+/// the units' states shows whether the command worked.
 fn systemctl<'a>(
     argv: &[&'a str],
     members: impl IntoIterator<Item = &'a Member>,
@@ -210,39 +258,56 @@ fn systemctl<'a>(
     capture(&[&["systemctl"], argv, &["--"], &names].concat()).map(drop)
 }
 
-/// A unit and its parts.
+/// A unit and its parts, which are the other units that start or stop with it.
 struct Family {
-    /// The unit comes first.
+    /// The unit itself, followed by its parts.
     members: Vec<Member>,
-    /// What an umbrella among them starts, and other units need too.
+    /// The units that are started together with this one, for example by a target, but that keep
+    /// running when it stops. Typically other units need them too.
     shared: Vec<Member>,
 }
 
 impl Family {
+    /// Queries systemd for the unit `name` and all of its parts.
     fn of(name: &str) -> Result<Self, String> {
         let mut members = show([name.to_owned()])?;
-        // Other units refer to it by its full name, and never by an alias.
+        // Use the unit's canonical name, because the properties of other units never refer to it by
+        // an alias.
         if let Some(id) = members[0].properties.get("Id").cloned() {
             members[0].name = id;
         }
+
+        // Collect the parts (the units that start or stop with this one). A part may have parts of
+        // its own, so repeat until no more are found.
         let mut family = Self { members, shared: Vec::new() };
         while family.grow()? {}
         Ok(family)
     }
 
-    /// Returns whether it has found another member.
+    /// Runs one round of the search for parts (units that start or stop with a member), and adds
+    /// them to `members`. Returns whether any were added.
     fn grow(&mut self) -> Result<bool, String> {
         let is_new = |name: &String| !self.has(name) && !is_own(name);
+
+        // Add the units that are tied to one of the `members`: they stop with it, activate it, or
+        // are activated by it. Such units always become members too.
         let tied = show(self.members.iter().flat_map(|it| it.list(&TIED)).filter(is_new))?;
         if !tied.is_empty() {
             self.shared.retain(|it| tied.iter().all(|new| new.name != it.name));
             self.members.extend(tied);
             return Ok(true);
         }
+
+        // Some `members` may do nothing but start other units, as targets do. Collect the units
+        // that they start. Those go into `shared` rather than `members` for the moment, because
+        // unrelated units may need them too.
         let umbrellas = self.members.iter().filter(|it| it.is_umbrella());
         let started = umbrellas.flat_map(|it| it.list(&STARTS)).filter(is_new);
         let started = show(started.filter(|name| self.shared.iter().all(|it| it.name != *name)))?;
         self.shared.extend(started);
+
+        // Move a unit from `shared` to `members` if only members start it. No unrelated unit needs
+        // it then, so it can be stopped together with them.
         let is_exclusive =
             |it: &Member| it.can_be_a_part() && it.list(&STARTED_BY).all(|name| self.has(&name));
         let Some(at) = self.shared.iter().position(is_exclusive) else { return Ok(false) };
@@ -262,40 +327,55 @@ impl Family {
         self.members.iter().any(|it| it.name == name)
     }
 
-    /// The parts that start with the unit, directly or through other parts.
+    /// Returns the parts that the unit starts, directly or through other parts.
     fn started_parts(&self) -> Vec<&Member> {
+        // This is a breadth-first search, in which `found[next..]` have not been visited yet.
         let mut found = vec![self.unit()];
         let mut next = 0;
         while let Some(&starter) = found.get(next) {
             for name in starter.list(&STARTS) {
-                let is_new = found.iter().all(|it| it.name != name);
-                found.extend(self.parts().iter().find(|it| is_new && it.name == name));
+                if found.iter().all(|it| it.name != name)
+                    && let Some(part) = self.parts().iter().find(|it| it.name == name)
+                {
+                    found.push(part);
+                }
             }
             next += 1;
         }
+
+        // The first entry is the unit itself.
         found.split_off(1)
     }
 
+    /// Returns the units that start together with this one, and that must keep running for it to
+    /// count as running.
     fn lasting_parts(&self) -> impl Iterator<Item = &Member> {
         self.started_parts().into_iter().filter(|it| !it.may_be_inactive())
     }
 
+    /// Returns the units that may be killed outright. This excludes units that still have to run
+    /// their `ExecStop=` command.
     fn killable(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|it| !it.needs_its_stop() || it.is_idle())
+        self.members.iter().filter(|it| !it.relies_on_exec_stop() || it.is_idle())
     }
 
+    /// Returns the names of the services that are started by this unit or one of its parts, but
+    /// that keep running when it stops. A target can have such services, for example.
     fn shared_services(&self) -> impl Iterator<Item = &str> {
         let services = self.shared.iter().filter(|it| it.is_a("service") && it.is_loaded());
         services.map(|it| it.name.as_str())
     }
 
-    /// The units outside the family that restart a member whenever it stops (`Upholds=`).
+    /// Returns the units outside the family that restart a member whenever it stops (`Upholds=`).
     fn upholders(&self) -> impl Iterator<Item = String> {
         self.members.iter().flat_map(|it| it.list(&["UpheldBy"])).filter(|it| !self.has(it))
     }
 
-    /// What keeps the family from counting as stopped.
-    fn remainder(&self) -> Result<Option<String>, String> {
+    /// Describes why the family does not count as stopped yet, or returns `None` if it is stopped.
+    ///
+    /// This is stricter than `is_idle` for every member. In addition, no process may be left, no
+    /// cleanup in `ExecStop=` may have failed, and every upholder must be idle.
+    fn why_not_stopped(&self) -> Result<Option<String>, String> {
         for member in &self.members {
             let name = &member.name;
             if !member.is_idle() {
@@ -311,219 +391,51 @@ impl Family {
                 )));
             }
         }
+
         let upholder = show(self.upholders())?.into_iter().find(|it| !it.is_idle());
         Ok(upholder.map(|it| format!("{} starts it again (Upholds=): stop that unit", it.name)))
     }
 
+    /// Returns the reason why the unit cannot be used as a step of a service, if there is one.
     fn refusal(&self, name: &str) -> Option<String> {
         let unit = self.unit();
-        let is_dependent = |it: &&Member| it.list(&RESTARTS_WITH).any(|it| is_own(&it));
         if !unit.is_loaded() {
-            Some(missing(Init::Systemd, name))
-        } else if let Some(upholder) = self.upholders().next() {
-            Some(format!(
+            return Some(missing(Init::Systemd, name));
+        }
+
+        if let Some(upholder) = self.upholders().next() {
+            return Some(format!(
                 "{upholder} starts {name} again whenever it stops: use run.unit={upholder}, or \
                  remove its Upholds="
-            ))
-        } else if unit.get("CanStop") == "no" {
+            ));
+        }
+
+        // systemd refuses to stop this unit. If it belongs to a larger unit (`PartOf=`,
+        // `BindsTo=`), suggest that one instead, which may be stoppable.
+        if unit.get("CanStop") == "no" {
             let whole = unit.list(&["PartOf", "BindsTo"]).next();
             let remedy = whole.map_or("another unit".into(), |it| format!("run.unit={it}"));
-            Some(format!("systemd refuses to stop {name} on request: use {remedy}"))
-        } else if unit.is_transient() {
-            let trigger = unit.list(&["TriggeredBy"]).next();
-            let remedy = trigger
-                .map_or("give it RemainAfterExit=yes, or use its timer".into(), |it| {
-                    format!("use run.unit={it}")
-                });
-            Some(format!("{name} ends right after its start (Type=oneshot): {remedy}"))
-        } else if unit.is_umbrella() && self.started_parts().is_empty() {
-            Some(has_no_parts(name, &self.shared_services().collect::<Vec<_>>()))
-        } else {
-            self.members.iter().find(is_dependent).map(|it| depends_on_quorate(&it.name))
+            return Some(format!("systemd refuses to stop {name} on request: use {remedy}"));
         }
+
+        if unit.is_transient() {
+            let remedy = match unit.list(&["TriggeredBy"]).next() {
+                Some(trigger) => format!("use run.unit={trigger}"),
+                None => "give it RemainAfterExit=yes, or use its timer".to_owned(),
+            };
+            return Some(format!("{name} ends right after its start (Type=oneshot): {remedy}"));
+        }
+
+        if unit.is_umbrella() && self.started_parts().is_empty() {
+            return Some(has_no_parts(name, &self.shared_services().collect::<Vec<_>>()));
+        }
+
+        let restarts_with_quorate = |it: &&Member| it.list(&RESTARTS_WITH).any(|it| is_own(&it));
+        self.members.iter().find(restarts_with_quorate).map(|it| depends_on_quorate(&it.name))
     }
 }
 
+/// Returns whether `name` is one of quorate's own units.
 fn is_own(name: &str) -> bool {
     name.strip_suffix(".service").is_some_and(|it| OWN_UNITS.contains(&it))
-}
-
-/// Asks for all these units at once. systemctl prints an empty line between two units.
-fn show(names: impl IntoIterator<Item = String>) -> Result<Vec<Member>, String> {
-    let names: BTreeSet<_> = names.into_iter().collect();
-    if names.is_empty() {
-        return Ok(Vec::new());
-    }
-    let lists = [TIED, STARTS, STARTED_BY, RESTARTS_WITH].concat().join(",");
-    let wanted = format!("--property={OTHER_PROPERTIES},{lists},{}", OWN_FILES.join(","));
-    let mut argv = vec!["systemctl", "show", &wanted, "--"];
-    argv.extend(names.iter().map(String::as_str));
-    let output = capture(&argv)?;
-    let text = stdout(&output);
-    let blocks: Vec<_> = text.split("\n\n").filter(|it| it.contains("ActiveState=")).collect();
-    if !output.status.success() || blocks.len() != names.len() {
-        return Err(failure_text("systemctl show", &output));
-    }
-    Ok(names.into_iter().zip(blocks).map(|(name, block)| Member::parse(name, block)).collect())
-}
-
-/// One unit, as `systemctl show` has described it.
-struct Member {
-    name: String,
-    /// A property that is printed several times has one line for each.
-    properties: BTreeMap<String, String>,
-}
-
-impl Member {
-    fn parse(name: String, block: &str) -> Self {
-        let mut properties = BTreeMap::<String, String>::new();
-        for (key, value) in block.lines().filter_map(|line| line.split_once('=')) {
-            properties
-                .entry(key.to_owned())
-                .and_modify(|known| *known = format!("{known}\n{value}"))
-                .or_insert_with(|| value.to_owned());
-        }
-        Self { name, properties }
-    }
-
-    /// Empty for a property that this type of unit, or this release of systemd, does not have.
-    fn get(&self, key: &str) -> &str {
-        self.properties.get(key).map_or("", String::as_str)
-    }
-
-    /// The units in these properties. A name with a backslash is quoted as for a shell.
-    fn list<'a>(&'a self, keys: &'a [&str]) -> impl Iterator<Item = String> {
-        let words = keys.iter().flat_map(|key| self.get(key).split_whitespace());
-        words.map(|word| word.trim_matches('"').replace(r"\\", r"\"))
-    }
-
-    fn state(&self) -> UnitState {
-        match self.get("ActiveState") {
-            "active" | "reloading" | "refreshing" => UnitState::Running,
-            "inactive" | "failed" => UnitState::Stopped,
-            _ => UnitState::Changing,
-        }
-    }
-
-    fn has_job(&self) -> bool {
-        !matches!(self.get("Job"), "" | "0")
-    }
-
-    /// A unit whose start waits for another unit is inactive too.
-    fn is_idle(&self) -> bool {
-        self.state() == UnitState::Stopped && !self.has_job()
-    }
-
-    fn is_a(&self, kind: &str) -> bool {
-        self.name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == kind)
-    }
-
-    fn is_loaded(&self) -> bool {
-        self.get("LoadState") == "loaded"
-    }
-
-    fn is_enabled(&self) -> bool {
-        self.get("UnitFileState") == "enabled"
-    }
-
-    fn is_trigger(&self) -> bool {
-        ["socket", "timer", "path", "automount"].iter().any(|kind| self.is_a(kind))
-    }
-
-    /// Whether it does nothing but start other units.
-    fn is_umbrella(&self) -> bool {
-        let does_nothing = |command: &str| command.contains("bin/true ; argv[]=");
-        self.is_a("target")
-            || self.get("Type") == "oneshot"
-                && self.get("ExecStop").is_empty()
-                && self.get("ExecStart").lines().all(does_nothing)
-    }
-
-    /// The files that its start cannot do without. A command is shown as `{ path=/bin/x ; … }`.
-    fn programs(&self) -> impl Iterator<Item = String> {
-        let sees_machine = OWN_FILES.iter().all(|key| self.get(key).is_empty());
-        let mounts = self.list(&STARTS).any(|it| it.ends_with(".mount") && it != "-.mount");
-        let needed = self.get("ExecStart").lines().filter(|it| it.contains("ignore_errors=no"));
-        let paths = needed.filter_map(|it| Some(it.strip_prefix("{ path=")?.split_once(" ; ")?.0));
-        let is_known = move |it: &&str| {
-            sees_machine && it.starts_with('/') && !(mounts && may_be_on_volume(it))
-        };
-        paths.filter(is_known).map(str::to_owned)
-    }
-
-    /// Slices, devices and the targets of the distribution belong to the machine.
-    fn can_be_a_part(&self) -> bool {
-        let is_local_target = self.is_a("target") && self.get("FragmentPath").starts_with("/etc/");
-        let runs = self.is_a("service") || self.is_a("mount") || self.is_trigger();
-        self.is_loaded() && self.get("CanStop") == "yes" && (runs || is_local_target)
-    }
-
-    fn is_transient(&self) -> bool {
-        self.get("Type") == "oneshot" && self.get("RemainAfterExit") == "no"
-    }
-
-    /// Whether the unit works without this part running.
-    fn may_be_inactive(&self) -> bool {
-        let is_skipped =
-            self.get("ConditionResult") == "no" && self.get("ConditionTimestampMonotonic") != "0";
-        let is_on_demand =
-            !self.get("TriggeredBy").is_empty() && self.get("ActiveState") != "failed";
-        !self.is_loaded() || self.is_transient() || is_skipped || is_on_demand
-    }
-
-    /// Whether only `ExecStop=` undoes what it has set up, such as containers. A kill does not.
-    fn needs_its_stop(&self) -> bool {
-        self.get("Type") == "oneshot" && !self.is_transient() && !self.get("ExecStop").is_empty()
-    }
-
-    /// Each command is shown with its last result, which is `code=(null)` if it has not run.
-    fn has_failed_to_stop(&self) -> bool {
-        let has_failed = |command: &str| {
-            command.contains("ignore_errors=no")
-                && !command.contains("code=(null)")
-                && !command.contains("code=exited ; status=0")
-        };
-        self.needs_its_stop()
-            && self.get("ActiveState") == "failed"
-            && self.get("ExecStop").lines().any(has_failed)
-    }
-
-    fn processes(&self) -> Result<Vec<i32>, String> {
-        let group = match (self.get("ControlGroup"), self.get("Slice")) {
-            ("", "") => return Ok(Vec::new()),
-            // systemd may forget the group of an inactive unit although it has processes.
-            ("", slice) => format!("{}/{}", group_of_slice(slice), self.name),
-            (group, _) => group.to_owned(),
-        };
-        processes_in(&directory_of(&group)?)
-    }
-
-    fn processes_beside_its_stop(&self) -> Result<Vec<i32>, String> {
-        let mut pids = self.processes()?;
-        let stop = self.get("ControlPID").parse().unwrap_or(0);
-        let all = Snapshot::take().map_err(|it| format!("cannot list the processes: {it}"))?;
-        let spared = all.below(&[stop], |_| false);
-        let is_spared = |pid: i32| pid == stop || spared.iter().any(|it| it.pid == pid);
-        pids.retain(|pid| stop != 0 && all.find(*pid).is_some() && !is_spared(*pid));
-        Ok(pids)
-    }
-}
-
-/// `a-b.slice` is in `a.slice`, and `-.slice` is the root (systemd.slice(5)).
-fn group_of_slice(slice: &str) -> String {
-    if slice == "-.slice" {
-        return String::new();
-    }
-    let parents = slice.match_indices('-').map(|(at, _)| format!("/{}.slice", &slice[..at]));
-    parents.chain([format!("/{slice}")]).collect()
-}
-
-fn directory_of(group: &str) -> Result<PathBuf, String> {
-    let mounts = fs::read("/proc/self/mountinfo")
-        .map_err(|error| format!("cannot read /proc/self/mountinfo: {error}"))?;
-    let legacy =
-        || Path::new(LEGACY_HIERARCHY).is_dir().then(|| [LEGACY_HIERARCHY, group].concat());
-    cgroup::place_in(format!("0::{group}"), mounts)
-        .or_else(|| legacy().map(PathBuf::from))
-        .ok_or_else(|| format!("the control group {group} is not mounted"))
 }

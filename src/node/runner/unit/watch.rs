@@ -1,29 +1,33 @@
-//! Notices from files alone that the state of a unit may have changed.
+//! Detects that the state of a unit may have changed, without running any program.
 //!
-//! The programs of an init decide whether a unit runs, but each question costs up to a dozen
-//! processes. So their last answer stands for as long as the *traces* of the unit stay the same: the
-//! files and processes from which these programs derive the answer.
+//! Only the init system's tools can say whether a unit is running, but each query starts up to a
+//! dozen processes. The tools derive their answer from certain files and processes, the unit's
+//! *traces*. As long as those stay the same, the last answer can be reused.
 
 use quorate_system::init::Init;
 
 use super::{openrc, runit, systemd};
 
-/// What one look at the traces of a unit has shown.
+/// The result of reading a unit's traces (the files and processes that determine its state).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::runner) enum Look {
-    /// They are the same as at the previous look.
+pub(in crate::runner) enum TraceChange {
+    /// The traces are the same as when they were last read.
     Unchanged,
     Changed,
-    /// They do not determine the state of this unit, so the init has to be asked each time.
+    /// The unit's state files and processes do not show its state, so the init system must be
+    /// queried every time.
     Inconclusive,
 }
 
-/// The traces of one unit and its parts over time.
+/// Watches the traces of one unit and its parts for changes.
 #[derive(Debug)]
 pub(in crate::runner) struct UnitWatch {
     name: String,
-    /// The unit and its parts; empty until the init has named them.
+    /// The names of the unit and its parts. The list is empty until the init system has been
+    /// queried.
     family: Vec<String>,
+    /// The traces of each unit in `family`, as they were last read. `None` if they have not been
+    /// read yet, or were inconclusive.
     last: Option<Vec<String>>,
 }
 
@@ -36,35 +40,44 @@ impl UnitWatch {
         &self.name
     }
 
-    /// Reads the traces. The caller asks the init *afterwards*, so that no change falls between
-    /// the answer and the traces that stand for it.
-    pub(in crate::runner) fn look(&mut self) -> Look {
-        let Some(init) = Init::running() else { return Look::Inconclusive };
+    /// Reads the unit's state files and processes, and compares them with the previous reading.
+    ///
+    /// Call this first, and query the init system afterwards. In the opposite order, a change
+    /// between the two would be missed: the query would return the old state, but the changed files
+    /// would become the baseline for later comparisons.
+    pub(in crate::runner) fn compare_traces(&mut self) -> TraceChange {
+        let Some(init) = Init::running() else { return TraceChange::Inconclusive };
+
+        // Compare the traces (state files and processes) of the units in `family` with their last
+        // reading.
         if !self.family.is_empty() {
             let traces = self.traces(init);
             if traces.is_none() {
                 self.last = None;
-                return Look::Inconclusive;
+                return TraceChange::Inconclusive;
             }
             if traces == self.last {
-                return Look::Unchanged;
+                return TraceChange::Unchanged;
             }
         }
 
-        // The change may have added a part. If the init fails here, it also fails for the caller,
-        // which reports that.
+        // Something has changed, and that may include which units start and stop together with this
+        // one. Ask the init system for that list again. An error can be ignored here, because the
+        // caller is about to query the init system too, and will report it.
         self.family = family(init, &self.name).unwrap_or_default();
         self.last = if self.family.is_empty() { None } else { self.traces(init) };
-        if self.last.is_some() { Look::Changed } else { Look::Inconclusive }
+        if self.last.is_some() { TraceChange::Changed } else { TraceChange::Inconclusive }
     }
 
+    /// Returns a fingerprint of the state files and processes of each unit in `family`. Returns
+    /// `None` if they do not show the state of every unit.
     fn traces(&self, init: Init) -> Option<Vec<String>> {
-        let of_member = match init {
+        let member_traces = match init {
             Init::Systemd => systemd::traces,
             Init::OpenRc => openrc::traces,
             Init::Runit => runit::traces,
         };
-        self.family.iter().map(|member| of_member(member)).collect()
+        self.family.iter().map(|member| member_traces(member)).collect()
     }
 }
 

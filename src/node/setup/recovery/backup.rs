@@ -1,5 +1,6 @@
-//! `quorate backup` and `quorate restore`: writes the committed state of the cluster to a file, and
-//! creates a node's state from one. The restored node has a storage id that has never voted.
+//! Implements `quorate backup`, which writes the cluster's committed state to a file, and `quorate
+//! restore`, which creates a node's state from such a file. The restored node gets a storage id
+//! that has never voted.
 
 use std::path::Path;
 
@@ -11,20 +12,22 @@ use quorate_protocol::durable::{Durable, Identity};
 use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
 
-use crate::setup::init::{CommandOutput, InitOptions, member, plan, settle};
+use crate::setup::init::{CommandOutput, InitOptions, member, plan, write_first_state};
 use crate::setup::recovery::files;
 use crate::storage::config_files;
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::{STATE_FILE, StateFile};
 
-/// `quorate backup FILE`, with or without a running daemon.
+/// Implements `quorate backup FILE`. This works with or without a running daemon.
 ///
 /// # Errors
-/// There is no valid state, or FILE cannot be written; it is unchanged then.
+/// Returns an error if there is no valid state, or if `file` cannot be written. In that case `file`
+/// is unchanged.
 pub fn backup(paths: &Paths, file: &Path) -> Result<CommandOutput, Failure> {
     let directory = StateDir::open_read_only(&paths.state_dir.path)?;
     let (durable, marks) = StateFile::read_marked(&directory, parse_config)?;
     files::write(file, &Backup::of(&durable, &marks, clock::wall_text()).encode())?;
+
     let note = format!(
         "{} holds revision {} of cluster {}, saved from {}",
         file.display(),
@@ -35,12 +38,12 @@ pub fn backup(paths: &Paths, file: &Path) -> Result<CommandOutput, Failure> {
     Ok(CommandOutput { text: String::new(), notes: vec![note] })
 }
 
-/// `quorate restore FILE`.
+/// Implements `quorate restore FILE`.
 ///
 /// # Errors
-/// Why it failed; an existing state was left unchanged.
+/// Returns the reason for the failure. An existing state is left unchanged.
 pub fn restore(paths: &Paths, file: &Path) -> Result<CommandOutput, Failure> {
-    let kept = files::read(file)?;
+    let saved = files::read(file)?;
     let plan = plan(&options(paths))?;
     let directory = StateDir::make(&paths.state_dir.path)?;
     if directory.has(STATE_FILE) {
@@ -51,31 +54,37 @@ pub fn restore(paths: &Paths, file: &Path) -> Result<CommandOutput, Failure> {
         );
         return Err(Failure::new(Exit::CannotCreate, message));
     }
+
     let mut notes = Vec::new();
     if let Some(text) = &plan.node_yaml {
         config_files::create(&paths.config.path, text)?;
         notes.push(format!("created {}", paths.config.path.display()));
     }
+
+    // The restored node does not remember its earlier votes, so under its old storage id it could
+    // vote twice in one term. `member` therefore creates a new storage id, and the cluster treats
+    // this node as having a new disk.
     let ours = member(&directory, &plan)?;
     let identity = Identity {
-        cluster: kept.cluster,
-        generation: kept.generation,
+        cluster: saved.cluster,
+        generation: saved.generation,
         node: ours.id.clone(),
         storage: ours.storage,
     };
     let first = Durable {
-        term: kept.term,
-        promise_high_water: kept.promise_high_water,
-        ..Durable::founding(identity, kept.committed.clone())
+        term: saved.term,
+        promise_high_water: saved.promise_high_water,
+        ..Durable::founding(identity, saved.committed.clone())
     };
-    settle(directory, first)?;
+    write_first_state(directory, first)?;
+
     notes.push(format!(
         "{} now has cluster {} as saved from {}{}, revision {}; this disk cannot vote yet",
         ours.id,
-        kept.committed.config.name,
-        kept.node,
-        at(&kept.made),
-        kept.committed.revision
+        saved.committed.config.name,
+        saved.node,
+        at(&saved.made),
+        saved.committed.revision
     ));
     notes.push(
         "enter this line with `role: observer` in it, in place of any older line of this node, by \
@@ -86,12 +95,13 @@ pub fn restore(paths: &Paths, file: &Path) -> Result<CommandOutput, Failure> {
     Ok(CommandOutput { text: format!("{}\n", cluster::node_line(&ours)), notes })
 }
 
-/// The options for this node's files, without any others.
+/// Returns `InitOptions` that contain only the paths of this node's files.
 pub(super) fn options(paths: &Paths) -> InitOptions {
     InitOptions { paths: paths.clone(), name: None, advertise: None, cluster: None, from: None }
 }
 
-/// When a file was created, if it contains that.
+/// Formats a backup's creation time as the suffix " at TIME" for a message. Returns an empty string
+/// if the time is unknown.
 pub(super) fn at(made: &str) -> String {
     if made.is_empty() { String::new() } else { format!(" at {made}") }
 }

@@ -1,5 +1,6 @@
-//! `quorate confirm-moved`: an operator confirms that a state was moved here and not copied.
-//! A disk that is known to have been rolled back is refused.
+//! Implements `quorate confirm-moved`. With this command, an operator confirms that the node's
+//! state was moved to this machine or directory, and is not a copy. The command rejects a disk that
+//! is known to have been rolled back.
 
 use quorate_config::settings::cluster::parse_config;
 use quorate_config::settings::paths::Paths;
@@ -10,7 +11,7 @@ use crate::storage::machine_binding;
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::StateFile;
 
-/// `quorate confirm-moved`.
+/// Binds the state to the current machine and directory.
 pub fn confirm_moved(paths: &Paths) -> Result<CommandOutput, Failure> {
     let directory = StateDir::open(&paths.state_dir.path)?;
     let mut store = StateFile::load(directory, parse_config)?;
@@ -18,9 +19,10 @@ pub fn confirm_moved(paths: &Paths) -> Result<CommandOutput, Failure> {
         let message = format!("{why}; {}", crate::storage::RENEW);
         return Err(Failure::new(Exit::Config, message));
     }
-    let then = store.disk_metadata().marks().binding;
-    let now = machine_binding::here(store.directory(), store.last().identity.storage);
-    let found = machine_binding::differences(&then, &now);
+
+    let previous = store.disk_metadata().marks().binding;
+    let current = machine_binding::here(store.directory(), store.last().identity.storage);
+    let found = machine_binding::differences(&previous, &current);
     let node = &store.last().identity.node;
     let note = if found.is_empty() {
         format!("the state of {node} has not moved: nothing to confirm")
@@ -30,7 +32,9 @@ pub fn confirm_moved(paths: &Paths) -> Result<CommandOutput, Failure> {
             found.join(", ")
         )
     };
-    store.disk_metadata().bind(machine_binding::joined(then, now));
+
+    // `probe` writes the state file, including the new binding.
+    store.disk_metadata().bind(machine_binding::joined(previous, current));
     store.probe()?;
     Ok(CommandOutput { text: String::new(), notes: vec![note] })
 }

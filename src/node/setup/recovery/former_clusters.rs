@@ -1,5 +1,9 @@
-//! The clusters that a new generation leaves behind, from everything that its survivors know. The
-//! last one is not enough: after a second recovery, most old nodes still belong to the first.
+//! Builds the list of clusters that a forced recovery replaces, from all surviving states and
+//! backups.
+//!
+//! The list also includes the clusters that earlier recoveries have replaced, because nodes may
+//! still belong to them. For example, cluster A was recovered as B, and B is being recovered as C.
+//! Most old nodes may never have joined B, so the list must contain both A and B.
 
 use std::iter;
 
@@ -9,19 +13,25 @@ use quorate_protocol::types::NodeId;
 
 use crate::setup::recovery::recover::Survivor;
 
-/// All former clusters. If survivors disagree about a member, `best` is right.
+/// Returns all clusters that this recovery replaces. Each of the `survivors` (a state file or
+/// backup) names its own cluster, and also the clusters that earlier recoveries have replaced.
+///
+/// If the survivors disagree about a member, the entry from `best` takes precedence. `me` is this
+/// node.
 pub(super) fn all(best: &Survivor, survivors: &[Survivor], me: &NodeId) -> Vec<Former> {
     let mut all: Vec<Former> = Vec::new();
     for Survivor { has, .. } in iter::once(best).chain(survivors) {
         for former in iter::once(of(has, me)).chain(has.formers.iter().cloned()) {
-            match all.iter_mut().find(|known| known.cluster == former.cluster) {
-                Some(known) => known.merge(former),
+            match all.iter_mut().find(|existing| existing.cluster == former.cluster) {
+                Some(existing) => existing.merge(former),
                 None => all.push(former),
             }
         }
     }
+
     for former in &mut all {
-        // A node that joined a recovered cluster also learnt of its own old line.
+        // Remove this node from the members of each former cluster. `of` already leaves it out, but
+        // an entry that was copied from another node may list it.
         former.keys.remove(me);
         former.addresses.remove(me);
         former.undialable.remove(me);
@@ -29,17 +39,18 @@ pub(super) fn all(best: &Survivor, survivors: &[Survivor], me: &NodeId) -> Vec<F
     all
 }
 
-/// The cluster in `has`, with all members except this node, which have to be told of its end.
-fn of(has: &Backup, me: &NodeId) -> Former {
-    let members = &has.accepted.config.members;
+/// Builds the `Former` entry for the cluster in `backup`, which the recovery replaces. The entry
+/// lists all members except this node (`me`), so that they can be told about the recovery.
+fn of(backup: &Backup, me: &NodeId) -> Former {
+    let members = &backup.accepted.config.members;
     let others = || members.all().filter(|member| member.id != *me);
     let voters = others().filter(|member| member.votes());
     Former {
-        cluster: has.cluster,
-        generation: has.generation,
+        cluster: backup.cluster,
+        generation: backup.generation,
         keys: others().map(|member| (member.id.clone(), member.pin)).collect(),
-        addresses: voters.map(|one| (one.id.clone(), one.address.to_string())).collect(),
-        undialable: has.undialable.clone(),
-        disks: members.voters().map(|one| (one.id.clone(), one.storage)).collect(),
+        addresses: voters.map(|voter| (voter.id.clone(), voter.address.to_string())).collect(),
+        undialable: backup.undialable.clone(),
+        disks: members.voters().map(|voter| (voter.id.clone(), voter.storage)).collect(),
     }
 }

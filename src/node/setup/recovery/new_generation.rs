@@ -1,6 +1,8 @@
-//! Creates the cluster.yaml of a new generation from the old text: new ids, a single node, the
-//! first term and a `forced` mark. Everything else stays as it was written. The result is parsed
-//! again and compared.
+//! Creates the cluster.yaml with which a cluster continues after a forced recovery.
+//!
+//! The old text is edited in a few places. It gets a new cluster id, generation number and starting
+//! term, and a `forced` line that describes the recovery. Only the recovering node remains as a
+//! member. Everything else is kept as it was written. The result is parsed again and verified.
 
 use std::fmt::Write as _;
 
@@ -8,7 +10,8 @@ use quorate_config::settings::cluster;
 use quorate_protocol::membership::{ClusterConfig, Member};
 use quorate_protocol::types::{ClusterId, Term};
 
-/// Keys that belong to the old generation; the first three return with other values.
+/// The top-level keys whose values belong to the old generation and are dropped. Some of them, such
+/// as `id`, `generation` and `nodes`, are written again with new values.
 const OLD_KEYS: [&str; 10] = [
     "id",
     "generation",
@@ -22,29 +25,40 @@ const OLD_KEYS: [&str; 10] = [
     "updated_by",
 ];
 
-/// The values of the new generation.
+/// The values that are written into the cluster.yaml of the new generation.
 pub(super) struct Generation<'a> {
     pub(super) cluster: ClusterId,
     pub(super) number: u64,
-    /// Its first term, for nodes that are initialized with the text later.
+    /// The first term of the new generation. It is written into cluster.yaml, so that nodes that
+    /// are later initialized from the file start in this term too.
     pub(super) term: Term,
-    /// The reason, in one sentence without a double quote.
+    /// The value of the `forced` key, which describes the recovery. It must be one sentence without
+    /// double quotes.
     pub(super) forced: &'a str,
+    /// The only member of the new generation.
     pub(super) only: &'a Member,
 }
 
-/// The text of `new`, made from `body`, whose parsed form is `old`; or why that is impossible.
+/// Returns the cluster.yaml of the generation `new`, made by editing the old text `body`. `old` is
+/// the parsed form of `body`. An error explains why the text cannot be edited.
 pub(super) fn next(
     body: &str,
     old: &ClusterConfig,
     new: &Generation<'_>,
 ) -> Result<String, String> {
+    // Copy the text line by line. Each top-level key sets `is_kept`, which decides whether that key
+    // and the lines nested under it are copied. The new values are inserted where the keys `id` and
+    // `nodes` were.
     let mut text = String::new();
     let mut is_kept = true;
     for line in body.lines() {
         if let Some(key) = top_key(line) {
-            // Work on a shared resource relies on `stop: true` until somebody ends it (R77).
-            is_kept = !OLD_KEYS.contains(&key) || key == "maintenance" && old.is_suspended();
+            // Keep a `maintenance` entry that has `stop: true`. Someone may be working on a shared
+            // resource, and relies on the services staying stopped until an operator ends the
+            // maintenance (R77).
+            let is_kept_maintenance = key == "maintenance" && old.is_suspended();
+            is_kept = is_kept_maintenance || !OLD_KEYS.contains(&key);
+
             if key == "id" {
                 let Generation { cluster, number, term, forced, .. } = new;
                 write!(
@@ -53,33 +67,44 @@ pub(super) fn next(
                 )
                 .expect("writing to a String succeeds");
             } else if key == "nodes" {
-                // If only the freshest node may lead, the best survivor is that.
-                let line = cluster::node_line(new.only);
-                let line = if body.contains("require_freshest") {
-                    line.replace(", key:", ", in_sync: true, key:")
-                } else {
-                    line
-                };
+                let line = sole_node_line(new.only, body);
                 writeln!(text, "nodes:\n{line}").expect("writing to a String succeeds");
             }
         }
-        // Lines at the margin that are not keys are comments, and are kept.
+
+        // Unindented comment lines are always kept.
         if is_kept || line.starts_with('#') {
             text.push_str(line);
             text.push('\n');
         }
     }
-    let made = cluster::parse_agreed(&text, "the new cluster.yaml").map_err(|e| e.to_string())?;
-    let is_right = made.name == old.name
-        && made.timing == old.timing
-        && made.election == old.election
-        && (made.cluster, made.generation) == (new.cluster, new.number)
-        && made.maintenance == old.maintenance.clone().filter(|entry| entry.stops)
-        && made.members.all().eq([new.only]);
+
+    // The edit works line by line and can miss unusual YAML, so verify the result.
+    let parsed = cluster::parse_agreed(&text, "the new cluster.yaml").map_err(|e| e.to_string())?;
+    let is_right = parsed.name == old.name
+        && parsed.timing == old.timing
+        && parsed.election == old.election
+        && parsed.cluster == new.cluster
+        && parsed.generation == new.number
+        && parsed.maintenance == old.maintenance.clone().filter(|entry| entry.stops)
+        && parsed.members.all().eq([new.only]);
     if is_right { Ok(text) } else { Err("it must have each key on a line of its own".to_owned()) }
 }
 
-/// The top-level key that begins on this line.
+/// Returns the line under `nodes:` for the only member. `body` is the old cluster.yaml.
+fn sole_node_line(only: &Member, body: &str) -> String {
+    let line = cluster::node_line(only);
+    // With the setting `require_freshest`, only a node that is marked `in_sync` may be master. The
+    // recovered cluster starts from this node's data, the best that is left, so this node gets the
+    // mark.
+    if body.contains("require_freshest") {
+        line.replace(", key:", ", in_sync: true, key:")
+    } else {
+        line
+    }
+}
+
+/// Returns the top-level key that begins on `line`, if there is one.
 fn top_key(line: &str) -> Option<&str> {
     let is_at_margin =
         line.starts_with(|c: char| c.is_ascii_alphabetic() || matches!(c, '"' | '\''));

@@ -1,10 +1,12 @@
-//! `quorate recover`: continues after a majority was lost permanently, with a new generation of the
-//! cluster. It has one voter, and is made from the best of what is left (R61-R63).
+//! Implements `quorate recover`, for a cluster that has permanently lost its majority. The command
+//! starts a new generation of the cluster with a single voter, from the newest of the surviving
+//! states and backups (R61-R63).
 //!
-//! - It is refused while a voter of the old generation answers: there would be two masters.
-//! - The old state is set aside first, so that a crash leaves a node without a state rather than
-//!   with two.
-//! - Its term and its id can never have been used by the old generation or by an earlier recovery.
+//! - The recovery is refused if a voter of the old generation still answers, because the two
+//!   generations could each elect a master.
+//! - The old state is renamed first, so that a crash leaves the node with no state rather than two.
+//! - The new generation gets a term and a cluster id that neither the old generation nor an earlier
+//!   recovery can have used.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::PathBuf;
@@ -42,20 +44,27 @@ use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::{STATE_FILE, StateFile};
 use crate::storage::{config_files, machine_binding};
 
-/// No promise is longer than half of this, however much the clocks of two machines differ.
-const LATELY_MS: u64 = 600_000;
+/// How far back a recovery searches the earlier versions of cluster.yaml for a longer `dead_after`,
+/// in milliseconds.
+///
+/// A voter promises its master not to vote for another node for the duration `dead_after`. If that
+/// setting was lowered recently, a promise with the old duration may still be in effect. Ten
+/// minutes is at least twice the longest possible promise, including clock drift.
+const PROMISE_LOOKBACK_MS: u64 = 600_000;
 /// The tolerated difference between the clocks of two machines.
 const CLOCKS_DIFFER: Duration = Duration::from_secs(60);
 
-/// One survivor: its data, and where that was found.
+/// A surviving state or backup of the old cluster.
 pub(super) struct Survivor {
+    /// Where the data was found, for messages: a file name, or "this node".
     shown: String,
+    /// The surviving data.
     pub(super) has: Backup,
 }
 
 impl Survivor {
-    /// What it contributes to the new generation.
-    fn told(&self) -> recovery::Survivor<'_> {
+    /// Returns the data in the form that the protocol's recovery rules use.
+    fn summary(&self) -> recovery::Survivor<'_> {
         let Backup { generation, term, accepted, committed, promise_high_water, .. } = &self.has;
         recovery::Survivor {
             generation: *generation,
@@ -67,10 +76,14 @@ impl Survivor {
     }
 }
 
-/// `quorate recover --generation`.
+/// Implements `quorate recover --generation`.
+///
+/// `places` are the paths of this node's own files, and `paths` are the state files and backups of
+/// other surviving nodes. `name` is the cluster's name as the operator confirmed it. `off` lists
+/// the voters that the operator knows to be switched off.
 ///
 /// # Errors
-/// Why it was refused; nothing was changed then.
+/// Returns the reason why the recovery was refused. In that case nothing was changed.
 pub fn recover(
     places: &Paths,
     name: Option<&str>,
@@ -82,33 +95,38 @@ pub fn recover(
     let survivors = survivors(&directory, paths)?;
     let best = best(&survivors)?;
     show(&survivors, best)?;
+
     check_name(&best.has, name)?;
     check_build(&best.has)?;
     check_ended(&directory)?;
     check_clock(&survivors)?;
-    let keys = identity::keys_in_need(&directory, &plan.settings.id)?;
+
+    // Make sure that no voter of the old generation is still running.
+    let keys = identity::keys_or_replacement(&directory, &plan.settings.id)?;
     let voters = voters(&directory, &survivors, &plan.settings.id);
     let formers = former_clusters::all(best, &survivors, &plan.settings.id);
     let found = voter_probe::take(&keys, &plan.settings, &best.has, &voters, &formers)?;
     voter_probe::check_gone(found, &voter_probe::undialable(&formers), off)?;
+
     if let Some(text) = &plan.node_yaml {
         config_files::create(&places.config.path, text)?;
     }
     begin(directory, &plan, &survivors, best, keys.pin())
 }
 
-/// The same without asking voters or the operator, and without output.
+/// Like `recover`, but does not query the old voters, prompt the operator, or print anything.
 pub fn begin_generation(places: &Paths, paths: &[PathBuf]) -> Result<CommandOutput, Failure> {
     let plan = plan(&options(places))?;
     let directory = StateDir::make(&places.state_dir.path)?;
     let survivors = survivors(&directory, paths)?;
     let best = best(&survivors)?;
     check_clock(&survivors)?;
-    let keys = identity::keys_in_need(&directory, &plan.settings.id)?;
+    let keys = identity::keys_or_replacement(&directory, &plan.settings.id)?;
     begin(directory, &plan, &survivors, best, keys.pin())
 }
 
-/// This node will be the only voter, so it has to be able to lead (R195).
+/// Checks that this build supports the cluster's configuration. This node will be the only voter,
+/// so it must be able to become master (R195).
 fn check_build(best: &Backup) -> Result<(), Failure> {
     if extension::is_full() || best.accepted.config.is_understood {
         return Ok(());
@@ -120,7 +138,7 @@ fn check_build(best: &Backup) -> Result<(), Failure> {
     Err(Failure::new(Exit::No, message))
 }
 
-/// All available states and backups.
+/// Loads this node's own state, if it has one, and the state files and backups in `paths`.
 fn survivors(directory: &StateDir, paths: &[PathBuf]) -> Result<Vec<Survivor>, Failure> {
     let mut found = Vec::new();
     if directory.has(STATE_FILE) {
@@ -131,6 +149,7 @@ fn survivors(directory: &StateDir, paths: &[PathBuf]) -> Result<Vec<Survivor>, F
     for path in paths {
         found.push(Survivor { shown: path.display().to_string(), has: files::read(path)? });
     }
+
     if found.is_empty() {
         let message = "there is no state here, and no FILE is named: name the state files or \
                        backups of the survivors";
@@ -139,46 +158,54 @@ fn survivors(directory: &StateDir, paths: &[PathBuf]) -> Result<Vec<Survivor>, F
     Ok(found)
 }
 
-/// The latest document of the latest generation; among equals, this node's own (R61).
+/// Returns the surviving state or backup to recover from. This is the one with the latest
+/// generation, and within that generation the newest cluster.yaml. In a tie, this node's own state
+/// wins (R61). Fails if another survivor of the same generation belongs to a different cluster.
 fn best(survivors: &[Survivor]) -> Result<&Survivor, Failure> {
-    let rank = |one: &Survivor| one.told().rank();
-    let newest = survivors.iter().map(rank).max().expect("somebody survived");
-    let best = survivors.iter().find(|one| rank(one) == newest).expect("it is one of them");
-    let stranger = survivors
+    let rank = |survivor: &Survivor| survivor.summary().rank();
+    let newest = survivors.iter().map(rank).max().expect("`survivors` never returns an empty list");
+    let best = survivors
         .iter()
-        .find(|one| one.has.generation == newest.0 && one.has.cluster != best.has.cluster);
-    match stranger {
+        .find(|survivor| rank(survivor) == newest)
+        .expect("some survivor has the highest rank");
+
+    let foreign = survivors.iter().find(|survivor| {
+        survivor.has.generation == best.has.generation && survivor.has.cluster != best.has.cluster
+    });
+    match foreign {
         None => Ok(best),
-        Some(stranger) => Err(refused(format!(
+        Some(foreign) => Err(refused(format!(
             "{} is of cluster {} and {} of cluster {}: leave out the files of other clusters",
-            best.shown, best.has.cluster, stranger.shown, stranger.has.cluster
+            best.shown, best.has.cluster, foreign.shown, foreign.has.cluster
         ))),
     }
 }
 
-/// Prints a table of what each survivor has, for comparison.
+/// Prints a table that compares the survivors.
 fn show(survivors: &[Survivor], best: &Survivor) -> Result<(), Failure> {
     let mut rows = vec![
         ["", "OF", "CLUSTER", "GEN", "TERM", "TAKEN", "COMMITTED", "REVISION", "FROM"]
             .map(str::to_owned),
     ];
-    for one in survivors {
-        let Backup { accepted, committed, .. } = &one.has;
+    for survivor in survivors {
+        let Backup { accepted, committed, .. } = &survivor.has;
         rows.push([
-            if std::ptr::eq(one, best) { "best" } else { "" }.to_owned(),
-            one.has.node.to_string(),
+            if std::ptr::eq(survivor, best) { "best" } else { "" }.to_owned(),
+            survivor.has.node.to_string(),
             accepted.config.name.to_string(),
-            one.has.generation.to_string(),
-            one.has.term.to_string(),
+            survivor.has.generation.to_string(),
+            survivor.has.term.to_string(),
             accepted.position.to_string(),
             committed.position.to_string(),
             accepted.revision.to_string(),
-            format!("{}{}", one.shown, at(&one.has.made)),
+            format!("{}{}", survivor.shown, at(&survivor.has.made)),
         ]);
     }
+
+    // Pad each column to its widest cell.
     let widths: Vec<usize> = (0..rows[0].len())
         .map(|column| rows.iter().map(|row| row[column].len()).max())
-        .map(|width| width.expect("there is a row"))
+        .map(|width| width.expect("the table has at least its header row"))
         .collect();
     let mut text = String::new();
     for row in &rows {
@@ -186,12 +213,14 @@ fn show(survivors: &[Survivor], best: &Survivor) -> Result<(), Failure> {
         text.push_str(cells.collect::<Vec<_>>().join("  ").trim_end());
         text.push('\n');
     }
+
     io::stdout()
         .write_all(text.as_bytes())
         .map_err(|error| Failure::of_system(Exit::InputOutput, "cannot write to stdout", &error))
 }
 
-/// The operator has to name the cluster, so that no other one is recovered by mistake.
+/// Requires the operator to confirm the cluster's name, either in `given` or at a prompt. This
+/// prevents recovering the wrong cluster by mistake.
 fn check_name(best: &Backup, given: Option<&str>) -> Result<(), Failure> {
     let name = &*best.accepted.config.name;
     let typed = match given {
@@ -211,28 +240,33 @@ fn check_name(best: &Backup, given: Option<&str>) -> Result<(), Failure> {
             return Err(refused(format!("to continue, name the cluster: --cluster {name}")));
         }
     };
+
     if typed == name {
         return Ok(());
     }
     Err(refused(format!("the cluster is named `{name}`, not `{}`", typed.escape_debug())))
 }
 
-/// A recovery that was ended in favour of a cluster with a master must not be the basis of another
-/// one: voters that are silent now may have been active since.
+/// Refuses the recovery if this node's cluster has already been shut down in favor of a competing
+/// cluster.
+///
+/// Such a shutdown means that the competing cluster had a master. That master may still be running,
+/// even if no voter answers at the moment, and a recovery would create a second one.
 fn check_ended(directory: &StateDir) -> Result<(), Failure> {
     if !directory.has(STATE_FILE) {
         return Ok(());
     }
     let (_, marks) = StateFile::read_marked(directory, parse_config)?;
-    let Some(why) = load_state::ended_for_another(&marks) else { return Ok(()) };
+    let Some(why) = load_state::shutdown_reason_of_cluster(&marks) else { return Ok(()) };
     Err(refused(format!(
         "{why}. To join that cluster, {RENEW}. If it is lost for good by now, do the same, then \
          name the state file that is kept, or a newer backup, to this command"
     )))
 }
 
-/// The new term is taken from the wall clock, so that it is above those of any other recovery. A
-/// clock that is behind a known time is therefore refused.
+/// Refuses the recovery if the wall clock was never set, or is behind a timestamp in the surviving
+/// data. The new cluster's first term is derived from the clock. With a clock that is behind, that
+/// term might not exceed the terms of earlier recoveries.
 fn check_clock(survivors: &[Survivor]) -> Result<(), Failure> {
     if clock::read().wall_ns / 1_000_000 < recovery::CLOCK_MIN_MS {
         return Err(refused(format!(
@@ -241,16 +275,12 @@ fn check_clock(survivors: &[Survivor]) -> Result<(), Failure> {
             clock::wall_text()
         )));
     }
-    // Both texts have a format that sorts by time.
-    let latest = clock::wall_seconds(CLOCKS_DIFFER);
-    let written = |one: &Survivor| {
-        let documents = [&one.has.accepted, &one.has.committed].into_iter();
-        let edits = documents.filter_map(|document| document.byline.as_ref());
-        let edits = edits.map(|byline| clock::wall_text_of_seconds(byline.at_ms));
-        edits.chain([one.has.made.clone()]).max().unwrap_or_default()
-    };
-    let newest = survivors.iter().map(written).max().unwrap_or_default();
-    if newest <= latest {
+
+    // The timestamps are compared as strings, which works because their format sorts
+    // chronologically.
+    let latest_plausible = clock::wall_seconds(CLOCKS_DIFFER);
+    let newest = survivors.iter().map(last_written).max().unwrap_or_default();
+    if newest <= latest_plausible {
         return Ok(());
     }
     Err(refused(format!(
@@ -260,18 +290,31 @@ fn check_clock(survivors: &[Survivor]) -> Result<(), Failure> {
     )))
 }
 
-/// All voters of all documents, except this node, at every known address. The exported cluster.yaml
-/// is read, too, since somebody may have entered new addresses there.
+/// Returns the latest timestamp in `survivor`: the time of its backup, or of an edit of its
+/// cluster.yaml. The result is empty if there is no timestamp.
+fn last_written(survivor: &Survivor) -> String {
+    let documents = [&survivor.has.accepted, &survivor.has.committed].into_iter();
+    let edits = documents.filter_map(|document| document.byline.as_ref());
+    let edits = edits.map(|byline| clock::wall_text_of_seconds(byline.at_ms));
+    edits.chain([survivor.has.made.clone()]).max().unwrap_or_default()
+}
+
+/// Returns the voters, except this node, from all surviving versions of cluster.yaml. A voter
+/// appears once for each of its known addresses. The exported cluster.yaml in the state directory
+/// is read too, because an operator may have entered new addresses there.
 fn voters(directory: &StateDir, survivors: &[Survivor], me: &NodeId) -> Vec<Member> {
+    // The exported file is optional, so it is skipped if it is unreadable or invalid.
     let exported = config_files::read_if_there(&directory.path().join(FILE)).ok().flatten();
     let exported = exported.and_then(|text| cluster::parse_agreed(&text, FILE).ok()).map(Arc::new);
     let documents = survivors.iter().flat_map(|one| [&one.has.accepted, &one.has.committed]);
     let configs = documents.map(|document| Arc::clone(&document.config)).chain(exported);
+
     let mut voters: Vec<Member> = Vec::new();
     for config in configs {
         for voter in config.members.voters().filter(|voter| voter.id != *me) {
-            let is_it = |known: &Member| known.address == voter.address && known.pin == voter.pin;
-            if !voters.iter().any(is_it) {
+            let is_duplicate =
+                |known: &Member| known.address == voter.address && known.pin == voter.pin;
+            if !voters.iter().any(is_duplicate) {
                 voters.push(voter.clone());
             }
         }
@@ -279,6 +322,7 @@ fn voters(directory: &StateDir, survivors: &[Survivor], me: &NodeId) -> Vec<Memb
     voters
 }
 
+/// Returns the error for a recovery that was refused before anything was changed.
 pub(super) fn refused(why: String) -> Failure {
     Failure::new(Exit::No, format!("nothing was changed: {why}"))
 }
@@ -304,15 +348,19 @@ fn begin(
         old.cluster,
         old.generation
     );
-    let known: Vec<_> = survivors.iter().map(Survivor::told).collect();
-    let term = recovery::first_term(&known, clock::read().wall_ns / 1_000_000);
+
+    // Build the new cluster.yaml and the first state in memory.
+    let summaries: Vec<_> = survivors.iter().map(Survivor::summary).collect();
+    let term = recovery::first_term(&summaries, clock::read().wall_ns / 1_000_000);
     let new = Generation { cluster: new_cluster, number, term, forced: &forced, only: &only };
     let body = new_generation::next(&old.accepted.body, &old.accepted.config, &new)
         .map_err(|why| refused(format!("the old cluster.yaml cannot be rewritten: {why}")))?;
-    let first = first_state(&directory, &known, old, &body, &new)?;
+    let first = first_state(&directory, &summaries, old, &body, &new)?;
+
     let binding = machine_binding::here(&directory, only.storage);
     let formers = former_clusters::all(best, survivors, &only.id);
     let marks = StateMetadata { binding, ..StateMetadata::default() }.with_formers(formers);
+
     let mut notes = Vec::new();
     if old.accepted.config.is_suspended() {
         let note = "maintenance with `stop: true` is still on: nothing runs as master before \
@@ -321,12 +369,16 @@ fn begin(
     } else if old.accepted.config.maintenance.is_some() {
         notes.push("maintenance was on, and is off in the new generation".to_owned());
     }
+
+    // Move the old state away before writing the new one. After a crash in between, the node has no
+    // state at all, which is safer than having two.
     if directory.has(STATE_FILE) {
         let kept = set_aside(&directory)?;
         notes.push(format!("the old state is kept as {}", directory.path().join(kept).display()));
     }
     let store = StateFile::found(directory, first, marks)?;
     identity::spend_storage(store.directory())?;
+
     notes.push(format!(
         "{} is the only voter of cluster {}, generation {number}, id {new_cluster}, from term \
          {term} on: start `quorate serve`, then let the others join: on each of them `quorate init \
@@ -336,7 +388,8 @@ fn begin(
     Ok(CommandOutput { text: String::new(), notes })
 }
 
-/// This node's line: that of the old document, as a voter with the current key and a new disk.
+/// Returns this node's entry for the new cluster.yaml: a voter with its current key and a new
+/// storage id. The address and priority come from the old cluster.yaml if it lists this node.
 fn only_member(
     directory: &StateDir,
     plan: &InitPlan,
@@ -362,11 +415,11 @@ fn only_member(
     })
 }
 
-/// A state with a term far above all known ones, which is silent for as long as any promise can
-/// last (R63).
+/// Creates the first state of the new generation. Its term is far above all known terms. With this
+/// state, the node does not vote until the lease of any old master has certainly expired (R63).
 fn first_state(
     directory: &StateDir,
-    known: &[recovery::Survivor<'_>],
+    summaries: &[recovery::Survivor<'_>],
     old: &Backup,
     body: &str,
     new: &Generation<'_>,
@@ -377,24 +430,36 @@ fn first_state(
     let mut document = cluster::document(body, "the new cluster.yaml", position, revision)
         .map_err(|problem| refused(problem.to_string()))?;
     document.byline = author::of(rustix::process::geteuid().as_raw(), &only.id);
-    // Open incidents go on in the new generation, and nobody is told of them twice (N1).
+
+    // Carry the open monitoring incidents over to the recovered cluster, so that nobody is alerted
+    // about them a second time (N1).
     let document = attachment::inherit(&document, &old.accepted)
         .map_err(|error| refused(format!("the new cluster.yaml would be {error}")))?;
+
     let identity = Identity { cluster, generation, node: only.id.clone(), storage: only.storage };
-    let first = recovery::first_state(identity, document, known);
+    let first = recovery::first_state(identity, document, summaries);
     let earlier = earlier_promises(directory).unwrap_or_default();
     Ok(Durable { promise_high_water: first.promise_high_water.max(earlier), ..first })
 }
 
-/// The longest promise in recent documents, as far as this node kept them: a timing that was
-/// shortened just now may still be relied on.
+/// Returns the largest `dead_after` among the recently replaced versions of cluster.yaml in this
+/// node's archive. Returns `None` if there is no such version, or no readable archive.
+///
+/// A voter promises its master that it will vote for no other node for the duration `dead_after`.
+/// If that setting was lowered recently, promises with the old, longer duration may still be in
+/// effect.
 fn earlier_promises(directory: &StateDir) -> Option<Duration> {
     let documents = Archive::read(directory.path()).ok()?.documents;
-    let lately_ms = (clock::read().wall_ns / 1_000_000).saturating_sub(LATELY_MS);
-    let lately = clock::wall_text_of_seconds(lately_ms);
-    let replaced = documents.iter().skip(1).map(|next| next.time.as_ref());
-    let was_in_force = |time: Option<&String>| time.is_none_or(|time| *time >= lately);
-    let in_force = documents.iter().zip(replaced).filter(|(_, time)| was_in_force(*time));
-    let configs = in_force.filter_map(|(one, _)| cluster::parse_agreed(&one.body, FILE).ok());
-    configs.map(|config| config.timing.dead_after()).max()
+    let cutoff_ms = (clock::read().wall_ns / 1_000_000).saturating_sub(PROMISE_LOOKBACK_MS);
+    let cutoff = clock::wall_text_of_seconds(cutoff_ms);
+
+    // A version is recent if the next version replaced it after `cutoff`, or at an unknown time.
+    let mut longest: Option<Duration> = None;
+    for (version, next) in documents.iter().zip(documents.iter().skip(1)) {
+        let is_recent = next.time.as_ref().is_none_or(|replaced_at| *replaced_at >= cutoff);
+        if is_recent && let Ok(config) = cluster::parse_agreed(&version.body, FILE) {
+            longest = longest.max(Some(config.timing.dead_after()));
+        }
+    }
+    longest
 }

@@ -1,5 +1,5 @@
-//! `quorate init --renew`: gives a disk a new identity if its votes are lost or cannot be relied on
-//! (R52). The old state is kept under another name.
+//! Implements `quorate init --renew`, which gives a disk a new storage id if its record of votes is
+//! lost or untrustworthy (R52). The old state is kept under another name.
 
 use quorate_config::settings::cluster::parse_config;
 use quorate_config::wire::history;
@@ -10,44 +10,56 @@ use quorate_system::failure::{Exit, Failure};
 
 use crate::documents::export::FILE;
 use crate::setup::identity;
-use crate::setup::init::{CommandOutput, InitOptions, introduce, plan};
+use crate::setup::init::{CommandOutput, InitOptions, node_line_output, plan};
 use crate::storage::state_dir::StateDir;
 use crate::storage::state_file::{STATE_FILE, STATE_FILE_MAX};
 
-/// More old states than this cannot be explained by accidents.
+/// The maximum number of old states that are kept. It is high enough that occasional renewals never
+/// reach it.
 const OLD_STATES_MAX: u32 = 99;
 
-/// All files that belong to one cluster. The history is first: a state without one only fences
-/// more.
+/// All files that belong to one cluster, in the order in which they are renamed.
+///
+/// The event history comes before the state file, in case the renaming is interrupted. An
+/// interruption can then leave the old state without its history, which at worst causes unnecessary
+/// fencing. The opposite order could leave the old history for a new state to find.
 const WITH_HISTORY: [&str; 4] = [history::OLDER_FILE, history::FILE, STATE_FILE, FILE];
 
-/// How a node joins a running cluster.
+/// The instructions for joining a running cluster, for use in messages.
 pub(crate) const WAY_BACK: &str = "to join a running cluster: there `quorate node \
     remove` for an older entry of this node, and `quorate invite`; here `quorate join TOKEN --start`. \
     By hand, the line needs `role: observer` until this node follows the master";
 
-/// `quorate init --renew`: the votes of this disk are lost or cannot be relied on, so it gets a new
-/// identity, which does not count before it is entered in the document (R52).
+/// Implements `quorate init --renew`, which gives the disk a new storage id because its record of
+/// votes is lost or untrustworthy. The node's vote does not count until the new id is entered in
+/// cluster.yaml (R52).
 ///
 /// # Errors
-/// Why it failed. An existing state is kept under another name.
+/// Returns the reason for the failure. An existing state is never deleted, but may have been
+/// renamed.
 pub fn renew(options: &InitOptions) -> Result<CommandOutput, Failure> {
     let plan = plan(options)?;
+    // Fail before anything is renamed if the node's address could not be determined.
     plan.address.clone()?;
     let directory = StateDir::open(&options.paths.state_dir.path)?;
+
     let mut notes = Vec::new();
-    // In the next cluster, no node must be fenced because of events in this one.
+    // Rename the state file and the event history. The daemon consults the history when it decides
+    // which nodes to fence, and must not base that decision on events from the old cluster.
     if WITH_HISTORY.iter().any(|file| directory.has(file)) {
         let has_state = directory.has(STATE_FILE);
         let kept = move_aside(&directory, &WITH_HISTORY)?;
         let kept = directory.path().join(kept).display().to_string();
-        notes.extend(has_state.then(|| format!("the old state is kept as {kept}")));
+        if has_state {
+            notes.push(format!("the old state is kept as {kept}"));
+        }
     }
+
     identity::new_storage(&directory)?;
-    introduce(&directory, &plan, None, notes)
+    node_line_output(&directory, &plan, None, notes)
 }
 
-/// The old states that were set aside here, as far as they can be read.
+/// Returns the readable old states that were set aside in `directory`.
 pub(crate) fn old_states(directory: &StateDir) -> Vec<(Durable, StateMetadata)> {
     let names = (1..=OLD_STATES_MAX).map(|number| format!("{STATE_FILE}.old-{number}"));
     let state = |name: String| {
@@ -57,14 +69,20 @@ pub(crate) fn old_states(directory: &StateDir) -> Vec<(Durable, StateMetadata)> 
     names.filter_map(state).collect()
 }
 
-/// Renames the state so that it is no longer used, and also the exported document: the next one may
-/// be older, or belong to another cluster, and would be mistaken for an edit.
+/// Renames the state file so that it is not used again, and returns its new name.
+///
+/// The copy of cluster.yaml in the state directory is renamed too. If it stayed, it would differ
+/// from the cluster.yaml in the next state, and the daemon would mistake the difference for a
+/// manual edit.
 pub(crate) fn set_aside(directory: &StateDir) -> Result<String, Failure> {
     move_aside(directory, &[STATE_FILE, FILE])
 }
 
-/// Renames those of `files` that exist, in order. Returns the state's new name.
+/// Renames each of `files` that exists, in order, by appending `.old-N`. Returns the new name of
+/// the state file.
 fn move_aside(directory: &StateDir, files: &[&str]) -> Result<String, Failure> {
+    // Find the lowest number N for which no file with the suffix `.old-N` exists yet. All files are
+    // renamed with that same number.
     let old = |file: &str, number: u32| format!("{file}.old-{number}");
     let is_free =
         |number: &u32| WITH_HISTORY.iter().all(|file| !directory.has(&old(file, *number)));
@@ -76,6 +94,7 @@ fn move_aside(directory: &StateDir, files: &[&str]) -> Result<String, Failure> {
         );
         return Err(Failure::new(Exit::CannotCreate, message));
     };
+
     for file in files.iter().filter(|file| directory.has(file)) {
         directory.rename(file, &old(file, number))?;
     }

@@ -1,6 +1,7 @@
-//! Checks whether any voter of a document is alive, by connecting to it or waiting for its call,
-//! and asks the operator about those that do not answer. Silence is no proof: a node behind
-//! a cut cable is silent too, and may be master.
+//! Checks before a forced recovery whether any old voter is still running, by connecting to each
+//! voter or waiting for it to connect. The operator must confirm that the voters that do not answer
+//! are switched off. A missing answer proves nothing: a node behind a broken cable does not answer
+//! either, and may still be master.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -30,33 +31,41 @@ use crate::setup::init::{self, PATIENCE};
 use crate::setup::recovery::recover::refused;
 use crate::storage::RENEW;
 
-/// Connects to all of `voters` of the cluster in `has`, and to those of the former clusters from
-/// which it was made, at once.
+/// Queries the `voters` of the cluster in `backup` in parallel. If that cluster came from an
+/// earlier recovery, the voters of the clusters that it replaced (`formers`) are queried too.
+/// Returns the result for each voter.
 pub(super) fn take(
     keys: &Keys,
     settings: &NodeSettings,
-    has: &Backup,
+    backup: &Backup,
     voters: &[Member],
     formers: &[Former],
 ) -> Result<Vec<(Member, Found)>, Failure> {
     let identity = Identity {
-        cluster: has.cluster,
-        generation: has.generation,
+        cluster: backup.cluster,
+        generation: backup.generation,
         node: settings.id.clone(),
-        // No disk: this node asks without a vote.
+        // Use a null storage id, because this node sends the query without being a voter.
         storage: StorageId([0; 16]),
     };
-    let question = Question::of(&identity, &has.accepted);
-    let mut asked: Vec<_> = voters.iter().map(|voter| (question.clone(), voter.clone())).collect();
-    for former in formers.iter().filter(|former| former.cluster != has.cluster) {
+
+    let question = Question::of(&identity, &backup.accepted);
+    let mut queries: Vec<_> =
+        voters.iter().map(|voter| (question.clone(), voter.clone())).collect();
+    for former in formers.iter().filter(|former| former.cluster != backup.cluster) {
         for voter in former.voters().filter(|voter| voter.id != identity.node) {
-            let is_it = |known: &Member| known.address == voter.address && known.pin == voter.pin;
-            if !asked.iter().any(|(_, known)| is_it(known)) {
-                asked.push((Question { cluster: former.cluster, ..question.clone() }, voter));
+            let is_duplicate =
+                |known: &Member| known.address == voter.address && known.pin == voter.pin;
+            if !queries.iter().any(|(_, known)| is_duplicate(known)) {
+                queries.push((Question { cluster: former.cluster, ..question.clone() }, voter));
             }
         }
     }
-    let mut found = ask_each(keys, asked, &Origin::dialing(init::sources(settings)), PATIENCE)?;
+    let mut found = ask_each(keys, queries, &Origin::dialing(init::sources(settings)), PATIENCE)?;
+
+    // Some old voters accept no connections, so they cannot answer a query even if they are
+    // running. Wait for them to connect to this node instead. The wait is pointless if any voter
+    // has answered, because the recovery will then be refused anyway.
     let undialable = undialable(formers);
     if !undialable.is_empty() && found.iter().all(|(_, it)| matches!(it, Found::Silent(_))) {
         let names: Vec<&str> = undialable.iter().map(|id| id.as_str()).collect();
@@ -66,7 +75,9 @@ pub(super) fn take(
         let voters: Vec<Member> = found.iter().map(|(voter, _)| voter.clone()).collect();
         match await_call(keys, &settings.listen, &voters) {
             Ok(call) => found.extend(call),
-            // The operator has to name these voters in any case.
+            // Failing to listen is not fatal. This node then cannot detect a running voter that
+            // accepts no connections, but the operator must confirm in any case that such voters
+            // are switched off.
             Err(error) => {
                 logger::write_now(&format!("cannot listen on {}: {error}", settings.listen))
             }
@@ -75,12 +86,14 @@ pub(super) fn take(
     Ok(found)
 }
 
-/// The voters that a survivor reached only by callback.
+/// Returns the voters of the old clusters (`formers`) that do not accept incoming connections.
+/// Other nodes can talk to such a voter only if the voter opens the connection.
 pub(super) fn undialable(formers: &[Former]) -> BTreeSet<&NodeId> {
     formers.iter().flat_map(|former| &former.undialable).collect()
 }
 
-/// The first of `voters` that connects to this node's address and proves its key.
+/// Listens on `listen` for `CALLS_WITHIN`, and returns the first of `voters` that has connected and
+/// proved its key.
 fn await_call(keys: &Keys, listen: &str, voters: &[Member]) -> io::Result<Option<(Member, Found)>> {
     let sockets = ListenSockets::open(listen);
     if !sockets.is_open()
@@ -88,9 +101,13 @@ fn await_call(keys: &Keys, listen: &str, voters: &[Member]) -> io::Result<Option
     {
         return Err(io::Error::other(failure.to_string()));
     }
+
     let trust = Arc::new(PinnedKeys::default());
     trust.set(voters.iter());
     let config = Arc::new(Listening::new(keys, &trust).map_err(io::Error::other)?);
+
+    // Run each handshake in its own thread, so that a stalled connection does not block the others.
+    // A successful handshake sends the caller's key and address to `callers`.
     let deadline = Deadline::after(CALLS_WITHIN);
     let (sender, callers) = unbounded();
     while let Some((socket, source)) = sockets.accept_by(deadline)? {
@@ -104,14 +121,17 @@ fn await_call(keys: &Keys, listen: &str, voters: &[Member]) -> io::Result<Option
         })?;
     }
     drop(sender);
+
+    // The iterator ends when all handshake threads have finished.
     Ok(callers.iter().find_map(|(pin, source)| {
         let voter = voters.iter().find(|voter| voter.pins().any(|known| known == pin))?;
         Some((voter.clone(), Found::Unclear(format!("it connected from {}", source.ip()))))
     }))
 }
 
-/// Whether the results permit a recovery; `off` are the voters that the operator knows to be
-/// switched off.
+/// Checks that the query results in `found` permit a recovery: no old voter is running, and the
+/// operator has confirmed that the unreachable voters are off. `undialable` are the voters that
+/// never accept connections, and `off` lists the voters that the operator named with `--off`.
 pub(super) fn check_gone(
     found: Vec<(Member, Found)>,
     undialable: &BTreeSet<&NodeId>,
@@ -139,6 +159,7 @@ pub(super) fn check_gone(
             }
         }
     }
+
     if !alive.is_empty() {
         let other_key = if has_other_key {
             ". Another key may be a new one of that node. If another machine has its address by \
@@ -153,17 +174,38 @@ pub(super) fn check_gone(
             alive.join(", ")
         )));
     }
+
     for (voter, why) in &silent {
         logger::write_now(&format!("{} did not answer at {}: {why}", voter.id, voter.address));
     }
-    let is_known = |(voter, _): &(Member, String)| off.iter().any(|name| voter.id.as_str() == name);
-    silent.retain(|silent| !is_known(silent));
-    // One voter may have been asked at several addresses.
+    check_confirmed_off(silent, undialable, off)
+}
+
+/// Checks that the operator has confirmed that each voter in `silent` is switched off. `silent`
+/// lists the voters that did not answer, each with the error of the query.
+///
+/// The voters in `off`, from the option `--off`, count as confirmed. If any others remain:
+///
+/// - With a terminal on stdin, the operator is prompted.
+/// - Without a terminal but with `--off`, the check fails.
+/// - With neither, the check fails only if one of them is in `undialable`. Such a voter never
+///   accepts connections, so its silence proves nothing.
+fn check_confirmed_off(
+    mut silent: Vec<(Member, String)>,
+    undialable: &BTreeSet<&NodeId>,
+    off: &[String],
+) -> Result<(), Failure> {
+    silent.retain(|(voter, _)| !off.iter().any(|name| voter.id.as_str() == name));
+    // Remove duplicates, because a voter may have been queried at several addresses.
     silent.sort_by(|(one, _), (other, _)| one.id.cmp(&other.id));
     silent.dedup_by(|(one, _), (other, _)| one.id == other.id);
+
     if io::stdin().is_terminal() {
         return silent.iter().try_for_each(|(voter, _)| ask_about(voter));
     }
+
+    // Without a terminal, `--off` must name each voter that accepts no connections. Such a voter
+    // does not answer a query even while it is running, so its silence means nothing.
     let unchecked = silent.iter().map(|(voter, _)| &voter.id).filter(|id| undialable.contains(id));
     let unchecked: Vec<&str> = unchecked.map(NodeId::as_str).collect();
     if !unchecked.is_empty() {
@@ -173,8 +215,13 @@ pub(super) fn check_gone(
             unchecked.join(", ")
         )));
     }
+
     if off.is_empty() || silent.is_empty() {
-        // A script that only names the cluster answers for all of them.
+        // The voters that did not answer count as switched off in two cases:
+        //
+        // - `--off` has named all of them, so `silent` is empty.
+        // - A script runs the command without `--off`. The command requires the cluster's name, and
+        //   passing that name counts as the script's confirmation.
         return Ok(());
     }
     let names: Vec<&str> = silent.iter().map(|(voter, _)| voter.id.as_str()).collect();
@@ -185,7 +232,7 @@ pub(super) fn check_gone(
     )))
 }
 
-/// The operator has to confirm that each voter is switched off, by its name.
+/// Prompts the operator to confirm that `voter` is switched off, by typing the voter's name.
 fn ask_about(voter: &Member) -> Result<(), Failure> {
     let mut question =
         format!("is the machine of {} switched off, or quorate stopped there? ", voter.id);
@@ -196,6 +243,7 @@ fn ask_about(voter: &Member) -> Result<(), Failure> {
     )
     .expect("writing to a String succeeds");
     logger::write_now(&question);
+
     let mut line = String::new();
     io::stdin()
         .lock()
@@ -211,7 +259,7 @@ fn ask_about(voter: &Member) -> Result<(), Failure> {
     )))
 }
 
-/// Why a voter is alive, or may be.
+/// Describes the evidence that a voter is, or may be, running.
 fn signs_of_life(found: &Found) -> String {
     match found {
         Found::Older { takes_our_key: false } => {

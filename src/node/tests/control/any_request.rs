@@ -1,4 +1,4 @@
-//! Any JSON on a real daemon's control socket gets a reply, and the daemon continues.
+//! Tests that the daemon replies to arbitrary JSON on its control socket, and keeps running.
 
 use std::io::Write;
 
@@ -10,10 +10,12 @@ use crate::tests::control::socket::{ask, connect, served};
 use crate::tests::fixtures::TestDir;
 use test_common::any::Any;
 
-/// Some JSON, often nearly a request.
+/// Generates a random JSON value, which often resembles a valid request. Arrays and objects are
+/// nested at most `depth` levels deep.
 fn any_json(any: &mut Any<'_>, depth: u64) -> Value {
     const WORDS: [&str; 10] =
         ["status", "show", "transfer", "events", "step-down", "ask", "", "\0", "\u{202e}é", "a b"];
+    // Cases 0 to 4 are scalars. Case 5 is an array, and cases 6 and 7 are objects.
     match any.pick(if depth == 0 { 5 } else { 8 }) {
         0 => Value::Null,
         1 => any.is_so().into(),
@@ -24,6 +26,7 @@ fn any_json(any: &mut Any<'_>, depth: u64) -> Value {
         _ => {
             const KEYS: [&str; 5] = ["to", "hold_off_ms", "follow", "more", "answer"];
             let mut object = Map::new();
+            // Most objects have the key `ask`, which selects the kind of request.
             if any.pick(4) > 0 {
                 let word = any.choose(&WORDS).unwrap_or_default();
                 object.insert("ask".to_owned(), word.into());
@@ -39,32 +42,37 @@ fn any_json(any: &mut Any<'_>, depth: u64) -> Value {
 
 /// H44
 #[test]
-fn any_json_is_answered_and_the_daemon_goes_on() {
+fn arbitrary_json_gets_an_error_reply_and_the_daemon_keeps_running() {
     let test_dir = TestDir::new();
     let socket = served(&test_dir);
     let mut any = Any::from_seed(16);
     let mut refused = 0;
+
     for _ in 0..300 {
         let value = any_json(&mut any, 3);
-        // What really moves mastership or stays for ever has tests of its own.
+        // Skip valid requests. They could move mastership or never finish, and have their own
+        // tests.
         if serde_json::from_value::<Request>(value.clone()).is_ok() {
             continue;
         }
+
         let mut stream = connect(&socket);
         control_frame::write(&mut stream, &value).unwrap();
         let answer = control_frame::read(&mut stream).unwrap();
         assert!(matches!(answer, Response::Error(_)), "{value} is answered {answer:?}");
         refused += 1;
     }
+
     assert!(refused > 200, "{refused} refused");
     let answer = ask(&mut connect(&socket), &Request::Status {});
     assert!(matches!(answer, Response::Status(_)), "{answer:?}");
 }
 
 #[test]
-fn a_request_as_large_as_its_frame_is_answered_in_a_few_words() {
+fn a_huge_invalid_request_gets_a_short_error_message() {
     let test_dir = TestDir::new();
     let socket = served(&test_dir);
+
     for text in ["\u{1b}".repeat(100_000), "x".repeat(1_000_000)] {
         for value in [
             json!({ "ask": text }),
@@ -72,13 +80,15 @@ fn a_request_as_large_as_its_frame_is_answered_in_a_few_words() {
             json!({ "ask": "transfer", "to": text }),
             json!(text),
         ] {
-            // Encoded first: the daemon's time limit counts from the connection.
+            // Encode the frame before connecting, because the daemon's timeout starts at the
+            // connection.
             let mut frame = Vec::new();
             control_frame::write(&mut frame, &value).unwrap();
             let mut stream = connect(&socket);
             stream.write_all(&frame).unwrap();
+
             let Response::Error(report) = control_frame::read(&mut stream).unwrap() else {
-                panic!("it is no request")
+                panic!("the invalid request was not rejected")
             };
             assert!(report.message.len() < 2_500, "{} bytes", report.message.len());
         }

@@ -1,4 +1,4 @@
-//! The control socket and its reports.
+//! Tests of the control socket and its reports.
 
 pub(crate) mod report;
 pub(crate) mod socket;

@@ -1,4 +1,4 @@
-//! The driver with the real node, disk and timer, in a cluster of one node.
+//! Tests of the driver with the real state machine, disk and timer, in a single-node cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,20 +17,21 @@ use quorate_system::clock;
 
 use crate::tests::fixtures::{NodeStorage, TestDir, alone};
 
-/// Far beyond what a lone voter needs, and only waited for by a test that fails.
+/// The timeout for waits in tests. It is far longer than a single voter needs, so only a failing
+/// test waits this long.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A driver of a lone voter whose disk and election loop run.
+/// Returns the driver of a single-voter cluster, with its store thread and election loop running.
 pub(crate) fn running(test_dir: &TestDir) -> Arc<Driver> {
     running_with(test_dir, |_| {})
 }
 
-/// The same; `prepare` sees it before anything happens.
+/// Like `running`, but calls `prepare` on the driver before its threads start.
 pub(crate) fn running_with(test_dir: &TestDir, prepare: impl FnOnce(&Driver)) -> Arc<Driver> {
     running_from(test_dir, alone(), prepare)
 }
 
-/// The same with another first state.
+/// Like `running_with`, but starts from the state `first`.
 pub(crate) fn running_from(
     test_dir: &TestDir,
     first: Durable,
@@ -41,6 +42,7 @@ pub(crate) fn running_from(
     let (queue, records) = StateWriter::new();
     let driver = Arc::new(Driver::new(node, Default::default(), queue).unwrap());
     prepare(&driver);
+
     let disk = Arc::clone(&driver);
     let election = Arc::clone(&driver);
     let builder = |name: &str| std::thread::Builder::new().name(name.to_owned());
@@ -51,21 +53,22 @@ pub(crate) fn running_from(
     driver
 }
 
-/// The first event with that code, kept or to come.
+/// Returns the first event with the given `code`. Waits for the event if it has not occurred yet.
 pub(crate) fn wait_for(driver: &Driver, code: &str) -> EventReport {
-    let (kept, mut news) = driver.follow_events();
-    let is_it = |event: &Arc<EventReport>| event.code == code;
-    let found = kept
+    let (past, mut later) = driver.follow_events();
+    let has_code = |event: &Arc<EventReport>| event.code == code;
+    let found = past
         .into_iter()
-        .find(is_it)
-        .or_else(|| std::iter::from_fn(|| news.next(PATIENCE, String::new).ok()).find(is_it));
+        .find(has_code)
+        .or_else(|| std::iter::from_fn(|| later.next(PATIENCE, String::new).ok()).find(has_code));
     found.unwrap_or_else(|| panic!("no {code} within {PATIENCE:?}")).as_ref().clone()
 }
 
 #[test]
-fn a_lone_voter_becomes_master_as_soon_as_its_disk_says_so() {
+fn a_lone_voter_becomes_master_once_its_vote_is_on_disk() {
     let test_dir = TestDir::new();
     let driver = running(&test_dir);
+
     let elected = wait_for(&driver, "elected");
     assert_eq!(elected.term, 1);
     let status = driver.status();
@@ -74,29 +77,36 @@ fn a_lone_voter_becomes_master_as_soon_as_its_disk_says_so() {
 }
 
 #[test]
-fn nobody_acts_before_the_vote_is_on_disk() {
+fn a_node_does_not_act_as_master_before_its_vote_is_on_disk() {
     let test_dir = TestDir::new();
     let store = test_dir.store(alone());
     let node = Node::new(store.last().clone(), clock::now(), 1);
     let (queue, records) = StateWriter::new();
     let driver = Driver::new(node, Default::default(), queue).unwrap();
-    let record = std::iter::repeat_with(|| {
+
+    // No thread writes the state file in this test, so the node's vote for itself is queued but
+    // never reaches the disk.
+    let vote = loop {
         driver.deliver(Input::Tick);
-        records.recv_timeout(Duration::from_millis(1)).ok()
-    });
-    let vote = record.flatten().next().unwrap();
+        if let Ok(record) = records.recv_timeout(Duration::from_millis(1)) {
+            break record;
+        }
+    };
+
     assert_eq!(vote.term, Term(1));
     assert_eq!(driver.acting().term_at(clock::now()), None);
     assert_ne!(driver.status().current_role, CurrentRole::Master);
 }
 
 #[test]
-fn a_master_that_leaves_closes_its_window_and_says_so_once() {
+fn a_master_that_leaves_stops_acting_and_reports_its_demotion() {
     let test_dir = TestDir::new();
     let driver = running(&test_dir);
     wait_for(&driver, "elected");
+
     driver.deliver(Input::Leave);
-    driver.left().recv_timeout(PATIENCE).unwrap();
+    driver.leave_finished().recv_timeout(PATIENCE).unwrap();
+
     assert_eq!(driver.acting().term_at(clock::now()), None);
     assert_eq!(wait_for(&driver, "demoted").term, 1);
 }
@@ -106,6 +116,7 @@ fn a_failed_disk_raises_an_alarm() {
     let test_dir = TestDir::new();
     let driver = running(&test_dir);
     wait_for(&driver, "elected");
+
     driver.deliver(Input::PersistFailed { error: "no space left".to_owned() });
     let alarm = wait_for(&driver, "alarm-storage-failed");
     assert_eq!(alarm.level.as_str(), "alarm");
@@ -118,16 +129,18 @@ fn a_lone_voter_refuses_a_transfer_for_lack_of_an_electable_successor() {
     let test_dir = TestDir::new();
     let driver = running(&test_dir);
     wait_for(&driver, "elected");
+
     let (_, answer) = driver.ask(ClientRequest::Transfer { to: None });
     let answer = answer.recv_timeout(PATIENCE).unwrap();
     assert_eq!(answer, ClientReply::HandoverRefused(HandoverRefusal::NotElectable));
 }
 
 #[test]
-fn a_quiet_node_leaves_the_marks_of_its_last_turn() {
+fn an_idle_node_records_the_progress_of_its_election_loop() {
     let test_dir = TestDir::new();
     let driver = running(&test_dir);
     wait_for(&driver, "elected");
+
     let marks = driver.loop_progress().marks();
     assert!(marks.ended > 0 && marks.due_boot_ns > 0);
     assert!(driver.loop_progress().age(clock::now().boot_ns) < PATIENCE);

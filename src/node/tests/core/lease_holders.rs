@@ -1,4 +1,15 @@
-//! The programs that act under mastership besides the daemon, and when the last of them is gone.
+//! Tests of `LeaseHolders`, which tracks the processes that run under the master's lease (the
+//! *holders*), and confirms when the last of them has stopped.
+//!
+//! The tests drive it with these methods:
+//!
+//! - `start` begins a mastership, and `extend` renews its lease.
+//! - `stop` ends the mastership at once, and `drain` ends it in a planned way.
+//! - `gone` reports that the processes of a holder have exited.
+//! - `confirm` returns the term once no holder of that term can still be alive.
+//! - `hold_back` adds a closed *gate*, which keeps the lease from the holders. `let_act` opens it.
+//! - `task` returns the phase of the mastership, for the hardware watchdog. The phase's `limit` is
+//!   the time by which all holders must be dead: their kill deadline plus `KILL_TIME`.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -13,31 +24,37 @@ use quorate_protocol::effects::StopLimit;
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::{Moment, Term};
 
+/// How long it takes to kill the processes of a holder once its kill deadline has passed.
 const KILL_TIME: Duration = Duration::from_millis(100);
 
+/// Returns the moment at `ms` milliseconds on both clocks.
 fn at(ms: u64) -> Moment {
     Moment { boot_ns: ms * 1_000_000, raw_ns: ms * 1_000_000 }
 }
 
+/// Returns a lease in `term` that ends at `until` milliseconds. Its holders are killed 500 ms
+/// later.
 fn span(term: u64, until: u64) -> LeaseSpan {
     LeaseSpan { term: Term(term), until: at(until), kill: at(until + 500) }
 }
 
-/// Holders with their mailboxes, as the driver has them.
+/// Combines the lease holders with the mailboxes through which they get their updates, as the
+/// daemon does.
 #[derive(Default)]
-struct Connected {
+struct HoldersWithMailboxes {
     holders: LeaseHolders,
     mailboxes: Mailboxes,
 }
 
-impl Connected {
+impl HoldersWithMailboxes {
+    /// Delivers the pending updates, and returns the update in `mailbox`.
     fn read(&mut self, mailbox: &Mailbox) -> Option<LeaseUpdate> {
         self.mailboxes.deliver(&mut self.holders);
         mailbox.take()
     }
 }
 
-impl Deref for Connected {
+impl Deref for HoldersWithMailboxes {
     type Target = LeaseHolders;
 
     fn deref(&self) -> &LeaseHolders {
@@ -45,22 +62,24 @@ impl Deref for Connected {
     }
 }
 
-impl DerefMut for Connected {
+impl DerefMut for HoldersWithMailboxes {
     fn deref_mut(&mut self) -> &mut LeaseHolders {
         &mut self.holders
     }
 }
 
-fn join(holders: &mut Connected) -> (HolderId, Arc<Mailbox>) {
+/// Registers a new holder at time 0, and returns its id and its mailbox.
+fn join(holders: &mut HoldersWithMailboxes) -> (HolderId, Arc<Mailbox>) {
     let mailbox = Arc::new(Mailbox::new().unwrap());
     let id = holders.join(at(0), KILL_TIME).unwrap();
     holders.mailboxes.insert(id, &mailbox);
     (id, mailbox)
 }
 
-/// Holders of term 7, which runs until 1000 ms and is killed at 1500 ms.
-fn acting() -> (Connected, HolderId, Arc<Mailbox>) {
-    let mut holders = Connected::default();
+/// Returns a setup with one holder that has been granted the lease of term 7. The lease ends at
+/// 1000 ms, and the holder is killed at 1500 ms.
+fn acting() -> (HoldersWithMailboxes, HolderId, Arc<Mailbox>) {
+    let mut holders = HoldersWithMailboxes::default();
     let (id, mailbox) = join(&mut holders);
     holders.start(span(7, 1_000));
     assert_eq!(holders.read(&mailbox), Some(LeaseUpdate::Granted(span(7, 1_000))));
@@ -69,24 +88,28 @@ fn acting() -> (Connected, HolderId, Arc<Mailbox>) {
 
 /// Promises: P6
 #[test]
-fn a_stop_is_confirmed_only_when_every_holder_said_gone() {
-    let (mut holders, one, mailbox) = acting();
-    let (other, _) = join(&mut holders);
+fn a_stop_is_confirmed_only_after_every_holder_has_reported_that_it_is_gone() {
+    let (mut holders, first, mailbox) = acting();
+    let (second, _) = join(&mut holders);
+
     holders.stop(Term(7), at(1_500), KILL_TIME);
     assert_eq!(holders.read(&mailbox), Some(LeaseUpdate::Stop { term: Term(7), kill: at(1_500) }));
     assert_eq!(holders.confirm(at(9_000)), None);
-    holders.gone(one, Term(7));
+
+    holders.gone(first, Term(7));
     assert_eq!(holders.confirm(at(9_000)), None);
-    holders.gone(other, Term(6));
-    assert_eq!(holders.confirm(at(9_000)), None, "that was another term");
-    holders.gone(other, Term(7));
+
+    holders.gone(second, Term(6));
+    assert_eq!(holders.confirm(at(9_000)), None, "a report for another term is ignored");
+
+    holders.gone(second, Term(7));
     assert_eq!(holders.confirm(at(9_000)), Some(Term(7)));
-    assert_eq!(holders.confirm(at(9_000)), None, "once");
+    assert_eq!(holders.confirm(at(9_000)), None, "the stop is confirmed only once");
 }
 
 #[test]
 fn a_stop_without_holders_is_confirmed_at_once() {
-    let mut holders = Connected::default();
+    let mut holders = HoldersWithMailboxes::default();
     holders.start(span(7, 1_000));
     holders.stop(Term(7), at(1_500), KILL_TIME);
     assert_eq!(holders.confirm(at(0)), Some(Term(7)));
@@ -94,17 +117,25 @@ fn a_stop_without_holders_is_confirmed_at_once() {
 
 /// Promises: P6
 #[test]
-fn who_is_held_back_acts_only_once_it_is_let() {
-    let mut holders = Connected::default();
+fn holders_get_the_lease_only_after_the_activation_gate_opens() {
+    let mut holders = HoldersWithMailboxes::default();
     holders.hold_back(ActivationGate::Watchdog);
     let (_, early) = join(&mut holders);
     holders.start(span(7, 1_000));
     let (_, late) = join(&mut holders);
     holders.extend(span(7, 2_000));
+
     assert!(holders.is_held());
     assert_eq!((holders.read(&early), holders.read(&late)), (None, None));
+    // 2600 ms is the end of the lease (2000 ms), plus 500 ms until the kill, plus `KILL_TIME` (100
+    // ms).
     assert_eq!(holders.task(KILL_TIME), MastershipPhase::Held { term: Term(7), limit: at(2_600) });
-    assert_eq!(holders.let_act(ActivationGate::Watchdog, Term(6)), None, "that was another term");
+
+    assert_eq!(
+        holders.let_act(ActivationGate::Watchdog, Term(6)),
+        None,
+        "opening the gate for another term is ignored"
+    );
     assert_eq!(holders.let_act(ActivationGate::Watchdog, Term(7)), Some(span(7, 2_000)));
     let granted = Some(LeaseUpdate::Granted(span(7, 2_000)));
     assert_eq!((holders.read(&early), holders.read(&late)), (granted, granted));
@@ -117,22 +148,35 @@ fn who_is_held_back_acts_only_once_it_is_let() {
 /// Promises: P1
 /// R30
 #[test]
-fn of_two_gates_both_have_to_open_and_the_watchdog_sees_its_own() {
-    let mut holders = Connected::default();
+fn holders_wait_for_both_gates_but_the_watchdog_phase_depends_only_on_its_own() {
+    let mut holders = HoldersWithMailboxes::default();
     holders.hold_back(ActivationGate::Watchdog);
     holders.hold_back(ActivationGate::Fence);
     let (_, mailbox) = join(&mut holders);
     holders.start(span(7, 1_000));
     let both = [ActivationGate::Watchdog, ActivationGate::Fence].map(|gate| holders.held_by(gate));
     assert_eq!(both, [Some(Term(7)); 2]);
+
+    // Two *gates* keep the lease from the holder: one for the hardware watchdog, and one for
+    // fencing. Open only the watchdog's gate. The phase that the watchdog sees (`task`) becomes
+    // `Acting`, but the holder still gets no lease.
     assert_eq!(holders.let_act(ActivationGate::Watchdog, Term(7)), None);
     assert_eq!(
         holders.task(KILL_TIME),
         MastershipPhase::Acting { term: Term(7), limit: at(1_600) }
     );
-    assert!(holders.is_held() && holders.read(&mailbox).is_none(), "the fence is shut");
+    assert!(
+        holders.is_held() && holders.read(&mailbox).is_none(),
+        "the fence gate is still closed"
+    );
+
+    // The lease holder gets the lease only when the second of the two gates, the one for fencing,
+    // opens too.
     assert_eq!(holders.let_act(ActivationGate::Fence, Term(7)), Some(span(7, 1_000)));
     assert_eq!(holders.read(&mailbox), Some(LeaseUpdate::Granted(span(7, 1_000))));
+
+    // `held_by` returns the term of the mastership that is waiting for a gate to open. After the
+    // stop, no mastership is waiting at either gate.
     holders.stop(Term(7), at(1_500), KILL_TIME);
     assert_eq!(
         [ActivationGate::Watchdog, ActivationGate::Fence].map(|gate| holders.held_by(gate)),
@@ -141,11 +185,12 @@ fn of_two_gates_both_have_to_open_and_the_watchdog_sees_its_own() {
 }
 
 #[test]
-fn a_stop_before_anybody_was_let_act_is_confirmed_at_once() {
-    let mut holders = Connected::default();
+fn a_stop_before_the_gate_has_opened_is_confirmed_at_once() {
+    let mut holders = HoldersWithMailboxes::default();
     holders.hold_back(ActivationGate::Watchdog);
     let (_, mailbox) = join(&mut holders);
     holders.start(span(7, 1_000));
+
     holders.stop(Term(7), at(1_500), KILL_TIME);
     assert_eq!(holders.let_act(ActivationGate::Watchdog, Term(7)), None);
     assert_eq!(holders.confirm(at(0)), Some(Term(7)));
@@ -154,145 +199,192 @@ fn a_stop_before_anybody_was_let_act_is_confirmed_at_once() {
 }
 
 #[test]
-fn what_is_told_to_end_may_not_live_longer_than_it_might_before() {
+fn a_stop_order_cannot_postpone_the_kill_deadline() {
     let (mut holders, _, _) = acting();
+    // The order to stop sets a kill deadline of 9000 ms, but the lease already has one of 1500 ms,
+    // and the earlier deadline applies. Killing takes another 100 ms (`KILL_TIME`), which gives the
+    // limit of 1600 ms.
     holders.stop(Term(7), at(9_000), KILL_TIME);
     assert_eq!(holders.task(KILL_TIME), MastershipPhase::Stopping { limit: at(1_600) });
 }
 
 /// Promises: P6
 #[test]
-fn a_holder_that_broke_off_counts_as_alive_until_it_is_surely_killed() {
+fn a_holder_that_disconnects_counts_as_alive_until_its_latest_kill_deadline() {
     let (mut holders, id, _) = acting();
     holders.extend(span(7, 2_000));
     holders.extend(span(7, 1_200));
     holders.leave(id);
     holders.stop(Term(7), at(100), KILL_TIME);
-    // It may never have heard of the shorter end.
+
+    // The lease was shortened from 2000 ms to 1200 ms, but the disconnected holder may have missed
+    // that update. The daemon must therefore assume 2000 ms. The kill deadline is 500 ms after
+    // that, and killing takes 100 ms (`KILL_TIME`), so the holder is certainly dead at 2600 ms.
     assert_eq!(holders.next(), Some(at(2_600)));
     assert_eq!(holders.confirm(at(2_599)), None);
+
+    // The deadline of 2600 ms must have passed on both clocks. Here it has passed on the boot
+    // clock, but not on the raw clock.
     let one_clock = Moment { boot_ns: at(9_000).boot_ns, raw_ns: at(2_599).raw_ns };
     assert_eq!(holders.confirm(one_clock), None);
+
     assert_eq!(holders.confirm(at(2_600)), Some(Term(7)));
     assert_eq!(holders.next(), None);
 }
 
 /// Promises: P6
 #[test]
-fn a_holder_that_is_mourned_lives_until_it_is_said_to_be_gone() {
+fn a_disconnected_holder_that_is_watched_counts_as_alive_until_reported_gone() {
     let (mut holders, id, mailbox) = acting();
+    // The lease holder's connection breaks, but the daemon can still watch its processes.
+    // `disconnected` simulates this case, whereas `leave` would end the watching too.
     holders.disconnected(id);
     holders.extend(span(7, 2_000));
-    assert_eq!(holders.read(&mailbox), None, "it would not hear it");
+    assert_eq!(holders.read(&mailbox), None, "a disconnected holder gets no updates");
     assert_eq!(holders.due(id, KILL_TIME).unwrap().kill, at(1_500));
+
+    // The daemon can still see the processes of this disconnected lease holder. It waits for them
+    // to exit, however long that takes, so `next` returns no deadline.
     holders.stop(Term(7), at(1_500), KILL_TIME);
     assert_eq!(holders.next(), None);
     assert_eq!(holders.confirm(at(99_000)), None);
+
     holders.gone(id, Term(7));
     assert_eq!(holders.confirm(at(99_000)), Some(Term(7)));
 }
 
 #[test]
-fn who_has_only_a_place_is_granted_nothing() {
-    let mut holders = Connected::default();
+fn an_idle_holder_is_never_granted_the_lease() {
+    let mut holders = HoldersWithMailboxes::default();
     let mailbox = Arc::new(Mailbox::new().unwrap());
+    // A holder that joins as idle occupies one of the `HOLDERS_MAX` slots, but never gets the
+    // lease.
     let id = holders.join_idle(at(0), KILL_TIME).unwrap();
     holders.mailboxes.insert(id, &mailbox);
+
     holders.start(span(7, 1_000));
     holders.extend(span(7, 2_000));
     assert_eq!((holders.read(&mailbox), holders.due(id, KILL_TIME)), (None, None));
+
     holders.stop(Term(7), at(1_500), KILL_TIME);
     assert_eq!(holders.confirm(at(0)), Some(Term(7)));
 }
 
 #[test]
-fn a_holder_that_comes_during_a_mastership_is_granted_what_is_left_and_nothing_after_its_stop() {
+fn a_new_holder_gets_the_current_lease_unless_the_stop_has_begun() {
     let (mut holders, _, _) = acting();
     holders.extend(span(7, 2_000));
     let (_, late) = join(&mut holders);
     assert_eq!(holders.read(&late), Some(LeaseUpdate::Granted(span(7, 2_000))));
+
     holders.stop(Term(7), at(1_500), KILL_TIME);
     let (_, later) = join(&mut holders);
     assert_eq!(holders.read(&later), None);
 }
 
 #[test]
-fn a_slow_holder_reads_the_newest_extension_and_a_grant_it_never_read() {
+fn a_slow_holder_reads_only_the_newest_lease_and_never_misses_the_grant() {
     let (mut holders, _, mailbox) = acting();
-    (2..9).for_each(|second| holders.extend(span(7, second * 1_000)));
+    for second in 2..9 {
+        holders.extend(span(7, second * 1_000));
+    }
     assert_eq!(holders.read(&mailbox), Some(LeaseUpdate::Extended(span(7, 8_000))));
+
+    // The lease is extended before this holder has read its first update. It therefore gets a
+    // single `Granted` with the extended lease, and no `Extended`.
     let (_, unread) = join(&mut holders);
     holders.extend(span(7, 9_000));
     assert_eq!(holders.read(&unread), Some(LeaseUpdate::Granted(span(7, 9_000))));
 }
 
 #[test]
-fn there_is_room_for_so_many_and_the_surely_dead_leave_theirs() {
+fn the_number_of_holders_is_limited_and_a_slot_is_freed_at_the_kill_deadline() {
     let (mut holders, first, _) = acting();
     for _ in 1..HOLDERS_MAX {
         join(&mut holders);
     }
     assert_eq!(holders.join(at(0), KILL_TIME), None);
+
     holders.leave(first);
-    assert_eq!(holders.join(at(1_599), KILL_TIME), None, "it may live still");
+    assert_eq!(holders.join(at(1_599), KILL_TIME), None, "the holder that left may still be alive");
     assert!(holders.join(at(1_600), KILL_TIME).is_some());
 }
 
 /// Promises: P6
 /// R32
 #[test]
-fn once_told_to_end_nothing_goes_on_in_that_term() {
-    let (mut holders, one, mailbox) = acting();
+fn holders_may_not_continue_in_a_term_after_the_stop_order() {
+    let (mut holders, id, mailbox) = acting();
     assert!(holders.may_go_on(Term(7)) && !holders.may_go_on(Term(6)));
+
     holders.stop(Term(7), at(1_200), KILL_TIME);
     assert!(!holders.may_go_on(Term(7)));
     assert_eq!(holders.read(&mailbox), Some(LeaseUpdate::Stop { term: Term(7), kill: at(1_200) }));
+
     assert_eq!(holders.confirm(at(900)), None);
-    holders.gone(one, Term(7));
+    holders.gone(id, Term(7));
     assert_eq!(holders.confirm(at(900)), Some(Term(7)));
 }
 
 /// R83
 #[test]
-fn in_a_planned_end_each_holder_gets_its_own_time_and_hooks_follow_slow_programs() {
+fn in_a_planned_stop_each_holder_gets_its_own_time_and_hooks_stop_last() {
     let term = Term(1);
     let timing = Timing::DEFAULT;
     let second = Duration::from_secs(1);
     let at = |seconds| Moment::default().after(second * seconds);
-    let mut holders = Connected::default();
-    let times = [None, Some(StopTime::Program(second * 60)), Some(StopTime::Hooks(second * 30))];
-    let [plain, slow, hooks] = times.map(|stop_time| {
+
+    // Register three lease holders: one that requests no time to stop, a program that needs 60 s to
+    // stop, and the hooks, which need 30 s more after the program has stopped.
+    let mut holders = HoldersWithMailboxes::default();
+    let mut join_with = |stop_time: Option<StopTime>| {
         let (id, mailbox) = join(&mut holders);
         holders.set_stop_time(id, stop_time);
         (id, mailbox)
-    });
+    };
+    let (plain, plain_mailbox) = join_with(None);
+    let (slow, slow_mailbox) = join_with(Some(StopTime::Program(second * 60)));
+    let (hooks, hooks_mailbox) = join_with(Some(StopTime::Hooks(second * 30)));
+
     holders.start(LeaseSpan { term, until: at(3), kill: at(4) });
-    assert!(matches!(holders.read(&hooks.1), Some(LeaseUpdate::Granted(_))));
+    assert!(matches!(holders.read(&hooks_mailbox), Some(LeaseUpdate::Granted(_))));
     assert_eq!(holders.stop_time(), second * 90);
+
+    // A holder that has not requested time to stop gets an immediate `Stop` instead of a `Drain`.
     holders.drain(term, at(4), None, &timing, at(1));
     assert_eq!(
-        holders.read(&plain.1),
+        holders.read(&plain_mailbox),
         Some(LeaseUpdate::Stop { term, kill: at(1).after(timing.stop()) })
     );
-    holders.gone(plain.0, term);
+    holders.gone(plain, term);
+
+    // The planned stop began at 1 s, and the slow program may take 60 s, so its kill deadline is 61
+    // s. At 60 s it is still running. The hooks are stopped only after the program, so their lease
+    // is extended in the meantime.
     holders.drain(term, at(63), None, &timing, at(60));
-    assert_eq!(holders.read(&slow.1), Some(LeaseUpdate::Drain { term, kill: at(61) }));
-    assert!(matches!(holders.read(&hooks.1), Some(LeaseUpdate::Extended(_))));
-    holders.gone(slow.0, term);
+    assert_eq!(holders.read(&slow_mailbox), Some(LeaseUpdate::Drain { term, kill: at(61) }));
+    assert!(matches!(holders.read(&hooks_mailbox), Some(LeaseUpdate::Extended(_))));
+
+    // The hooks are stopped after the last program is gone.
+    holders.gone(slow, term);
     assert_eq!(holders.confirm(at(60)), None);
-    assert_eq!(holders.read(&hooks.1), Some(LeaseUpdate::Drain { term, kill: at(63) }));
-    holders.gone(hooks.0, term);
+    assert_eq!(holders.read(&hooks_mailbox), Some(LeaseUpdate::Drain { term, kill: at(63) }));
+    holders.gone(hooks, term);
     assert_eq!(holders.confirm(at(61)), Some(term));
 }
 
 /// R88
 #[test]
-fn the_watchdog_follows_the_lease_during_a_planned_end() {
+fn the_watchdog_limit_follows_the_lease_during_a_planned_stop() {
     let term = Term(1);
     let timing = Timing::DEFAULT;
     let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
-    let mut holders = Connected::default();
+    let mut holders = HoldersWithMailboxes::default();
     holders.start(LeaseSpan { term, until: at(3), kill: at(4) });
+
+    // The planned stop must finish by 6 s, but the hardware watchdog ignores that. Its `limit`
+    // depends only on `kill`, the kill deadline of the lease, which is 4 s at first and 9 s after a
+    // renewal.
     for kill in [at(4), at(9)] {
         holders.drain(term, kill, Some(StopLimit::All(at(6))), &timing, at(1));
         let limit = kill.after(timing.kill());

@@ -1,4 +1,4 @@
-//! The driver and what it publishes.
+//! Tests of the driver and of the state that it publishes.
 
 pub(crate) mod acting_window;
 mod clock_watch;

@@ -1,4 +1,4 @@
-//! cluster.yaml on disk, and its edits.
+//! Tests of the copies of cluster.yaml on disk, and of manual edits to them.
 
 pub(crate) mod archive;
 pub(crate) mod reconcile;

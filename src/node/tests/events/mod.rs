@@ -1,4 +1,4 @@
-//! Events, their history and the log.
+//! Tests of events, the event history, and the log.
 
 pub(crate) mod acting_log;
 pub(crate) mod codes;

@@ -1,5 +1,18 @@
-//! The hook scheduler with a simulated supervisor and driver, which check the invariants after
-//! every step.
+//! A test harness for the hook scheduler. It simulates the hook supervisor and the node's driver,
+//! and checks the scheduler's invariants after every step.
+//!
+//! A test reports an event by calling one of these methods. The harness then performs the
+//! scheduler's actions, and records them in its public fields.
+//!
+//! | method | simulated event |
+//! |---|---|
+//! | `grant_next_term` | the node becomes master |
+//! | `order_stop`, `order_drain` | the node is ordered to stop, at once or in a planned way |
+//! | `finish_hook` | the running hook exits |
+//! | `finish_cleanup` | the supervisor cleans up after a mastership, by running `backup` |
+//! | `crash_supervisor` | the supervisor crashes |
+//! | `advance_time` | time passes |
+//! | `send_input` | any other input for the scheduler |
 
 use std::time::Duration;
 
@@ -11,7 +24,7 @@ use quorate_protocol::types::{Moment, Term};
 use quorate_protocol::undo::UndoState;
 use quorate_supervisor::hooks::messages::HookExit;
 
-/// Every hook is there.
+/// A policy with the `master`, `backup` and `no_quorum` hooks, but without a `check` hook.
 pub(super) const ALL: HookPolicy = HookPolicy {
     has_master: true,
     has_check: false,
@@ -22,234 +35,280 @@ pub(super) const ALL: HookPolicy = HookPolicy {
     kill_time: Duration::from_millis(250),
 };
 
-/// How long a paper stop may take.
+/// The time from a simulated stop order until the hook processes are killed.
 pub(super) const STOP: Duration = Duration::from_millis(500);
 
+/// A `HookScheduler`, together with the simulated state of the hook supervisor and the driver.
 pub(super) struct SchedulerHarness {
     scheduler: HookScheduler,
     pub(super) now: Moment,
-    /// What was begun, in order.
-    pub(super) begun: Vec<State>,
-    /// The last thing each of these said.
+    /// The states whose hooks the scheduler has started, in order.
+    pub(super) started_hooks: Vec<State>,
+    /// Whether the hooks allow this node to be elected, as the scheduler last reported.
     pub(super) is_ready: Option<bool>,
+    /// The state that is set up on this machine, according to the scheduler's last `Record` action.
+    /// `None` if the state is unknown.
     pub(super) recorded: Option<State>,
-    /// What was said besides, in order.
-    pub(super) said: Vec<&'static str>,
-    /// When it wants to be asked again.
+    /// The names of the scheduler's other actions, such as `"stop"` or `"confirm"`, in order.
+    pub(super) actions: Vec<&'static str>,
+    /// The time at which the scheduler wants `next_action` to be called again.
     pub(super) wake: Option<Moment>,
-    running: Option<u64>,
-    undo: Option<u64>,
-    armed: Option<Term>,
-    granted: Option<Term>,
-    stopped: Term,
+    /// The id of the hook run that is in progress.
+    running_id: Option<u64>,
+    /// The run id of the cleanup hook that the supervisor will run when mastership ends.
+    cleanup_id: Option<u64>,
+    /// The term for which the supervisor is armed, which means that it will clean up after that
+    /// term.
+    armed_term: Option<Term>,
+    /// The term in which this node is master, until the scheduler confirms that it has stopped.
+    granted_term: Option<Term>,
+    /// The last term that was ordered to end.
+    stopped_term: Term,
+    /// The number of terms that have been granted so far.
     terms: u64,
+    /// The sequence number of the most recently started run. It must never decrease.
     seq: u64,
 }
 
 impl SchedulerHarness {
-    /// A node that has just started, with a guard.
+    /// Creates a node that has just started, and whose hook supervisor is ready.
     pub(super) fn new(policy: HookPolicy) -> Self {
         let mut harness = Self {
             scheduler: HookScheduler::new(policy, 0, Term(0)),
             now: Moment::default(),
-            begun: Vec::new(),
+            started_hooks: Vec::new(),
             is_ready: None,
             recorded: None,
-            said: Vec::new(),
+            actions: Vec::new(),
             wake: None,
-            running: None,
-            undo: None,
-            armed: None,
-            granted: None,
-            stopped: Term(0),
+            running_id: None,
+            cleanup_id: None,
+            armed_term: None,
+            granted_term: None,
+            stopped_term: Term(0),
             terms: 0,
             seq: 0,
         };
-        harness.hear(SchedulerInput::Ready);
+        harness.send_input(SchedulerInput::Ready);
+
         harness
     }
 
-    /// The same, after its first `backup`.
+    /// Creates a node whose initial `backup` hook has already succeeded.
     pub(super) fn ready(policy: HookPolicy) -> Self {
         let mut harness = Self::new(policy);
-        harness.ends(HookExit::Code(0));
-        harness.begun.clear();
+        harness.finish_hook(HookExit::Code(0));
+        harness.started_hooks.clear();
         harness
     }
 
-    /// The same where no `backup` hook is.
+    /// Creates a node that has no `backup` hook, and is therefore ready at once.
     pub(super) fn ready_without_backup() -> Self {
         Self::new(HookPolicy { has_backup: false, ..ALL })
     }
 
-    pub(super) fn hear(&mut self, heard: SchedulerInput) {
-        self.scheduler.on_input(self.now, heard);
-        self.play();
+    /// Passes `input` to the scheduler, and performs the resulting actions.
+    pub(super) fn send_input(&mut self, input: SchedulerInput) {
+        self.scheduler.on_input(self.now, input);
+        self.run_until_idle();
     }
 
-    /// Time passes, and it is asked whenever it wants to be.
-    pub(super) fn passes(&mut self, span: Duration) {
+    /// Advances the clock by `span`, and polls the scheduler at every wake-up time that it
+    /// requests.
+    pub(super) fn advance_time(&mut self, span: Duration) {
         let end = self.now.after(span);
         while let Some(wake) = self.wake.filter(|wake| end.has_surely_reached(*wake)) {
             self.now = self.now.latest(wake);
-            self.play();
+            self.run_until_idle();
         }
+
         self.now = end;
-        self.play();
+        self.run_until_idle();
     }
 
-    /// This node acts in its next term.
-    pub(super) fn is_granted(&mut self) -> Term {
-        assert_eq!(self.granted, None, "one mastership at a time");
+    /// Makes this node master in the next term, and returns that term.
+    pub(super) fn grant_next_term(&mut self) -> Term {
+        assert_eq!(self.granted_term, None, "one mastership at a time");
+
         self.terms += 1;
         let term = Term(self.terms);
-        self.granted = Some(term);
-        self.hear(SchedulerInput::Granted { term });
+        self.granted_term = Some(term);
+        self.send_input(SchedulerInput::Granted { term });
         term
     }
 
-    /// Its acting has to end, by a kill moment in half a second.
-    pub(super) fn is_stopped(&mut self) {
-        let term = self.granted.expect("it acts");
-        self.stopped = term;
-        self.hear(SchedulerInput::Stop { term, kill: self.now.after(STOP) });
+    /// Orders the master to stop. The deadline for killing its hook processes is `STOP` from now.
+    pub(super) fn order_stop(&mut self) {
+        let term = self.granted_term.expect("the node is master");
+        self.stopped_term = term;
+        self.send_input(SchedulerInput::Stop { term, kill: self.now.after(STOP) });
     }
 
-    /// Its acting ends by plan, and the lease lasts for another `STOP`.
-    pub(super) fn is_drained(&mut self) {
-        let term = self.granted.expect("it acts");
-        self.stopped = term;
-        self.hear(SchedulerInput::Drain { term, kill: self.now.after(STOP) });
+    /// Orders a planned stop (a drain), in which the lease lasts for another `STOP`.
+    pub(super) fn order_drain(&mut self) {
+        let term = self.granted_term.expect("the node is master");
+        self.stopped_term = term;
+        self.send_input(SchedulerInput::Drain { term, kill: self.now.after(STOP) });
     }
 
-    /// Time passes in a planned end whose lease is renewed.
-    pub(super) fn drains_for(&mut self, span: Duration) {
+    /// Lets `span` pass during a planned stop, and renews the lease every 100 ms.
+    pub(super) fn drain_for(&mut self, span: Duration) {
         for _ in 0..span.as_millis() / 100 {
-            self.is_drained();
-            self.passes(Duration::from_millis(100));
+            self.order_drain();
+            self.advance_time(Duration::from_millis(100));
         }
     }
 
+    /// Returns whether the cleanup after the last mastership is pending, has failed, or is done.
     pub(super) fn undo_state(&self) -> UndoState {
         self.scheduler.undo_state()
     }
 
-    /// What runs ends so.
-    pub(super) fn ends(&mut self, end: HookExit) {
-        let id = self.running.take().expect("something runs");
-        self.hear(SchedulerInput::Ended { id, end });
+    /// Ends the running hook with the exit status `end`.
+    pub(super) fn finish_hook(&mut self, end: HookExit) {
+        let id = self.running_id.take().expect("a hook is running");
+        self.send_input(SchedulerInput::Ended { id, end });
     }
 
-    /// The armed guard kills what runs, undoes it with that outcome, and says so.
-    pub(super) fn undoes(&mut self, end: HookExit) {
-        assert!(self.armed.take().is_some(), "the guard is armed");
-        if let Some(id) = self.running.take() {
+    /// Simulates what the hook supervisor does when mastership ends. It kills the running hook,
+    /// runs the cleanup hook with the result `end`, and reports that no process is left.
+    pub(super) fn finish_cleanup(&mut self, end: HookExit) {
+        assert!(self.armed_term.take().is_some(), "the supervisor is armed");
+
+        // Report the exits of the running hook and of the cleanup hook. Use `on_input`, which
+        // informs the scheduler without letting it act. The scheduler acts only at the `send_input`
+        // below, when it knows of both exits.
+        if let Some(id) = self.running_id.take() {
             self.scheduler.on_input(self.now, SchedulerInput::Ended { id, end: HookExit::Stopped });
         }
-        if let Some(id) = self.undo.take() {
+        if let Some(id) = self.cleanup_id.take() {
             self.scheduler.on_input(self.now, SchedulerInput::Ended { id, end });
         }
-        self.hear(SchedulerInput::Gone);
+
+        self.send_input(SchedulerInput::Gone);
     }
 
-    /// The guard dies, with all it ran, and what it left behind is swept.
-    pub(super) fn loses_its_guard(&mut self) {
-        (self.running, self.undo) = (None, None);
-        self.hear(SchedulerInput::Broken);
-        self.armed = None;
-        self.hear(SchedulerInput::Swept);
+    /// Simulates a crash of the hook supervisor, after which its leftover processes are killed.
+    pub(super) fn crash_supervisor(&mut self) {
+        self.running_id = None;
+        self.cleanup_id = None;
+        self.send_input(SchedulerInput::Broken);
+
+        self.armed_term = None;
+        self.send_input(SchedulerInput::Swept);
     }
 
-    pub(super) fn runs(&self) -> bool {
-        self.running.is_some()
+    /// Returns whether a hook is running.
+    pub(super) fn is_hook_running(&self) -> bool {
+        self.running_id.is_some()
     }
 
     pub(super) fn is_armed(&self) -> bool {
-        self.armed.is_some()
+        self.armed_term.is_some()
     }
 
+    /// Returns the term in which this node is master.
     pub(super) fn acts_in(&self) -> Option<Term> {
-        self.granted
+        self.granted_term
     }
 
+    /// Returns whether the current mastership has been ordered to stop, but the stop is not
+    /// confirmed yet.
     pub(super) fn is_stopping(&self) -> bool {
-        self.granted == Some(self.stopped)
+        self.granted_term == Some(self.stopped_term)
     }
 
+    /// Returns the state that the last successful hook has set up, if the scheduler knows it.
     pub(super) fn applied(&self) -> Option<State> {
         self.scheduler.applied()
     }
 
-    fn play(&mut self) {
+    /// Performs the scheduler's actions until the scheduler is idle.
+    fn run_until_idle(&mut self) {
         for _ in 0..100 {
-            let verdict = self.scheduler.next_action(self.now);
-            if let SchedulerAction::Idle { wake } = verdict {
+            let action = self.scheduler.next_action(self.now);
+            if let SchedulerAction::Idle { wake } = action {
                 self.wake = wake;
                 return;
             }
-            self.perform(verdict);
+            self.perform(action);
         }
-        panic!("it never rests");
+        panic!("the scheduler never becomes idle");
     }
 
-    fn perform(&mut self, verdict: SchedulerAction) {
-        match verdict {
+    /// Checks the invariants that apply to `action`, and simulates its effect.
+    fn perform(&mut self, action: SchedulerAction) {
+        match action {
             SchedulerAction::Idle { .. } => {}
             SchedulerAction::Arm { term, undo } => {
-                assert_eq!(self.armed, None, "one guard guards one mastership");
-                (self.armed, self.undo) = (Some(term), undo);
+                assert_eq!(self.armed_term, None, "the supervisor is armed for one term at a time");
+                self.armed_term = Some(term);
+                self.cleanup_id = undo;
             }
             SchedulerAction::Run { id, state, seq } => self.begin(id, state, seq),
             SchedulerAction::Check { id, state, seq } => {
                 self.begin(id, state, seq);
-                self.begun.pop();
-                self.said.push("check");
+                // `begin` has added this run to `started_hooks`, but that list is only for hooks
+                // that set up a state. Record the `check` hook in `actions` instead.
+                self.started_hooks.pop();
+                self.actions.push("check");
             }
             SchedulerAction::Lost { is_lost } => {
-                self.said.push(if is_lost { "lost" } else { "found" });
+                self.actions.push(if is_lost { "lost" } else { "found" });
             }
             SchedulerAction::Stop { kill } => {
-                assert!(self.armed.is_some(), "only what is armed is stopped");
+                assert!(self.armed_term.is_some(), "only an armed supervisor may be stopped");
+                // The kill deadline must be less than twice `STOP` from now.
                 assert!(!kill.has_surely_reached(self.now.after(STOP * 2)));
-                self.said.push("stop");
+                self.actions.push("stop");
             }
-            SchedulerAction::Postpone { .. } => self.said.push("postpone"),
+            SchedulerAction::Postpone { .. } => self.actions.push("postpone"),
             SchedulerAction::Abandon => {
-                assert!(self.armed.is_some(), "only what acts is ended by force");
-                self.said.push("abandon");
-                self.loses_its_guard();
-                self.hear(SchedulerInput::Ready);
+                // The scheduler gives up on the supervisor. The daemon kills it, and starts a new
+                // one.
+                assert!(self.armed_term.is_some(), "only an armed supervisor may be killed");
+                self.actions.push("abandon");
+                self.crash_supervisor();
+                self.send_input(SchedulerInput::Ready);
             }
             SchedulerAction::Confirm { term } => {
-                assert_eq!(self.granted.take(), Some(term));
-                assert_eq!(term, self.stopped, "only what has to end is confirmed");
-                assert_eq!(self.armed, None, "nothing acts when a stop is confirmed");
-                self.said.push("confirm");
+                assert_eq!(self.granted_term.take(), Some(term));
+                assert_eq!(
+                    term, self.stopped_term,
+                    "a stop is confirmed only after it was ordered"
+                );
+                assert_eq!(self.armed_term, None, "a stop is confirmed only after the cleanup");
+                self.actions.push("confirm");
             }
             SchedulerAction::End { term } => {
-                assert_eq!(self.granted, Some(term));
-                self.said.push("end");
-                self.stopped = term;
+                // The scheduler asks for the mastership to end. The real daemon would answer with
+                // an order to stop, so the harness sends that order.
+                assert_eq!(self.granted_term, Some(term));
+                self.actions.push("end");
+                self.stopped_term = term;
                 let kill = self.now.after(STOP);
                 self.scheduler.on_input(self.now, SchedulerInput::Stop { term, kill });
             }
-            SchedulerAction::StepDown => self.said.push("step-down"),
+            SchedulerAction::StepDown => self.actions.push("step-down"),
             SchedulerAction::Condition { is_ready } => self.is_ready = Some(is_ready),
             SchedulerAction::Record { state, .. } => self.recorded = state,
-            SchedulerAction::GiveUp { .. } => self.said.push("give-up"),
-            SchedulerAction::UndoneLate => self.said.push("late"),
+            SchedulerAction::GiveUp { .. } => self.actions.push("give-up"),
+            SchedulerAction::UndoneLate => self.actions.push("late"),
         }
     }
 
+    /// Records the start of a hook run, after checking that the run is allowed at this point.
     fn begin(&mut self, id: u64, state: State, seq: u64) {
-        assert_eq!(self.running, None, "two at once");
-        assert!(seq >= self.seq, "an earlier state after a later one");
+        assert_eq!(self.running_id, None, "two hooks run at once");
+        assert!(seq >= self.seq, "an earlier state is set up after a later one");
         if let State::Master(term) = state {
-            assert_eq!(self.granted, Some(term), "master without being it");
-            assert!(term > self.stopped, "master after it was stopped");
-            assert_eq!(self.armed, Some(term), "master without a guard that ends it");
+            assert_eq!(self.granted_term, Some(term), "`master` runs on a node that is not master");
+            assert!(term > self.stopped_term, "`master` runs after its term was stopped");
+            assert_eq!(self.armed_term, Some(term), "`master` runs without an armed supervisor");
         }
-        (self.running, self.seq) = (Some(id), seq);
-        self.begun.push(state);
+
+        self.running_id = Some(id);
+        self.seq = seq;
+        self.started_hooks.push(state);
     }
 }

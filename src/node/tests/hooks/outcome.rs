@@ -1,18 +1,20 @@
-//! How the outcome of a hook is reported.
+//! Tests of the event that reports the outcome of a hook.
 
 use quorate_config::settings::hooks::HookName;
 use quorate_config::wire::codes::Code;
 use quorate_node::hooks::outcome::{HookOutcome, daemon_event};
 use quorate_supervisor::hooks::messages::HookExit;
 
-fn told(end: HookExit, last: Option<&str>) -> Option<(Code, String)> {
-    let ran = HookOutcome { end, last: last.map(str::to_owned), dropped: 0, took_ms: 120 };
-    daemon_event(HookName::Master, &ran)
+/// Returns the code and message of the event for a `master` hook that ended with `end`. `last` is
+/// the last line of the hook's output.
+fn event_for(end: HookExit, last: Option<&str>) -> Option<(Code, String)> {
+    let outcome = HookOutcome { end, last: last.map(str::to_owned), dropped: 0, took_ms: 120 };
+    daemon_event(HookName::Master, &outcome)
         .map(|daemon_event| (daemon_event.code, daemon_event.message))
 }
 
 #[test]
-fn every_end_of_a_hook_has_its_code_and_its_reason() {
+fn each_hook_exit_is_reported_with_an_event_code_and_a_reason() {
     let cases = [
         (HookExit::Code(0), Code::HookOk, "hook master: ok in 120 ms"),
         (
@@ -32,12 +34,13 @@ fn every_end_of_a_hook_has_its_code_and_its_reason() {
         ),
         (HookExit::NotStarted, Code::HookFailed, "hook master could not be started: no route"),
     ];
+
     for (end, code, message) in cases {
-        assert_eq!(told(end, Some("no route")), Some((code, message.to_owned())));
+        assert_eq!(event_for(end, Some("no route")), Some((code, message.to_owned())));
     }
 }
 
 #[test]
-fn a_hook_that_mastership_cut_short_is_no_event() {
-    assert_eq!(told(HookExit::Stopped, None), None);
+fn a_hook_that_is_stopped_because_mastership_ended_causes_no_event() {
+    assert_eq!(event_for(HookExit::Stopped, None), None);
 }

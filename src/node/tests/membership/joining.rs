@@ -1,4 +1,5 @@
-//! Which nodes may join, by one document and one request, and where a token is valid.
+//! Tests of joining a cluster: which join requests are admitted, given the invitations in
+//! cluster.yaml, and how invitations and tokens are parsed.
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::pending_members::{INVITES_MAX, parse_pending_members};
@@ -11,9 +12,13 @@ use quorate_protocol::durable::Document;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
-const NUMBER: [u8; 32] = [3; 32];
+/// The secret value that identifies the TLS session of a join request. The joining node proves that
+/// it holds the token, and includes this value in the proof. The proof therefore cannot be replayed
+/// in another session.
+const SESSION_NUMBER: [u8; 32] = [3; 32];
 const NOW: &str = "2026-11-22T12:00:00Z";
 
+/// Returns a token whose invitation id and secret both consist of the byte `invite`.
 fn token(invite: u8) -> Token {
     Token {
         cluster: CLUSTER,
@@ -25,18 +30,22 @@ fn token(invite: u8) -> Token {
     }
 }
 
-/// The document's line for a token.
-fn open(token: &Token, more: &str, until: &str) -> String {
+/// Returns the line of cluster.yaml that holds the invitation for `token`. The line contains only a
+/// hash that is derived from the token's secret. `extra_keys` is inserted into the entry, and
+/// `until` is the time at which the invitation expires.
+fn invite_line(token: &Token, extra_keys: &str, until: &str) -> String {
     let hash = kept(token.cluster, token.invite, &token.secret);
     format!(
-        "  - {{id: \"{}\", {more}until: \"{until}\", secret: \"SHA256:{hash}\"}}\n",
+        "  - {{id: \"{}\", {extra_keys}until: \"{until}\", secret: \"SHA256:{hash}\"}}\n",
         token.invite
     )
 }
 
-/// A cluster of one voter and one observer, with these invitations.
+/// Returns the configuration of a cluster with the invitation lines `invites`. The voter alpha has
+/// the number 1, and the observer desk has the number 2. A member's key, storage id and address are
+/// all derived from its number.
 fn document(invites: &str) -> Document {
-    let node = |id: &str, role: &str, number: u8| {
+    let node_line = |id: &str, role: &str, number: u8| {
         format!(
             "  - {{id: {id}, address: \"10.0.0.{number}:9901\", role: {role}, key: \
              \"SHA256:{}\", storage: \"{}\"}}\n",
@@ -44,44 +53,51 @@ fn document(invites: &str) -> Document {
             StorageId([number; 16])
         )
     };
-    let list = if invites.is_empty() { String::new() } else { format!("invites:\n{invites}") };
+
+    let invites_section =
+        if invites.is_empty() { String::new() } else { format!("invites:\n{invites}") };
     let text = format!(
-        "cluster: shop\nid: \"{CLUSTER}\"\n{list}nodes:  # ours\n{}{}",
-        node("alpha", "voter", 1),
-        node("desk", "observer", 2)
+        "cluster: shop\nid: \"{CLUSTER}\"\n{invites_section}nodes:  # ours\n{}{}",
+        node_line("alpha", "voter", 1),
+        node_line("desk", "observer", 2)
     );
+
     let position = Position { term: Term(1), version: 3 };
-    cluster::document(&text, "cluster.yaml", position, 5).expect("it is a document")
+    cluster::document(&text, "cluster.yaml", position, 5).expect("the configuration is valid")
 }
 
-/// Delta, with that token, in the session of [`NUMBER`].
+/// Returns a join attempt of the new node delta, which presents `token` in the session
+/// [`SESSION_NUMBER`].
 fn delta(token: &Token) -> JoinAttempt {
     let node = NodeId::new("delta").unwrap();
-    let proof = Proof::of(token, &NUMBER);
-    let place = "10.0.0.4:9901".to_owned();
+    let proof = Proof::of(token, &SESSION_NUMBER);
+    let address = "10.0.0.4:9901".to_owned();
+
     JoinAttempt {
         request: JoinRequest::new(
             token.cluster,
             token.invite,
             node,
-            place,
+            address,
             StorageId([4; 16]),
             proof,
         ),
         pin: Pin([4; 32]),
-        number: NUMBER,
+        number: SESSION_NUMBER,
         source: "10.0.0.4:40000".parse().unwrap(),
     }
 }
 
+/// Asserts that `attempt` is admitted, and returns the new text of cluster.yaml.
 fn admitted(invites: &str, attempt: &JoinAttempt) -> String {
     match decide_admission(&document(invites), attempt, NOW) {
         Ok(Admission::By(body)) => body,
-        other => panic!("not let in: {other:?}"),
+        other => panic!("not admitted: {other:?}"),
     }
 }
 
-/// Why it is refused, and whether it is told.
+/// Asserts that `attempt` is refused. Returns the reason, and whether the reason is sent to the
+/// joining node.
 fn refused(invites: &str, attempt: &JoinAttempt) -> (String, bool) {
     match decide_admission(&document(invites), attempt, NOW) {
         Err(JoinRefusal::Unauthenticated(why)) => (why, false),
@@ -90,62 +106,74 @@ fn refused(invites: &str, attempt: &JoinAttempt) -> (String, bool) {
     }
 }
 
+/// One second after `NOW`. An invitation that expires at this time is still valid.
 const LATER: &str = "2026-11-22T12:00:01Z";
 
 #[test]
-fn whoever_shows_an_open_invitation_comes_in_as_an_observer_and_uses_it_up() {
-    let invites = [open(&token(1), "", LATER), open(&token(2), "role: witness, ", LATER)].concat();
+fn a_node_with_a_valid_token_joins_as_an_observer_and_consumes_the_invitation() {
+    let invites =
+        [invite_line(&token(1), "", LATER), invite_line(&token(2), "role: witness, ", LATER)]
+            .concat();
     let body = admitted(&invites, &delta(&token(2)));
+
+    // Delta is listed as an observer, which has no vote, and will become a witness later.
     let config = cluster::parse(&body, "cluster.yaml").unwrap();
     let member = config.members.find(&NodeId::new("delta").unwrap()).unwrap();
     assert!(!member.votes() && member.pin == Pin([4; 32]) && member.storage.0 == [4; 16]);
     assert!(body.contains("becomes: witness") && body.contains("nodes:  # ours"), "{body}");
-    let left = parse_pending_members(&body).unwrap();
-    assert_eq!((left.invites.len(), left.invites[0].id.as_str()), (1, "01010101"));
-    assert!(left.newcomers[0].is_approved);
-    let (why, is_told) = match decide_admission(
-        &cluster::document(&body, "cluster.yaml", Position::default(), 6).unwrap(),
-        &JoinAttempt { pin: Pin([5; 32]), ..delta(&token(2)) },
-        NOW,
-    ) {
-        Err(JoinRefusal::Unauthenticated(why)) => (why, false),
+
+    // Only the unused invitation is left.
+    let pending = parse_pending_members(&body).unwrap();
+    assert_eq!((pending.invites.len(), pending.invites[0].id.as_str()), (1, "01010101"));
+    assert!(pending.newcomers[0].is_approved);
+
+    // A second node cannot join with a token that has already been used.
+    let after_join = cluster::document(&body, "cluster.yaml", Position::default(), 6).unwrap();
+    let second_node = JoinAttempt { pin: Pin([5; 32]), ..delta(&token(2)) };
+    let why = match decide_admission(&after_join, &second_node, NOW) {
+        Err(JoinRefusal::Unauthenticated(why)) => why,
         other => panic!("{other:?}"),
     };
-    assert!(why.contains("no invitation 02020202 is open") && !is_told, "{why}");
+    assert!(why.contains("no invitation 02020202 is open"), "{why}");
 }
 
 /// H31, H32, H34
 #[test]
-fn a_wrong_old_or_foreign_token_is_refused_and_only_the_log_knows_why() {
-    let invites = open(&token(1), "", LATER);
+fn a_wrong_expired_or_foreign_token_is_refused_without_disclosing_the_reason() {
+    let invites = invite_line(&token(1), "", LATER);
     let guessed = Token { secret: Secret([0; 16]), ..token(1) };
     let foreign = Token { cluster: ClusterId([8; 16]), ..token(1) };
+    // Replay a join attempt in another TLS session. The attempt's proof of the token is valid only
+    // for the original session, and `number` identifies a different one.
     let replayed = JoinAttempt { number: [4; 32], ..delta(&token(1)) };
-    let over = open(&token(1), "", NOW);
-    for (invites, attempt, words) in [
+    let expired = invite_line(&token(1), "", NOW);
+
+    for (invites, attempt, expected) in [
         (&invites, delta(&guessed), "does not have the secret of invitation 01010101"),
         (&invites, delta(&foreign), "its token is for another cluster, 0808"),
         (&invites, delta(&token(9)), "no invitation 09090909 is open"),
         (&invites, replayed, "does not have the secret"),
-        (&over, delta(&token(1)), "ended at 2026-11-22T12:00:00Z"),
+        (&expired, delta(&token(1)), "ended at 2026-11-22T12:00:00Z"),
     ] {
-        let (why, is_told) = refused(invites, &attempt);
-        assert!(why.contains(words) && !is_told, "{words}: {why}");
+        let (why, is_disclosed) = refused(invites, &attempt);
+        assert!(why.contains(expected) && !is_disclosed, "{expected}: {why}");
+
         let answer = JoinRefusal::Unauthenticated(why).answer();
-        assert_eq!(answer, JoinAnswer::No(String::new()), "all are told the same");
+        assert_eq!(answer, JoinAnswer::No(String::new()), "every refusal gets the same answer");
     }
 }
 
 /// H37
 #[test]
-fn what_a_member_has_is_nobody_elses() {
-    let invites = open(&token(1), "", LATER);
+fn a_joining_node_needs_a_unique_name_disk_key_and_reachable_address() {
+    let invites = invite_line(&token(1), "", LATER);
     let with = |change: fn(&mut JoinAttempt)| {
         let mut attempt = delta(&token(1));
         change(&mut attempt);
         attempt
     };
-    for (attempt, words) in [
+
+    for (attempt, expected) in [
         (with(|it| it.request.node = NodeId::new("alpha").unwrap()), "its name already belongs"),
         (with(|it| it.request.address = "10.0.0.1:9901".to_owned()), "its address already belongs"),
         (with(|it| it.request.storage = StorageId([1; 16])), "its disk already belongs"),
@@ -153,27 +181,35 @@ fn what_a_member_has_is_nobody_elses() {
         (with(|it| it.request.address = "0.0.0.0:9901".to_owned()), "other nodes cannot reach it"),
         (with(|it| it.request.address = "delta".to_owned()), "other nodes cannot reach it"),
     ] {
-        let (why, is_told) = refused(&invites, &attempt);
-        assert!(why.contains(words) && is_told, "{words}: {why}");
+        let (why, is_disclosed) = refused(&invites, &attempt);
+        assert!(why.contains(expected) && is_disclosed, "{expected}: {why}");
     }
-    let named = open(&token(1), "name: echo, ", LATER);
-    assert!(refused(&named, &delta(&token(1))).0.contains("for echo, but its name is delta"));
+
+    // An invitation that names a node admits only that node.
+    let named = invite_line(&token(1), "name: echo, ", LATER);
+    let (why, _) = refused(&named, &delta(&token(1)));
+    assert!(why.contains("for echo, but its name is delta"));
 }
 
 #[test]
-fn a_newcomer_that_was_let_in_and_not_told_is_told_again_and_no_other() {
-    let asks = |node: &str, storage: u8| {
+fn a_join_request_can_be_repeated_only_by_the_same_admitted_observer() {
+    // Returns the decision on a join request that uses the key of `desk`, an observer that is
+    // already a member.
+    let request_as = |node: &str, storage: u8| {
         let mut attempt = delta(&token(1));
         attempt.pin = Pin([2; 32]);
         attempt.request.node = NodeId::new(node).unwrap();
         attempt.request.storage = StorageId([storage; 16]);
         decide_admission(&document(""), &attempt, NOW)
     };
-    assert_eq!(asks("desk", 2), Ok(Admission::Already));
-    assert!(matches!(asks("desk", 3), Err(JoinRefusal::Authenticated(_))), "another disk");
-    assert!(matches!(asks("table", 2), Err(JoinRefusal::Authenticated(_))), "another name");
+
+    assert_eq!(request_as("desk", 2), Ok(Admission::Already));
+    assert!(matches!(request_as("desk", 3), Err(JoinRefusal::Authenticated(_))), "another disk");
+    assert!(matches!(request_as("table", 2), Err(JoinRefusal::Authenticated(_))), "another name");
+
     let mut voter = delta(&token(1));
-    (voter.pin, voter.request.storage) = (Pin([1; 32]), StorageId([1; 16]));
+    voter.pin = Pin([1; 32]);
+    voter.request.storage = StorageId([1; 16]);
     voter.request.node = NodeId::new("alpha").unwrap();
     assert!(
         matches!(decide_admission(&document(""), &voter, NOW), Err(JoinRefusal::Authenticated(_))),
@@ -182,38 +218,54 @@ fn a_newcomer_that_was_let_in_and_not_told_is_told_again_and_no_other() {
 }
 
 #[test]
-fn invitations_that_are_over_go_with_the_next_one_that_is_used() {
+fn expired_invitations_are_removed_when_the_next_invitation_is_used() {
     let old = "2026-01-01T00:00:00Z";
-    let lines = [open(&token(1), "", old), open(&token(2), "", LATER), open(&token(3), "", old)];
+    let lines = [
+        invite_line(&token(1), "", old),
+        invite_line(&token(2), "", LATER),
+        invite_line(&token(3), "", old),
+    ];
     let body = admitted(&lines.concat(), &delta(&token(2)));
     assert!(!body.contains("invites"), "{body}");
-    let manual = open(&token(4), "approval: manual, ", LATER);
-    let body = admitted(&[manual, open(&token(5), "", LATER)].concat(), &delta(&token(4)));
+
+    // If the invitation requires manual approval, the new node is not approved yet.
+    let manual = invite_line(&token(4), "approval: manual, ", LATER);
+    let body = admitted(&[manual, invite_line(&token(5), "", LATER)].concat(), &delta(&token(4)));
     assert!(body.contains("becomes: voter, approval: manual"), "{body}");
     assert!(!parse_pending_members(&body).unwrap().newcomers[0].is_approved);
 }
 
 #[test]
-fn an_invitation_is_written_as_quorate_writes_it_or_refused_at_its_place() {
-    let wrong = |line: &str, words: &str| {
+fn a_malformed_invitation_is_rejected_with_its_line_number() {
+    let assert_rejected = |line: &str, expected: &str| {
         let text = document("").body.replace("nodes:", &format!("invites:\n  - {line}\nnodes:"));
         let problem = cluster::parse(&text, "c.yaml").unwrap_err().to_string();
-        assert!(problem.starts_with("c.yaml:4:") && problem.contains(words), "{problem}");
+        assert!(problem.starts_with("c.yaml:4:") && problem.contains(expected), "{problem}");
     };
+
     let secret = format!("secret: \"SHA256:{}\"", Pin([1; 32]));
     let until = format!("until: \"{LATER}\"");
-    wrong(&format!("{{id: 1234567, {until}, {secret}}}"), "8 digits of 0-9 a-f");
-    wrong(&format!("{{id: \"0101010g\", {until}, {secret}}}"), "8 digits of 0-9 a-f");
-    wrong(&format!("{{id: \"01010101\", until: tomorrow, {secret}}}"), "a time like");
-    wrong(&format!("{{id: \"01010101\", {until}, secret: abc}}"), "SHA256:");
-    wrong(&format!("{{id: \"01010101\", {until}}}"), "has no `secret`");
-    wrong(&format!("{{id: \"01010101\", {until}, {secret}, role: master}}"), "unknown value");
+    assert_rejected(&format!("{{id: 1234567, {until}, {secret}}}"), "8 digits of 0-9 a-f");
+    assert_rejected(&format!("{{id: \"0101010g\", {until}, {secret}}}"), "8 digits of 0-9 a-f");
+    assert_rejected(&format!("{{id: \"01010101\", until: tomorrow, {secret}}}"), "a time like");
+    assert_rejected(&format!("{{id: \"01010101\", {until}, secret: abc}}"), "SHA256:");
+    assert_rejected(&format!("{{id: \"01010101\", {until}}}"), "has no `secret`");
+    assert_rejected(
+        &format!("{{id: \"01010101\", {until}, {secret}, role: master}}"),
+        "unknown value",
+    );
+
+    // One invitation more than the limit is rejected.
     let many: String = (0..=INVITES_MAX)
-        .map(|number| open(&Token { invite: InviteId([number as u8; 4]), ..token(1) }, "", LATER))
+        .map(|number| {
+            invite_line(&Token { invite: InviteId([number as u8; 4]), ..token(1) }, "", LATER)
+        })
         .collect();
     let text = document("").body.replace("nodes:", &format!("invites:\n{many}nodes:"));
     let problem = cluster::parse(&text, "c.yaml").unwrap_err().to_string();
     assert!(problem.contains("33 invitations are open, but at most 32 may be"), "{problem}");
+
+    // `becomes` is rejected on a node that is already a voter.
     let text = document("").body.replace("role: voter", "role: voter, becomes: witness");
     let problem = cluster::parse(&text, "c.yaml").unwrap_err().to_string();
     assert!(problem.contains("only an observer"), "{problem}");
@@ -221,20 +273,22 @@ fn an_invitation_is_written_as_quorate_writes_it_or_refused_at_its_place() {
 
 /// H38
 #[test]
-fn a_token_is_read_however_it_was_pasted_and_never_shown_in_an_error() {
+fn a_token_is_parsed_however_it_was_pasted_and_its_secret_is_never_printed() {
     let token = Token { name: NodeId::new("delta"), ..token(1) };
-    let word = token.spell();
-    assert!(word.starts_with("qj1_"), "{word}");
+    let encoded = token.spell();
+    assert!(encoded.starts_with("qj1_"), "{encoded}");
     assert!(format!("{token:?}").contains("secret: Secret, "), "{token:?}");
-    let pasted = format!("\n  {}\r\n\t{} \n", &word[..30], &word[30..]);
+
+    let pasted = format!("\n  {}\r\n\t{} \n", &encoded[..30], &encoded[30..]);
     assert_eq!(Token::parse(&pasted).as_ref(), Ok(&token));
-    let from_a_chat = format!("\u{feff}`{word}`\u{200b}\u{a0}");
+    let from_a_chat = format!("\u{feff}`{encoded}`\u{200b}\u{a0}");
     assert_eq!(Token::parse(&from_a_chat), Ok(token));
+
     for (text, error) in [
         (String::new(), TokenError::Empty),
         ("hello".to_owned(), TokenError::NotAToken),
-        (word.replace("qj1_", "qj2_"), TokenError::OtherVersion),
-        (word[..word.len() - 4].to_owned(), TokenError::Damaged),
+        (encoded.replace("qj1_", "qj2_"), TokenError::OtherVersion),
+        (encoded[..encoded.len() - 4].to_owned(), TokenError::Damaged),
         ("qj1_".to_owned() + &"A".repeat(5_000), TokenError::TooLong),
         ("A".repeat(1 << 20), TokenError::TooLong),
         ("qj1_\u{1}\u{0}é".to_owned(), TokenError::Damaged),

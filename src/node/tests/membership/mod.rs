@@ -1,4 +1,5 @@
-//! Nodes that join, leave, move and change their keys.
+//! Tests of membership changes: nodes that join or change their address, and temporary settings
+//! that expire.
 
 pub(crate) mod address_change;
 pub(crate) mod joining;

@@ -1,4 +1,5 @@
-//! The queue of messages for one peer: bounded, with the newest state and nothing stale.
+//! Tests of the outbox, the queue of messages for one peer. The queue is bounded, keeps only the
+//! newest heartbeat and document, and drops messages that have waited too long.
 
 use std::time::Duration;
 
@@ -8,10 +9,12 @@ use quorate_protocol::types::{Moment, Position, StorageId, Term};
 
 use test_common::sample::document;
 
+/// Returns an outbox whose messages expire only after a minute.
 fn outbox() -> Outbox {
     Outbox::new(Duration::from_secs(60)).unwrap()
 }
 
+/// Returns a heartbeat that can be recognized by its `term`.
 fn beat(term: u64) -> Message {
     Message::Beat(PeerState {
         term: Term(term),
@@ -34,10 +37,12 @@ fn beat(term: u64) -> Message {
     })
 }
 
+/// Returns a message of a kind that the protocol retries if it is lost.
 fn fetch(version: u64) -> Message {
     Message::Fetch(Fetch { have: Position { term: Term(1), version } })
 }
 
+/// Returns a message of a kind that the protocol sends only once.
 fn release(term: u64) -> Message {
     Message::Release(Release {
         term: Term(term),
@@ -47,39 +52,41 @@ fn release(term: u64) -> Message {
     })
 }
 
-fn all(outbox: &Outbox) -> Vec<Message> {
+/// Takes all messages out of `outbox`, and returns them in order.
+fn drain(outbox: &Outbox) -> Vec<Message> {
     std::iter::from_fn(|| outbox.take()).collect()
 }
 
 /// R23, F23
 #[test]
-fn a_newer_beat_replaces_the_waiting_one_and_the_rest_keeps_its_order() {
+fn a_newer_heartbeat_replaces_the_queued_one_and_other_messages_keep_their_order() {
     let outbox = outbox();
     for message in [beat(1), release(1), beat(2), fetch(1), beat(3)] {
         outbox.post(message);
     }
-    assert_eq!(all(&outbox), [release(1), fetch(1), beat(3)]);
+    assert_eq!(drain(&outbox), [release(1), fetch(1), beat(3)]);
     assert_eq!(outbox.dropped(), 0, "a replaced message is not lost");
 }
 
 #[test]
-fn a_newer_document_replaces_the_waiting_one() {
+fn a_newer_document_replaces_the_queued_one() {
     let outbox = outbox();
     let offer = |body| Message::Offer(Offer { document: document(body) });
     outbox.post(offer("old"));
     outbox.post(offer("new"));
-    assert_eq!(all(&outbox), [offer("new")]);
+    assert_eq!(drain(&outbox), [offer("new")]);
 }
 
 /// H25
 #[test]
-fn a_full_box_loses_what_is_repeated_anyway_before_what_is_said_once() {
+fn a_full_outbox_drops_messages_that_are_retried_before_those_that_are_sent_once() {
     let outbox = outbox();
     outbox.post(release(1));
     for version in 0..2 * CAPACITY as u64 {
         outbox.post(fetch(version));
     }
-    let kept = all(&outbox);
+
+    let kept = drain(&outbox);
     assert_eq!(kept.len(), CAPACITY);
     assert_eq!(kept[0], release(1));
     assert_eq!(kept[CAPACITY - 1], fetch(2 * CAPACITY as u64 - 1));
@@ -87,7 +94,7 @@ fn a_full_box_loses_what_is_repeated_anyway_before_what_is_said_once() {
 }
 
 #[test]
-fn mail_that_waited_too_long_is_not_sent() {
+fn a_message_that_waited_too_long_is_not_sent() {
     let outbox = Outbox::new(Duration::ZERO).unwrap();
     outbox.post(fetch(1));
     assert_eq!(outbox.take(), None);
@@ -95,21 +102,22 @@ fn mail_that_waited_too_long_is_not_sent() {
 }
 
 #[test]
-fn a_closed_box_gives_what_it_has_and_takes_no_more() {
+fn a_closed_outbox_returns_its_queued_messages_and_accepts_no_new_ones() {
     let outbox = outbox();
     outbox.post(fetch(1));
     outbox.close();
     outbox.post(fetch(2));
-    assert_eq!(all(&outbox), [fetch(1)]);
+    assert_eq!(drain(&outbox), [fetch(1)]);
 }
 
 #[test]
-fn mail_is_fresh_for_as_long_as_the_document_says_now() {
+fn a_change_of_the_maximum_age_applies_to_messages_that_are_posted_afterwards() {
     let outbox = outbox();
     outbox.keep_fresh_for(Duration::ZERO);
     outbox.post(fetch(1));
-    assert_eq!(all(&outbox), []);
+    assert_eq!(drain(&outbox), []);
+
     outbox.keep_fresh_for(Duration::from_secs(60));
     outbox.post(fetch(2));
-    assert_eq!(all(&outbox), [fetch(2)]);
+    assert_eq!(drain(&outbox), [fetch(2)]);
 }

@@ -1,3 +1,3 @@
-//! Creating, starting and recovering a node.
+//! Tests of setting up a node.
 
 pub(crate) mod init;

@@ -1,4 +1,4 @@
-//! The state directory, and disks that fail.
+//! Tests of the state directory and its files, including failing disks.
 
 pub(crate) mod changed_blocks;
 pub(crate) mod histogram;

@@ -1,4 +1,11 @@
-//! The state file: its format, what a failure does, and who may use the directory.
+//! Tests of the state file: its format, the handling of write failures, and the permissions and
+//! locking of the state directory.
+//!
+//! The state directory holds the file `state`, and the spare file `unfinished`, to which a new
+//! record is written first. A *probe* is a write that only proves that the disk still works.
+//!
+//! The sample record `alone()` is the first state of a single-node cluster, and `later` returns the
+//! record that follows a given one. Many tests make a write fail by renaming the directory.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -18,24 +25,27 @@ use rustix::io::Errno;
 
 use crate::tests::fixtures::{NodeStorage, TestDir, alone, chmod, later, parse_config};
 
+/// Loads the state from `test_dir`, as a starting daemon does.
 fn load(test_dir: &TestDir) -> Result<StateFile, Failure> {
     StateFile::load(StateDir::open(&test_dir.state_path())?, parse_config)
 }
 
-/// A directory whose `state` is `bytes`, and why that is refused.
+/// Writes `bytes` as the state file of a new directory, and returns the error with which loading
+/// fails.
 fn refusal_of(bytes: &[u8]) -> Failure {
     let test_dir = TestDir::new();
     drop(test_dir.directory());
     let path = test_dir.state_path().join("state");
     fs::write(&path, bytes).unwrap();
     chmod(&path, 0o600);
+
     let failure = load(&test_dir).unwrap_err();
     assert_eq!(fs::read(&path).unwrap(), bytes, "a refused file is left as it is");
     failure
 }
 
 #[test]
-fn a_state_comes_back_as_it_was_written() {
+fn a_written_state_is_loaded_unchanged() {
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
     let record = later(&alone());
@@ -46,7 +56,7 @@ fn a_state_comes_back_as_it_was_written() {
 
 /// R5
 #[test]
-fn a_start_writes_the_state_back_and_counts_as_no_write() {
+fn rewriting_the_state_at_startup_does_not_increase_its_sequence_number() {
     let test_dir = TestDir::new();
     drop(test_dir.store(alone()));
     for _ in 0..3 {
@@ -65,8 +75,9 @@ fn the_directory_and_the_state_are_private() {
 }
 
 #[test]
-fn a_missing_state_says_how_to_found_one() {
+fn the_error_for_a_missing_state_explains_how_to_found_a_cluster() {
     let test_dir = TestDir::new();
+    // A storage id without a state means that `quorate init` has run, but no cluster was founded.
     identity::new_storage(&test_dir.directory()).unwrap();
     let failure = load(&test_dir).unwrap_err();
     assert_eq!(failure.exit, Exit::NoInput);
@@ -74,7 +85,7 @@ fn a_missing_state_says_how_to_found_one() {
 }
 
 #[test]
-fn a_state_that_may_be_lost_is_not_to_be_founded_again() {
+fn the_error_for_a_state_that_may_have_been_lost_warns_about_lost_votes() {
     let test_dir = TestDir::new();
     drop(test_dir.directory());
     let failure = load(&test_dir).unwrap_err();
@@ -83,7 +94,7 @@ fn a_state_that_may_be_lost_is_not_to_be_founded_again() {
 }
 
 #[test]
-fn a_missing_directory_says_to_run_init() {
+fn the_error_for_a_missing_directory_suggests_quorate_init() {
     let failure = load(&TestDir::new()).unwrap_err();
     assert_eq!(failure.exit, Exit::NoInput);
     assert!(failure.message.contains("quorate init"), "{failure}");
@@ -119,8 +130,9 @@ fn a_foreign_file_is_refused() {
 
 /// F112
 #[test]
-fn a_file_of_a_newer_release_is_refused_without_talk_of_loss() {
+fn a_file_of_a_newer_release_is_refused_but_not_reported_as_lost() {
     let whole = String::from_utf8(record::encode(&alone())).unwrap();
+    // Raise the format version in the header line from 1 to 2.
     let newer = whole.replacen(" 1 ", " 2 ", 1);
     let failure = refusal_of(newer.as_bytes());
     assert!(failure.message.contains("later release"), "{failure}");
@@ -129,7 +141,7 @@ fn a_file_of_a_newer_release_is_refused_without_talk_of_loss() {
 
 /// F53, H65
 #[test]
-fn a_file_beyond_the_limit_is_refused_unread() {
+fn a_file_above_the_size_limit_is_refused() {
     let length = usize::try_from(STATE_FILE_MAX).unwrap() + 1;
     assert!(refusal_of(&vec![b'x'; length]).message.contains("larger"));
 }
@@ -197,7 +209,7 @@ fn a_directory_that_others_may_only_read_is_made_private() {
 
 /// F60
 #[test]
-fn a_second_user_of_the_directory_is_told_who_has_it() {
+fn the_error_for_a_locked_directory_names_the_process_that_holds_the_lock() {
     let test_dir = TestDir::new();
     let _first = test_dir.store(alone());
     let failure = StateDir::open(&test_dir.state_path()).unwrap_err();
@@ -206,13 +218,14 @@ fn a_second_user_of_the_directory_is_told_who_has_it() {
     assert!(failure.message.contains(&pid), "{failure}");
 }
 
+/// Closes `store`, which releases the lock on the directory, and loads the state from disk.
 fn load_again(store: StateFile, test_dir: &TestDir) -> StateFile {
     drop(store);
     load(test_dir).unwrap()
 }
 
 #[test]
-fn a_second_state_is_never_founded_over_the_first() {
+fn founding_never_overwrites_an_existing_state() {
     let test_dir = TestDir::new();
     drop(test_dir.store(alone()));
     let failure =
@@ -221,7 +234,7 @@ fn a_second_state_is_never_founded_over_the_first() {
 }
 
 #[test]
-fn the_leftover_of_a_crash_does_not_hinder_the_next_write() {
+fn a_partial_file_from_a_crash_does_not_hinder_the_next_write() {
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
     fs::write(test_dir.state_path().join("unfinished"), b"half").unwrap();
@@ -231,11 +244,12 @@ fn the_leftover_of_a_crash_does_not_hinder_the_next_write() {
 
 /// F59
 #[test]
-fn another_directory_in_place_of_ours_fails_the_write() {
+fn a_write_fails_if_the_state_directory_has_been_replaced() {
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
     fs::rename(test_dir.state_path(), test_dir.path("moved")).unwrap();
     fs::create_dir(test_dir.state_path()).unwrap();
+
     let error = store.write(later(&alone())).unwrap_err();
     assert!(error.failure.message.contains("another directory"), "{error:?}");
     assert_eq!(fs::read_dir(test_dir.state_path()).unwrap().count(), 0);
@@ -243,17 +257,21 @@ fn another_directory_in_place_of_ours_fails_the_write() {
 
 /// F47
 #[test]
-fn after_one_failure_nothing_is_written_any_more() {
+fn after_a_write_has_failed_all_later_writes_fail_too() {
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
+
     fs::rename(test_dir.state_path(), test_dir.path("moved")).unwrap();
     let first = store.write(later(&alone())).unwrap_err();
+
+    // The directory is back, but the store keeps returning the first error.
     fs::rename(test_dir.path("moved"), test_dir.state_path()).unwrap();
     assert_eq!(store.write(later(&alone())).unwrap_err(), first);
     drop(store);
     assert_eq!(*load(&test_dir).unwrap().last(), alone());
 }
 
+/// Stands in for the core of a node, and records the inputs that the store thread delivers.
 #[derive(Default)]
 struct Listener(Mutex<Vec<Input>>);
 
@@ -264,16 +282,21 @@ impl InputSink for Listener {
 }
 
 #[test]
-fn a_newer_record_replaces_one_that_was_not_written_yet() {
+fn a_newer_record_replaces_a_queued_record_that_was_not_written_yet() {
     let test_dir = TestDir::new();
     let store = test_dir.store(alone());
+
     let (queue, records) = StateWriter::new();
-    let [second, third] = [later(&alone()), later(&later(&alone()))];
+    let second = later(&alone());
+    let third = later(&later(&alone()));
     queue.put(second);
     queue.put(third.clone());
+    // Closing the queue makes `run` return once it has written what is queued.
     drop(queue);
+
     let listener = Listener::default();
     store.run(&records, &listener, || DiskRole::Voter, |_| {});
+
     let sequence = third.sequence;
     assert_eq!(*listener.0.lock().unwrap(), [Input::Persisted { sequence }]);
     assert_eq!(*load(&test_dir).unwrap().last(), third);
@@ -287,79 +310,101 @@ fn free_space_is_measured_after_each_write() {
     let (queue, records) = StateWriter::new();
     queue.put(later(&alone()));
     drop(queue);
+
     assert!(writing.volume().report().is_none());
     store.run(&records, &Listener::default(), || DiskRole::Voter, |_| {});
     assert!(writing.volume().report().is_some());
 }
 
 #[test]
-fn a_failed_write_is_told_to_the_node_in_words() {
+fn a_failed_write_is_reported_to_the_core_with_an_error_message() {
     let test_dir = TestDir::new();
     let store = test_dir.store(alone());
     fs::rename(test_dir.state_path(), test_dir.path("moved")).unwrap();
+
     let (queue, records) = StateWriter::new();
     queue.put(later(&alone()));
     drop(queue);
+
     let listener = Listener::default();
     store.run(&records, &listener, || DiskRole::Voter, |_| {});
-    let told = listener.0.lock().unwrap();
-    assert!(matches!(&told[..], [Input::PersistFailed { error }] if error.contains("is gone")));
+
+    let inputs = listener.0.lock().unwrap();
+    assert!(matches!(&inputs[..], [Input::PersistFailed { error }] if error.contains("is gone")));
 }
 
 #[test]
-fn a_probe_writes_the_same_record_and_is_the_last_write_if_it_fails() {
+fn a_probe_rewrites_the_same_record_and_a_failed_probe_stops_all_writes() {
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
     let inode = || {
         use std::os::unix::fs::MetadataExt;
         fs::metadata(test_dir.state_path().join("state")).unwrap().ino()
     };
+
+    // Every write swaps the state file with the spare file, so the inode changes.
     let before = inode();
     store.probe().unwrap();
-    assert_ne!(inode(), before, "it was written anew");
-    assert_eq!(store.writing().since(), None, "and is done");
+    assert_ne!(inode(), before, "the state was rewritten");
+    assert_eq!(store.writing().since(), None, "no write is in progress");
+
     fs::rename(test_dir.state_path(), test_dir.path("moved")).unwrap();
     let failure = store.probe().unwrap_err();
     fs::rename(test_dir.path("moved"), test_dir.state_path()).unwrap();
     assert_eq!(store.probe().unwrap_err(), failure);
     assert_eq!(store.write(later(&alone())).unwrap_err(), failure);
+
     drop(store);
     assert_eq!(*load(&test_dir).unwrap().last(), alone());
 }
 
 /// F57
 #[test]
-fn an_idle_probe_writes_one_block_and_is_the_last_write_if_it_fails() {
+fn an_idle_probe_writes_one_block_and_a_failed_probe_stops_all_writes() {
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
     store.probe().unwrap();
     let read = |name: &str| fs::read(test_dir.state_path().join(name)).unwrap();
+
+    // The probe overwrites only the first block of the spare file, and does not touch the state
+    // file.
     fs::write(test_dir.state_path().join("unfinished"), [b'x'; 20_000]).unwrap();
     let state = read("state");
     store.probe_block().unwrap();
     assert_eq!(read("state"), state);
     let spare = read("unfinished");
-    assert!(spare[..4096].iter().all(|byte| *byte != b'x') && spare[4096..] == [b'x'; 15_904]);
+    let (first_block, rest) = spare.split_at(4096);
+    assert!(first_block.iter().all(|byte| *byte != b'x') && *rest == [b'x'; 20_000 - 4096]);
+
+    // After one probe has failed, the next one fails too, although the directory is back.
     store.write(later(&alone())).unwrap();
     fs::rename(test_dir.state_path(), test_dir.path("moved")).unwrap();
     let failure = store.probe_block().unwrap_err();
     fs::rename(test_dir.path("moved"), test_dir.state_path()).unwrap();
     assert_eq!(store.probe_block().unwrap_err(), failure);
+
     drop(store);
     assert_eq!(*load(&test_dir).unwrap().last(), later(&alone()));
 }
 
-/// R1: the next record finds its room reserved, in the file of the one before the last.
+/// R1: the state file and the spare file swap names at every write. A write thus always overwrites
+/// the older of the two files, whose disk space is already allocated.
 #[test]
-fn two_files_take_turns_and_both_have_room_for_a_larger_record() {
+fn the_state_and_spare_files_alternate_and_both_have_room_for_a_larger_record() {
     use std::os::unix::fs::MetadataExt;
+
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
     let inode = |name: &str| fs::metadata(test_dir.state_path().join(name)).unwrap().ino();
+
     store.probe().unwrap();
-    let [state, spare] = ["state", "unfinished"].map(inode);
+    let state = inode("state");
+    let spare = inode("unfinished");
     store.write(later(&alone())).unwrap();
     assert_eq!(["state", "unfinished"].map(inode), [spare, state]);
+
+    // The disk space allocated to each file is at least twice the file's length. `blocks` counts in
+    // units of 512 bytes.
     store.probe().unwrap();
     for name in ["state", "unfinished"] {
         let found = fs::metadata(test_dir.state_path().join(name)).unwrap();
@@ -367,15 +412,17 @@ fn two_files_take_turns_and_both_have_room_for_a_larger_record() {
     }
 }
 
-/// R1: somebody linked the state to keep a copy of it.
+/// R1: an operator may have made a hard link to the state file in order to keep a copy.
 #[test]
-fn a_file_with_another_name_is_not_written_over() {
+fn a_state_file_with_a_second_hard_link_is_not_overwritten() {
     let test_dir = TestDir::new();
     let mut store = test_dir.store(alone());
     store.probe().unwrap();
+
     let copy = test_dir.path("copy");
     fs::hard_link(test_dir.state_path().join("state"), &copy).unwrap();
     let before = fs::read(&copy).unwrap();
+
     store.write(later(&alone())).unwrap();
     store.write(later(&later(&alone()))).unwrap();
     assert_eq!(fs::read(&copy).unwrap(), before);
@@ -388,57 +435,72 @@ fn a_text_that_is_both_accepted_and_committed_is_parsed_once() {
         calls.set(calls.get() + 1);
         parse_config(body)
     };
+
     assert_eq!(record::decode(&record::encode(&alone()), &counting), Ok(alone()));
     assert_eq!(calls.get(), 1);
 }
 
 #[test]
-fn a_record_filled_up_with_spaces_is_the_same_record() {
+fn a_record_that_is_padded_with_spaces_decodes_to_the_same_record() {
     let plain = record::encode(&alone());
     let filled = record::encode_filling(&alone(), &StateMetadata::default(), plain.len() + 700);
     assert_eq!(filled.len(), plain.len() + 700);
     assert_eq!(record::decode(&filled, &parse_config), Ok(alone()));
-    let none = record::encode_filling(&alone(), &StateMetadata::default(), 1 << 20);
-    assert_eq!(none, plain, "a file that much larger is cut instead");
+
+    let unpadded = record::encode_filling(&alone(), &StateMetadata::default(), 1 << 20);
+    assert_eq!(unpadded, plain, "a much larger file is truncated instead");
 }
 
-/// R4, F48, F61: the table in `storage::write_error`.
+/// R4, F48, F61: checks the table of write errors in `storage::write_error`. `DiskVerdict::Refused`
+/// means a temporary failure, after which the write may be retried.
 #[test]
-fn each_failed_step_says_whether_the_disk_may_be_asked_again() {
+fn the_failed_step_and_its_errno_decide_whether_a_write_may_be_retried() {
     use Step::{Create, Rename, SyncDirectory, SyncFile, Write};
-    let refused = |errno: Errno| {
+
+    // Returns for each of the five steps whether a write that fails there may be retried.
+    let may_retry = |errno: Errno| {
         let steps = [Create, Write, SyncFile, Rename, SyncDirectory];
         steps.map(|step| verdict(step, errno) == DiskVerdict::Refused)
     };
+
+    // A write that fails because the disk is full may be retried, whichever step has failed.
     for errno in [Errno::NOSPC, Errno::DQUOT] {
-        assert_eq!(refused(errno), [true; 5], "{errno}");
+        assert_eq!(may_retry(errno), [true; 5], "{errno}");
     }
+
+    // After these errors, the write may be retried, unless an fsync has failed. The array has one
+    // entry for each step: create, write, fsync the file, rename, and fsync the directory.
     for errno in [Errno::ROFS, Errno::MFILE, Errno::NFILE, Errno::NOMEM] {
-        assert_eq!(refused(errno), [true, true, false, true, false], "{errno}");
+        assert_eq!(may_retry(errno), [true, true, false, true, false], "{errno}");
     }
+
+    // Any other error is final.
     for errno in [Errno::IO, Errno::STALE, Errno::NODEV, Errno::ACCESS, Errno::FBIG] {
-        assert_eq!(refused(errno), [false; 5], "{errno}");
+        assert_eq!(may_retry(errno), [false; 5], "{errno}");
     }
 }
 
 #[test]
-fn scarce_room_is_news_once_and_so_is_its_end() {
+fn low_disk_space_is_reported_once_when_it_begins_and_once_when_it_ends() {
     let volume = Volume::default();
     let plenty = Space { free_bytes: 1 << 40, free_files: None };
     let scarce = Space { free_bytes: 3 << 20, free_files: Some(1 << 20) };
     let no_files = Space { free_bytes: 1 << 40, free_files: Some(3) };
+
     assert_eq!(volume.report(), None);
     assert_eq!(volume.note_space(plenty), None);
-    let news = volume.note_space(scarce);
-    assert_eq!(news, Some(SpaceChange::Scarce("only 3072 KiB are free".to_owned())));
+
+    let change = volume.note_space(scarce);
+    assert_eq!(change, Some(SpaceChange::Scarce("only 3072 KiB are free".to_owned())));
     assert_eq!(volume.note_space(no_files), None);
     assert_eq!(volume.report().unwrap().scarcity.unwrap(), "only 3 more files can be created");
+
     assert_eq!(volume.note_space(plenty), Some(SpaceChange::Enough));
 }
 
 /// F48
 #[test]
-fn a_full_disk_is_told_with_what_to_do() {
+fn the_error_for_a_full_disk_says_what_to_do() {
     let error = std::io::Error::from(rustix::io::Errno::NOSPC);
     let failure = Failure::of_system(Exit::InputOutput, "cannot write", &error);
     assert_eq!(failure.exit, Exit::InputOutput);

@@ -1,4 +1,8 @@
-//! The hardware watchdog: when it is armed, pinged and disarmed, and when acting waits for it.
+//! Tests of the hardware watchdog policy: when the device is armed, pinged and disarmed, and when
+//! an elected node has to wait for it before acting as master.
+//!
+//! All times are in milliseconds. `limit` is the time by which every process of the term must be
+//! dead.
 
 use std::time::Duration;
 
@@ -9,10 +13,13 @@ use quorate_node::workload::watchdog_policy::{
 use quorate_protocol::types::{Moment, Term};
 
 const TERM: Term = Term(7);
-/// Twice that fits into a lease.
+/// The timeout of the watchdog device. The lease in these tests lasts for at least twice this time.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// From the last pet until it surely fired, although the daemon may die and the kernel pet it then.
+/// The longest time from the daemon's last ping until the device resets the machine, in
+/// milliseconds. The daemon may die just before `TIMEOUT` expires. The kernel then pings the device
+/// once more, which starts a second `TIMEOUT`.
 const FIRES_MS: u64 = 4_000;
+/// The time that the master's programs need to stop.
 const STOP: Duration = Duration::from_millis(800);
 
 fn at(ms: u64) -> Moment {
@@ -23,53 +30,64 @@ fn core_state(task: MastershipPhase) -> CoreState {
     CoreState { task, stop: STOP, reach: Duration::from_secs(4), due_boot_ns: None }
 }
 
+/// Returns the state of a node that has been elected, but must wait for the watchdog before it
+/// starts the master's programs. `limit` is the time, in milliseconds, by which all processes of
+/// the term must be dead.
 fn held(limit: u64) -> CoreState {
     core_state(MastershipPhase::Held { term: TERM, limit: at(limit) })
 }
 
+/// Returns the state of a node that acts as master. `limit` is the time, in milliseconds, by which
+/// all processes of the term must be dead.
 fn acting(limit: u64) -> CoreState {
     core_state(MastershipPhase::Acting { term: TERM, limit: at(limit) })
 }
 
+/// Returns the state of a master whose programs are being stopped. `limit` is the time, in
+/// milliseconds, by which they must be dead.
 fn stopping(limit: u64) -> CoreState {
     core_state(MastershipPhase::Stopping { limit: at(limit) })
 }
 
+/// Returns a policy for a device that can be armed. `is_for_good` means that the device cannot be
+/// disarmed (`nowayout`).
 fn usable(timeout: Duration, is_for_good: bool) -> WatchdogPolicy {
     let mut policy = WatchdogPolicy::default();
     policy.allow(at(0), timeout, is_for_good);
     policy
 }
 
-/// Armed at zero.
+/// Returns a policy whose device was armed at time zero.
 fn armed() -> WatchdogPolicy {
     let mut policy = usable(TIMEOUT, false);
     policy.pinged(at(0));
     policy
 }
 
-/// Does what the leash says from `from` until `to`, each millisecond: what it said but to rest.
+/// Polls `policy` every millisecond from `from` until `to`, and performs its actions. Returns all
+/// actions except `Idle`, each with its time. Stops early when mastership ends.
 fn drive(
     policy: &mut WatchdogPolicy,
     from: u64,
     to: u64,
     core_state: &CoreState,
 ) -> Vec<(u64, WatchdogAction)> {
-    let mut said = Vec::new();
+    let mut actions = Vec::new();
     for ms in from..to {
-        let verdict = policy.next_action(at(ms), core_state);
-        if matches!(verdict, WatchdogAction::Idle(_)) {
+        let action = policy.next_action(at(ms), core_state);
+        if matches!(action, WatchdogAction::Idle(_)) {
             continue;
         }
-        said.push((ms, verdict));
-        match verdict {
+
+        actions.push((ms, action));
+        match action {
             WatchdogAction::Ping | WatchdogAction::Arm => policy.pinged(at(ms)),
             WatchdogAction::Disarm => policy.disarmed(),
             WatchdogAction::End(_) => break,
             WatchdogAction::Idle(_) | WatchdogAction::Inspect | WatchdogAction::Grant(_) => {}
         }
     }
-    said
+    actions
 }
 
 /// Promises: P6
@@ -84,32 +102,41 @@ fn acting_waits_until_the_device_is_armed() {
 #[test]
 fn acting_waits_until_the_device_would_fire_in_time() {
     let mut policy = usable(TIMEOUT, false);
+
+    // The argument of `held` is the time by which the master's processes must be dead. The watchdog
+    // can take 4000 ms to reset the machine. Armed at 10 ms, it could miss a limit of 4000 ms, so
+    // the node waits. With a limit of 4500 ms, the node arms it.
     assert!(matches!(policy.next_action(at(10), &held(4_000)), WatchdogAction::Idle(_)));
     assert_eq!(policy.next_action(at(20), &held(4_500)), WatchdogAction::Arm);
 }
 
 #[test]
-fn mastership_ends_where_the_device_cannot_be_armed() {
+fn mastership_ends_if_the_device_cannot_be_armed() {
     let mut policy = WatchdogPolicy::default();
     assert_eq!(
         policy.next_action(at(5), &held(3_000)),
         WatchdogAction::Inspect,
-        "nobody has looked yet"
+        "the device has not been checked yet"
     );
+
     policy.refuse(at(5));
     assert_eq!(policy.next_action(at(6), &held(3_000)), WatchdogAction::End(TERM));
 }
 
 #[test]
-fn who_wins_all_the_same_is_held_back_before_mastership_ends() {
+fn a_node_elected_despite_an_unusable_device_waits_before_it_gives_up_mastership() {
     let mut policy = WatchdogPolicy::default();
     policy.refuse(at(0));
+
     assert_eq!(policy.next_action(at(1_000), &held(9_000)), WatchdogAction::Idle(HELD_MAX));
     assert_eq!(policy.next_action(at(6_000), &held(9_000)), WatchdogAction::End(TERM));
     assert!(matches!(
         policy.next_action(at(6_001), &core_state(MastershipPhase::Idle)),
         WatchdogAction::Idle(_)
     ));
+
+    // The node is elected again, and waits because the watchdog device is unusable. A later check
+    // finds the device usable (`allow`), so the node arms it.
     assert!(matches!(policy.next_action(at(9_000), &held(20_000)), WatchdogAction::Idle(_)));
     assert_eq!(policy.next_action(at(10_000), &held(20_000)), WatchdogAction::Inspect);
     policy.allow(at(10_000), TIMEOUT, false);
@@ -117,15 +144,20 @@ fn who_wins_all_the_same_is_held_back_before_mastership_ends() {
 }
 
 #[test]
-fn mastership_ends_where_the_device_would_never_fire_in_time() {
+fn mastership_ends_if_the_device_would_never_fire_in_time() {
     let mut policy = usable(TIMEOUT, false);
     let held_max = u64::try_from(HELD_MAX.as_millis()).unwrap();
+
+    // The lease keeps being renewed, but the time by which the master's processes must be dead is
+    // always only 3900 ms away. The watchdog may need 4000 ms (`FIRES_MS`) to reset the machine.
+    // That is too slow, so the watchdog is never armed.
     for ms in 0..held_max {
         assert!(
             matches!(policy.next_action(at(ms), &held(ms + 3_900)), WatchdogAction::Idle(_)),
             "{ms}"
         );
     }
+
     assert_eq!(
         policy.next_action(at(held_max), &held(held_max + 3_900)),
         WatchdogAction::End(TERM)
@@ -133,45 +165,54 @@ fn mastership_ends_where_the_device_would_never_fire_in_time() {
 }
 
 #[test]
-fn it_is_petted_four_times_within_its_timeout() {
-    let pets = drive(&mut armed(), 0, 1_900, &acting(60_000));
-    assert_eq!(pets, [500, 1_000, 1_500].map(|ms| (ms, WatchdogAction::Ping)));
+fn the_device_is_pinged_four_times_within_its_timeout() {
+    let pings = drive(&mut armed(), 0, 1_900, &acting(60_000));
+    assert_eq!(pings, [500, 1_000, 1_500].map(|ms| (ms, WatchdogAction::Ping)));
 }
 
 /// F36
 /// Promises: P6
 #[test]
-fn it_fires_by_the_limit_unless_the_lease_is_renewed() {
-    let said = drive(&mut armed(), 0, 3_000, &acting(5_300));
-    let pets: Vec<u64> =
-        said.iter().filter(|(_, what)| *what == WatchdogAction::Ping).map(|(ms, _)| *ms).collect();
-    let last = *pets.last().unwrap();
+fn the_device_fires_by_the_limit_unless_the_lease_is_renewed() {
+    // All processes of the term must be dead by 5300 ms, so the watchdog must reset the machine by
+    // then. The last ping is sent at the latest time that still guarantees this.
+    let actions = drive(&mut armed(), 0, 3_000, &acting(5_300));
+    let pings: Vec<u64> = actions
+        .iter()
+        .filter(|(_, action)| *action == WatchdogAction::Ping)
+        .map(|(ms, _)| *ms)
+        .collect();
+    let last = *pings.last().unwrap();
     assert!(last + FIRES_MS <= 5_300, "it fires at {}", last + FIRES_MS);
-    assert!(last + FIRES_MS > 5_280, "as late as it may, at {}", last + FIRES_MS);
-    let (ended, verdict) = *said.last().unwrap();
-    assert_eq!(verdict, WatchdogAction::End(TERM));
-    assert_eq!(ended, last + 2_000 - 800, "with the time to stop before it fires");
+    assert!(last + FIRES_MS > 5_280, "it fires too early, at {}", last + FIRES_MS);
+
+    // The earliest possible reset is 2000 ms (`TIMEOUT`) after the last ping. Mastership ends 800
+    // ms (`STOP`) before that, so that the programs have time to stop.
+    let (ended, last_action) = *actions.last().unwrap();
+    assert_eq!(last_action, WatchdogAction::End(TERM));
+    assert_eq!(ended, last + 2_000 - 800, "programs get time to stop before the reset");
 }
 
 /// F97
 /// Promises: P6
 #[test]
-fn what_outlives_its_limit_is_not_petted_for() {
+fn pings_end_in_time_if_programs_are_still_alive_at_the_limit() {
     let mut policy = armed();
-    let said = drive(&mut policy, 0, 9_000, &stopping(4_900));
-    assert!(said.iter().all(|(_, what)| *what == WatchdogAction::Ping));
-    let last = said.last().unwrap().0;
-    assert!(last + FIRES_MS <= 4_900 && last + FIRES_MS > 4_880, "{said:?}");
+    let actions = drive(&mut policy, 0, 9_000, &stopping(4_900));
+    assert!(actions.iter().all(|(_, action)| *action == WatchdogAction::Ping));
+    let (last, _) = *actions.last().unwrap();
+    assert!(last + FIRES_MS <= 4_900 && last + FIRES_MS > 4_880, "{actions:?}");
     assert!(policy.is_armed());
 }
 
 #[test]
-fn it_is_disarmed_once_nothing_lives() {
+fn the_device_is_disarmed_once_no_program_is_alive() {
     let mut policy = armed();
     assert_eq!(
         policy.next_action(at(10), &core_state(MastershipPhase::Idle)),
         WatchdogAction::Disarm
     );
+
     policy.disarmed();
     assert!(matches!(
         policy.next_action(at(11), &core_state(MastershipPhase::Idle)),
@@ -180,42 +221,46 @@ fn it_is_disarmed_once_nothing_lives() {
 }
 
 #[test]
-fn one_that_fires_too_late_for_a_lease_is_petted_until_the_limit() {
+fn a_device_whose_timeout_exceeds_the_lease_is_pinged_until_the_limit() {
     let mut policy = usable(Duration::from_secs(60), false);
     assert_eq!(policy.next_action(at(0), &held(3_000)), WatchdogAction::Arm);
     policy.pinged(at(0));
-    let pets = drive(&mut policy, 0, 9_000, &stopping(3_000));
-    assert!(pets.len() >= 3 && pets.iter().all(|(ms, _)| *ms < 3_000), "{pets:?}");
+    let pings = drive(&mut policy, 0, 9_000, &stopping(3_000));
+    assert!(pings.len() >= 3 && pings.iter().all(|(ms, _)| *ms < 3_000), "{pings:?}");
 }
 
 #[test]
-fn a_core_that_is_overdue_is_not_petted_for() {
-    let late = CoreState { due_boot_ns: Some(1_000_000), ..acting(60_000) };
-    let said = drive(&mut armed(), 600, 2_000, &late);
-    assert_eq!(said, [(1_200, WatchdogAction::End(TERM))]);
+fn the_device_is_not_pinged_while_the_core_is_stalled() {
+    // The election loop was due to run at 1 ms, but hangs, so the watchdog is not pinged again
+    // after 0 ms. It may reset the machine at 2000 ms (`TIMEOUT`). The programs need 800 ms
+    // (`STOP`) to stop before that, so mastership must end at 1200 ms.
+    let stalled = CoreState { due_boot_ns: Some(1_000_000), ..acting(60_000) };
+    let actions = drive(&mut armed(), 600, 2_000, &stalled);
+    assert_eq!(actions, [(1_200, WatchdogAction::End(TERM))]);
 }
 
 #[test]
-fn acting_ends_when_the_device_takes_no_pet() {
+fn mastership_ends_if_pings_keep_failing() {
     let mut policy = armed();
-    let view = acting(60_000);
-    assert_eq!(policy.next_action(at(500), &view), WatchdogAction::Ping);
+    let state = acting(60_000);
+
+    assert_eq!(policy.next_action(at(500), &state), WatchdogAction::Ping);
     policy.not_pinged();
-    assert_eq!(policy.next_action(at(600), &view), WatchdogAction::Ping, "it is tried again");
+    assert_eq!(policy.next_action(at(600), &state), WatchdogAction::Ping, "a retry");
     policy.not_pinged();
-    assert_eq!(policy.next_action(at(1_200), &view), WatchdogAction::End(TERM));
+    assert_eq!(policy.next_action(at(1_200), &state), WatchdogAction::End(TERM));
 }
 
 #[test]
-fn one_that_cannot_be_disarmed_is_petted_while_nothing_is_done() {
+fn a_device_that_cannot_be_disarmed_is_pinged_even_while_the_node_is_not_master() {
     let mut policy = usable(TIMEOUT, true);
     policy.pinged(at(0));
-    let pets = drive(&mut policy, 0, 1_100, &core_state(MastershipPhase::Idle));
-    assert_eq!(pets, [500, 1_000].map(|ms| (ms, WatchdogAction::Ping)));
+    let pings = drive(&mut policy, 0, 1_100, &core_state(MastershipPhase::Idle));
+    assert_eq!(pings, [500, 1_000].map(|ms| (ms, WatchdogAction::Ping)));
 }
 
 #[test]
-fn one_that_is_not_armed_is_looked_at_every_ten_seconds() {
+fn an_unarmed_device_is_checked_every_ten_seconds() {
     let mut policy = usable(TIMEOUT, false);
     assert_eq!(
         policy.next_action(at(4_000), &core_state(MastershipPhase::Idle)),

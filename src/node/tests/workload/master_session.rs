@@ -1,4 +1,5 @@
-//! The protocol between the daemon and a program that acts under mastership, over a real socket.
+//! Tests of the protocol between the daemon and a program that runs only on the master. They use a
+//! real control socket.
 
 use std::time::Duration;
 
@@ -14,9 +15,11 @@ use crate::tests::core::driver::{PATIENCE, running, wait_for};
 use crate::tests::fixtures::TestDir;
 
 #[test]
-fn a_master_grants_at_once_and_extends_again_and_again() {
+fn a_master_grants_at_once_and_extends_the_grant_repeatedly() {
     let test_dir = TestDir::new();
     let mut stream = connect(&served(&test_dir));
+
+    // `Hold` registers the client as a holder of the master's lease.
     let Response::Granted(grant) =
         ask(&mut stream, &Request::Hold { gathers: false, role: RunWhile::Master })
     else {
@@ -24,6 +27,7 @@ fn a_master_grants_at_once_and_extends_again_and_again() {
     };
     assert!(grant.at.boot_ns < grant.span.until.boot_ns);
     assert!(grant.span.until.boot_ns < grant.span.kill.boot_ns);
+
     let mut until = grant.span.until.boot_ns;
     for _ in 0..3 {
         let answer = control_frame::read(&mut stream).unwrap();
@@ -36,7 +40,7 @@ fn a_master_grants_at_once_and_extends_again_and_again() {
 
 /// Promises: P6
 #[test]
-fn a_node_that_stops_acting_releases_nothing_before_its_program_is_gone() {
+fn a_leaving_master_keeps_its_lease_until_its_program_has_exited() {
     let test_dir = TestDir::new();
     let driver = running(&test_dir);
     wait_for(&driver, "elected");
@@ -45,21 +49,27 @@ fn a_node_that_stops_acting_releases_nothing_before_its_program_is_gone() {
         ask(&mut stream, &Request::Hold { gathers: false, role: RunWhile::Master }),
         Response::Granted(_)
     ));
+
+    // The node is told to leave. It orders the program to stop, and waits.
     driver.deliver(Input::Leave);
     let mut answers = std::iter::from_fn(|| control_frame::read(&mut stream).ok());
     let stop = answers.find_map(|answer| match answer {
         Response::Stop { term, .. } => Some(term),
         _ => None,
     });
-    let term = stop.expect("it is told to end");
+    let term = stop.expect("the program is ordered to stop");
     assert_eq!(driver.status().current_role, CurrentRole::Stopping);
-    assert!(driver.left().recv_timeout(Duration::from_millis(50)).is_err());
+    assert!(driver.leave_finished().recv_timeout(Duration::from_millis(50)).is_err());
+
     control_frame::write(&mut stream, &Request::Gone { term }).unwrap();
-    driver.left().recv_timeout(PATIENCE).expect("nothing is held any more");
+    driver
+        .leave_finished()
+        .recv_timeout(PATIENCE)
+        .expect("the node leaves once the program is gone");
 }
 
 #[test]
-fn who_holds_nothing_has_nothing_to_give_back() {
+fn gone_without_a_preceding_hold_request_is_an_error() {
     let test_dir = TestDir::new();
     let mut stream = connect(&served(&test_dir));
     let answer = ask(&mut stream, &Request::Gone { term: 1 });

@@ -1,4 +1,4 @@
-//! Programs under mastership, and the hardware watchdog.
+//! Tests of the programs that run on the master, and of the hardware watchdog.
 
 pub(crate) mod hardware_watchdog;
 pub(crate) mod master_session;

@@ -1,4 +1,15 @@
-//! The handovers that a master plans by itself: for a standby, a failing disk, or by the placement.
+//! Plans the handovers that a master starts on its own: because it is on standby, its disk rejects
+//! writes, a workload is failing, or a failback to the preferred node is due.
+//!
+//! `Master::consider_move` makes the decision. The cases, in their order of precedence:
+//!
+//! | cause | needs automatic failover | waits for the backoff after a cancelled handover |
+//! |---|---|---|
+//! | this node is on standby | no, because an operator has asked for the move | yes |
+//! | its disk rejects writes | yes | no |
+//! | a workload is failing | yes | yes, with the exceptions of `Master::earliest_repair` |
+//!
+//! A failback also needs automatic failover, and has a delay of its own (`failback::pending`).
 
 use super::Master;
 use crate::data::effects::StopReason;
@@ -11,16 +22,26 @@ use crate::state::selection::failback;
 use crate::state::selection::placement::{self, Placement, Prospect};
 
 impl Master {
-    /// Plans and reports at once: a crashed service may be restarted before the next heartbeat, and
-    /// a runner that was told to exit does not wait for the master (R178).
+    /// Handles a change in this master's ability to run the services. Most changes can wait for the
+    /// next heartbeat, but two are handled and reported to the peers at once:
+    ///
+    /// - A service has crashed. It might be restarted before the next heartbeat, and the crash
+    ///   would go unnoticed.
+    /// - The service runner was told to exit. The runner then stops the services without waiting
+    ///   for a handover (R178).
     pub(crate) fn on_fitness(&mut self, voter: &mut NodeState, old: &Fitness, now: Moment) {
         let has_changed = old.unfitness != voter.fitness.unfitness;
         if has_changed {
             self.has_begun_to_leave = voter.fitness.unfitness == Some(Unfitness::Leaving);
         }
+
         if !self.is_undecided() {
             return;
         }
+
+        // Consider a handover at once if the service runner is exiting, or if a service's failure
+        // has just disqualified this node as master. If a service has gone down without
+        // disqualifying the node, only inform the peers.
         let has_crashed = voter.fitness.services.values().any(|it| it.has_failed_run);
         if has_changed && (self.has_begun_to_leave || has_crashed) {
             voter.watch_outages(now);
@@ -31,16 +52,23 @@ impl Master {
         }
     }
 
+    /// Plans a handover if this master should give up its term and no handover is under way.
     pub(super) fn consider_move(&mut self, voter: &mut NodeState, now: Moment) {
+        // Only a master that runs its services, and has no uncommitted edit of cluster.yaml, may
+        // begin a handover.
         if !self.is_undecided() || !voter.activity.is_acting() || !self.is_settled() {
             return;
         }
+
         if let Some(reason) = self.reason_to_yield(voter, now) {
             self.plan = Some(Plan::unasked(None, reason, now));
             return;
         }
+
         voter.placement.next_step = None;
         match self.placement(voter, now) {
+            // This node remains master. If a service is down, record what the master plans to do
+            // about it, so that it can be reported.
             Placement::Stay(next) => {
                 voter.placement.next_step = voter.is_any_service_down().then_some(next);
             }
@@ -51,9 +79,14 @@ impl Master {
                 }
             }
             Placement::Move(choices) => {
+                // The reason names the runner's present state. `has_begun_to_leave` is narrower: it
+                // is false if the runner was already leaving when this node was elected.
                 let is_leaving = voter.fitness.unfitness == Some(Unfitness::Leaving);
                 let reason =
                     if is_leaving { StopReason::RunnerLeaving } else { StopReason::Unhealthy };
+                // `Retry` is a move to a node where the service has already failed. That is not
+                // worth killing a job for. So if no job is running yet, set `assumes_no_job`, which
+                // drops the plan as soon as one starts (R200).
                 let has_retry =
                     choices.iter().any(|it| matches!(it.prospect, Prospect::Retry { .. }));
                 self.plan = Some(Plan {
@@ -65,13 +98,20 @@ impl Master {
         }
     }
 
+    /// Returns whether the master has neither planned a handover nor begun to stop.
     fn is_undecided(&self) -> bool {
         self.planned_stop.is_none() && self.plan.is_none()
     }
 
-    /// A master yields to a node that is no worse if it is on standby (R69), or if its disk refuses
-    /// writes, because the next election needs its vote. Heartbeats need no disk, so a master
-    /// continues if no other node can write either (R4).
+    /// Returns why this master should hand over although no workload is failing. Returns `None` if
+    /// there is no such reason, or no suitable successor.
+    ///
+    /// There are two such reasons:
+    ///
+    /// - The master is on standby (R69).
+    /// - Its disk rejects writes, so it could not store its vote in a later election. If the disks
+    ///   of all other nodes reject writes too, there is no successor. The master then carries on,
+    ///   which it can do because heartbeats need no disk (R4).
     fn reason_to_yield(&self, voter: &NodeState, now: Moment) -> Option<StopReason> {
         let reason = if voter.is_on_standby() && voter.backoff_left(now).is_zero() {
             StopReason::Standby
@@ -80,6 +120,7 @@ impl Master {
         } else {
             return None;
         };
+
         if !now.has_surely_reached(self.shortest_term_end(voter)) {
             return None;
         }
@@ -87,38 +128,54 @@ impl Master {
         has_successor.then_some(reason)
     }
 
+    /// Decides whether mastership moves because of a failing workload or a failback.
     fn placement(&self, voter: &NodeState, now: Moment) -> Placement {
         let failback = self.due_failback(voter, now);
+        // There is nothing to decide if only operators may move mastership, or if this master is
+        // fit and no failback is due.
         if !voter.moves_by_itself() || (voter.fitness.is_fit() && failback.is_none()) {
             return Placement::Stay(NextStep::Stay);
         }
+
         let candidates = self.handover_check(voter, now).available();
         let mut facts = voter.facts(candidates, self.earliest_repair(voter), now);
         facts.failback = failback;
         placement::decide(&facts)
     }
 
+    /// Returns a preferred node whose failback delay has expired and that could take over now.
     fn due_failback(&self, voter: &NodeState, now: Moment) -> Option<NodeId> {
         let check = self.handover_check(voter, now);
-        let due = failback::pending(voter, now).into_iter().filter(|it| it.left.is_zero());
-        due.map(|it| it.to).find(|id| check.check(id).is_ok())
+        let due =
+            failback::pending(voter, now).into_iter().filter(|pending| pending.left.is_zero());
+        due.map(|pending| pending.to).find(|id| check.check(id).is_ok())
     }
 
-    /// The pause after a call-off spares running services a useless stop (R85). It saves nothing
-    /// once they have stopped, or if their runner stops them anyway.
+    /// Returns the earliest time at which this master may hand over because of a failing workload.
+    ///
+    /// A cancelled handover has stopped the services in vain, so the next one has to wait for a
+    /// backoff (R85). The backoff is skipped in three cases:
+    ///
+    /// - This master cannot work at all (`Broken`), and the cancelled handover was not itself
+    ///   caused by a fault (R182).
+    /// - The services have already stopped (`is_undone`).
+    /// - The service runner is exiting, and so stops the services anyway.
     fn earliest_repair(&self, voter: &NodeState) -> Moment {
-        let is_fault = voter.fitness.unfitness == Some(Unfitness::Broken);
-        let may_be_called_off_again = (!is_fault || voter.was_fault_called_off)
-            && !voter.is_undone()
-            && !self.has_begun_to_leave;
+        let is_broken = voter.fitness.unfitness == Some(Unfitness::Broken);
+        let is_new_fault = is_broken && !voter.was_fault_called_off;
+        let has_backoff = !is_new_fault && !voter.is_undone() && !self.has_begun_to_leave;
+
         match voter.backoff_end() {
-            Some(end) if may_be_called_off_again => end.latest(self.shortest_term_end(voter)),
+            Some(end) if has_backoff => end.latest(self.shortest_term_end(voter)),
             Some(_) | None => self.shortest_term_end(voter),
         }
     }
 
-    /// The earliest time at which this master yields by itself. It does not yield at once: an unfit
-    /// node wins only if it is the last one left, or if the attempts of the others have failed.
+    /// Returns the earliest time at which this master may hand over on its own initiative.
+    ///
+    /// A new master keeps its role for at least twice `dead_after`, unless its service runner is
+    /// exiting. An unhealthy master waits too. It was elected only because the other nodes were
+    /// absent or had failed, so an immediate handover would not help.
     fn shortest_term_end(&self, voter: &NodeState) -> Moment {
         if self.has_begun_to_leave {
             self.won_at
@@ -128,6 +185,7 @@ impl Master {
     }
 }
 
+/// Returns whether some service is down in `new`, but was not down in `old`.
 fn has_service_gone_down(old: &Fitness, new: &Fitness) -> bool {
     let mut down = new.services.iter().filter(|(_, it)| it.is_down);
     down.any(|(name, _)| old.services.get(name).is_none_or(|it| !it.is_down))

@@ -1,7 +1,9 @@
-//! The last comparison of data positions in a handover (R97).
+//! The final comparison of data positions in a handover (R97). A data position shows how up to date
+//! a node's application data is.
 //!
-//! A master writes until its programs are dead, so what was compared before says nothing about the
-//! last writes. The release waits for new samples, and for the successor to catch up.
+//! The master's programs write data until they are dead, so an earlier comparison does not cover
+//! the last writes. Before it releases its term, the master therefore waits for new samples of the
+//! positions, and for the successor to catch up.
 
 use alloc::vec::Vec;
 
@@ -14,46 +16,68 @@ use crate::roles::transition::Transition;
 use crate::state::activity::Activity;
 use crate::state::node_state::NodeState;
 
-/// The progress of the comparison.
+/// The progress of the final comparison of data positions.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct DataCheck {
-    /// Whether no other node may take the successor's place.
+    /// Whether the successor was named explicitly, so that no other node may replace it.
     is_named: bool,
+    /// The time at which all programs were found to have stopped. Only data positions that were
+    /// measured after this time count.
     stopped_at: Option<Moment>,
+    /// Whether the comparison is complete, or is not needed.
     pub(super) is_done: bool,
 }
 
 impl DataCheck {
+    /// Returns the initial state for the handover `plan`. A forced transfer needs no comparison.
     pub(crate) fn of(plan: &Plan) -> Self {
         Self { is_named: plan.to.is_some(), stopped_at: None, is_done: plan.is_forced }
     }
 }
 
 impl Master {
-    /// Once everything has stopped: confirms the successor, replaces it, or calls the handover off.
+    /// Compares the data positions once all programs have stopped. Depending on the result, the
+    /// master keeps the successor, chooses another one, or cancels the handover. Returns a
+    /// transition only if the handover is canceled.
     pub(super) fn check_data(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
         let stop = self.planned_stop.clone()?;
         let PlannedStop { reason, successor, .. } = stop.clone();
         let max_lag = handover::lag_limit(voter, &reason);
-        let matters = self.has_acted
+
+        // The master has to compare its data with the successor's only if all of these hold:
+        // - It has run the services, and so may have written data.
+        // - The choice of the successor depends on how up to date the data is.
+        // - It is not about to run for election again itself.
+        let needs_check = self.has_acted
             && (max_lag.is_some() || voter.elects_by_data())
             && !stop.is_for_next_term(voter);
-        if !matters || !voter.keeps(Rule::SampleAfterStop) {
+        if !needs_check || !voter.keeps(Rule::SampleAfterStop) {
             self.data_check.is_done = true;
         }
+
+        // There is nothing to do if the comparison is complete or not needed, or if some program
+        // has not stopped yet.
         if self.data_check.is_done || voter.activity != Activity::Idle {
             return None;
         }
+
+        // Ask this node and the other voters to measure again how up to date their data is, and
+        // wait for the results.
         let since = *self.data_check.stopped_at.get_or_insert(now);
         voter.survey(since, now);
         if !voter.is_surveyed(since, now) {
             return None;
         }
-        // Without a successor the samples still give the voters this node's final position.
+
+        // Without a successor there is nothing to compare. The measurements above were still
+        // useful: they tell the voters this node's final data position.
         let Some(successor) = successor else {
             self.data_check.is_done = true;
             return None;
         };
+
+        // Choose the best node whose data is recent enough. If there is none, wait a while for a
+        // node to catch up.
         let mut successors = Vec::new();
         if !self.data_check.is_named && voter.sampler.has_command {
             successors = self.handover_check(voter, now).successors(stop.choices.as_deref(), None);
@@ -64,12 +88,18 @@ impl Master {
         if chosen.is_none() && voter.may_catch_up(since, now) {
             return None;
         }
+
         self.data_check.is_done = true;
         voter.report_positions(self.term.next().unwrap_or(self.term), now);
+
+        // Cancel the handover if the successor's data is too far behind, no other node can replace
+        // it, and this kind of handover may be cancelled.
         if let Err(why) = voter.check_successor_data(&successor, max_lag, now)
             && chosen.is_none()
             && stop.may_be_called_off(voter)
         {
+            // The successor's data was recent enough when the handover began, and fell behind only
+            // while this master was stopping. Report that as `FellBehind` instead of `DataBehind`.
             let why = if let HandoverRefusal::DataBehind { master, target } = why {
                 HandoverRefusal::FellBehind { master, target }
             } else {
@@ -77,6 +107,8 @@ impl Master {
             };
             return Some(self.call_off(voter, stop, why, now));
         }
+
+        // If `chosen` is `None`, the master releases its term without naming a successor.
         self.planned_stop.as_mut()?.successor = chosen;
         None
     }

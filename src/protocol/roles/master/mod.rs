@@ -1,26 +1,37 @@
-//! The master of one term: commits its document, collects its lease, acts, and stops in time.
+//! The master role for one term. The winner of an election commits the cluster configuration in its
+//! own term, collects a lease from the voters, runs the services ("acts"), and stops them before
+//! the lease ends.
 //!
 //! ```text
-//! won ── own-term document on a majority, lease long enough ──► acting ──► stopping ──► released
-//!  └──── neither within dead_after: steps down, silent for a while (R16)     (R32: irreversible)
+//! won ── config committed in this term, lease long enough ──► acting ──► stopping ──► released
+//!  └──── not within dead_after: steps down and pauses (R16)              (R32: irreversible)
 //! ```
 //!
-//! A caretaker is a winner that holds the lease and never acts (N9). Where mastership moves by hand
-//! only, no other node may act after the loss of the master, but monitoring still needs a lease and
-//! commits. So another voter wins a term in which it only replaces attachments, and releases it as
-//! soon as a node may act: the last master, or one that an operator names. Its heartbeats name the
-//! last master, and every voter keeps that name on disk, so that neither votes nor restarts make a
-//! caretaker the incumbent.
+//! `Master::advance` drives these phases. They follow from two fields and the node's `Activity`:
+//!
+//! | `has_acted` | `planned_stop` | `Activity` | phase |
+//! |---|---|---|---|
+//! | false | `None` | `Idle` | has won, and waits to act or is passive (see `is_passive`) |
+//! | true | `None` | `Acting` | runs the services |
+//! | true | set | `Stopping` | waits until its processes are dead |
+//! | either | set | `Idle` | has stopped, and ends the term when `finish` allows it |
+//!
+//! A master acts at most once per term (R30). To run the services again, it must win a new term.
+//!
+//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
+//! tests. Read it as `true`.
 
 mod automatic_move;
 mod data_check;
 mod planned_stop;
+mod caretaker;
+mod next_term;
 
 use core::time::Duration;
 
 use crate::data::durable::Document;
 use crate::data::edit::{EditOutcome, Rejection};
-use crate::data::effects::{Alarm, ElectionTiming, Event, StopReason};
+use crate::data::effects::{ElectionTiming, Event, StopReason};
 use crate::data::membership::Membership;
 use crate::data::message::{AppendAck, HeartbeatAck, HeartbeatReply, VoteRefusal};
 use crate::data::outlook::ExitRule;
@@ -35,44 +46,80 @@ use crate::roles::transition::{ElectionWin, StandDelay, Transition};
 use crate::state::activity::Activity;
 use crate::state::deadline::NextDeadline;
 use crate::state::node_state::NodeState;
-use crate::state::promise::DISRUPTION_INTERVAL;
 
 pub(crate) use data_check::DataCheck;
 use planned_stop::PlannedStop;
 
-/// The winner of a term, whether it acts already or not.
+/// The amount added to a node's count of failed elections if it wins but never manages to start the
+/// services. A higher count lengthens the random backoff after its next lost election.
+const NEVER_ACTED_PENALTY: u32 = 3;
+
+/// The state of a node that has won the election for a term. The node is not necessarily running
+/// the services yet.
+///
+/// The value lasts for one term, so nothing is reset for the next. After `begin`, these functions
+/// write its fields:
+///
+/// | field | written by | when |
+/// |---|---|---|
+/// | `ready_since` | `advance` | on every call while the master is passive and has a lease |
+/// | `has_acted` | `start_acting_until` | the services start; it then stays true |
+/// | `fresh_after` | `require_fresh_lease` | the clocks or the scheduling prove unreliable |
+/// | `has_begun_to_leave` | `on_fitness` | the reason for this node's unfitness changes |
+/// | `plan` | see `node::pending_handover` | a handover is planned, begins or is refused |
+/// | `planned_stop` | `begin_to_stop` | set when the stop begins, and never replaced |
+/// | `planned_stop` | `finish` | taken just before the term ends |
+/// | `is_forced` | `hand_over` | the stop begins; the value comes from the plan |
+/// | `is_asked_to_release` | `Node::on_handover` | the chosen node asks; it then stays true |
+/// | `data_check` | `begin_handover` | a planned handover begins; any other stop has the default |
+/// | `data_check` | `check_data` | the comparison begins, ends or proves unnecessary |
+///
+/// `plan` and `planned_stop` can both be set, for example if a fault stops the master while a plan
+/// is waiting. The stop takes precedence, and `Node::advance_plan` refuses the plan.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Master {
     term: Term,
     election_win: ElectionWin,
     won_at: Moment,
-    /// Since when it could have begun to act: since it won, or since nothing is suspended any more.
+    /// Since when this master has been allowed to start the services. Usually that is when it won
+    /// the election. If it first had to hold the lease without running services, as during
+    /// maintenance, it is when that period ended.
     ready_since: Moment,
+    /// Whether this master has started the services in this term.
     has_acted: bool,
-    /// Whether its service runner was told to exit after it won.
+    /// Whether this node's service runner was told to exit during this term, and still reports that
+    /// it is leaving. A runner that was already leaving at the election does not count. This is
+    /// unrelated to `NodeState::is_leaving`, which is about the daemon.
     has_begun_to_leave: bool,
     lease_renewal: LeaseRenewal,
     replication: Replication,
-    /// Nothing new starts before a heartbeat sent after this time is acknowledged (R21).
+    /// The master does not start the services until a majority has acknowledged a heartbeat that
+    /// was sent at or after this time (R21).
     fresh_after: Moment,
-    /// The planned handover, which waits for a reply of its successor.
+    /// A handover that is planned but has not begun, because the successor has yet to reply.
     pub(crate) plan: Option<Plan>,
+    /// Set from the decision to end this mastership until the end is complete.
     planned_stop: Option<PlannedStop>,
-    /// Whether an operator has forced the handover that ends this term (R224).
+    /// Whether an operator has forced the handover that ends this term (R224). `PlannedStop` has
+    /// the same flag, but `release` runs after `finish` has taken `planned_stop`.
     is_forced: bool,
-    /// Whether an operator has named a master while this node is caretaker.
+    /// Whether an operator has named a new master while this node is a caretaker, which holds the
+    /// lease but runs no services.
     pub(crate) is_asked_to_release: bool,
+    /// The progress of the comparison of data positions that follows a planned stop (R97).
     pub(crate) data_check: DataCheck,
 }
 
 impl Master {
-    /// Begins the term just won: re-stamps the document, and sends a heartbeat at once (R18).
+    /// Takes up the master role after a won election. Stamps the cluster configuration with the new
+    /// term (R18), and immediately sends it to all peers, along with a heartbeat.
     pub(crate) fn begin(voter: &mut NodeState, election_win: ElectionWin, now: Moment) -> Self {
         let term = election_win.term;
         voter.master_of = Some((term, voter.me.clone()));
         if !election_win.is_caretaker {
             voter.note_incumbent(&voter.me.clone());
         }
+
         let mut master = Self {
             term,
             election_win,
@@ -89,16 +136,230 @@ impl Master {
             is_asked_to_release: false,
             data_check: DataCheck::default(),
         };
+
         master.lease_renewal.send_heartbeats(voter, now);
         master.replication.push_to_all(voter, now);
         master
     }
 
+    /// Does everything that is due at `now`: ends the mastership if necessary, commits the
+    /// configuration, sends heartbeats, and starts the services.
+    ///
+    /// The order matters in two places:
+    ///
+    /// - Every reason to end the mastership is checked before the services are started or their
+    ///   deadline is extended.
+    /// - A pending edit is committed before `suspend` and `move_above_configured_term` run, so that
+    ///   they see the edit at once.
+    pub(crate) fn advance(&mut self, voter: &mut NodeState, now: Moment) -> Transition {
+        if let Some(transition) = self.check_expired_lease(voter, now) {
+            return transition;
+        }
+        if let Some(transition) = self.end_caretaking(voter, now) {
+            return transition;
+        }
+
+        // A passive master holds the lease but is not supposed to run services. Keep resetting
+        // `ready_since`, so that it does not step down for failing to start them.
+        if is_passive(voter) && self.lease_left(voter, now).is_some() {
+            self.ready_since = now;
+        }
+
+        // Begin to stop if necessary, and complete a stop that is under way.
+        if self.planned_stop.is_none() {
+            self.end_if_unable(voter, now);
+        }
+        if let Some(transition) = self.check_data(voter, now) {
+            return transition;
+        }
+        if let Some(transition) = self.finish(voter, now) {
+            return transition;
+        }
+
+        // Stop renewing the lease if a process is still alive after its kill deadline. The master
+        // cannot release its term while that process lives, so further renewals could block the
+        // cluster forever. Once the lease has expired, another node takes over as it would after a
+        // crash.
+        let should_renew = !voter.activity.is_overdue();
+        let has_committed_edit = self.replication.count_commit(voter);
+        if has_committed_edit && should_renew {
+            // The heartbeat informs the peers of the commit.
+            self.lease_renewal.send_heartbeats(voter, now);
+        }
+
+        // The committed configuration may require this term to end.
+        if let Some(transition) = self.move_above_configured_term(voter, now) {
+            return transition;
+        }
+        if let Some(transition) = self.suspend(voter, now) {
+            return transition;
+        }
+
+        if self.lease_renewal.is_due(now) {
+            if should_renew {
+                self.lease_renewal.send_heartbeats(voter, now);
+            } else {
+                self.lease_renewal.skip_heartbeat(voter, now);
+            }
+            self.consider_move(voter, now);
+        }
+
+        // Start the services, or let them run for as long as the renewed lease allows.
+        if let Some(until) = self.lease_renewal.acting_until(voter) {
+            if voter.activity == Activity::Idle && self.may_start_acting(voter, now) {
+                self.start_acting_until(voter, until, now);
+            }
+            voter.extend_acting(until);
+        }
+
+        // `drain` extends the kill deadline if the programs need longer to stop. `finish` ends the
+        // term if they have already stopped.
+        self.drain(voter, now);
+        self.finish(voter, now).unwrap_or(Transition::Stay)
+    }
+
+    /// Begins to end this mastership if this node cannot continue, or if so many voters are
+    /// shutting down that no majority would remain.
+    fn end_if_unable(&mut self, voter: &mut NodeState, now: Moment) {
+        if voter.withdrawn.is_some() {
+            self.leave(voter, StopReason::Withdrawn, now);
+        } else if voter.is_storage_failed() {
+            self.leave(voter, StopReason::StorageFailed, now);
+        } else if self.has_acted_in_term(voter) && voter.activity == Activity::Idle {
+            // The services have stopped, and may not start a second time in this term (R30).
+            self.leave(voter, StopReason::ActivityEnded, now);
+        } else if voter.exit_rule(now) == Some(ExitRule::Wait) {
+            // So many voters are shutting down that no majority would remain. They delay their exit
+            // until this master has stopped, so stop now (R168).
+            let plan = Plan::unasked(None, StopReason::VotersLeaving, now);
+            self.hand_over(voter, plan, None, now);
+        }
+    }
+
+    /// Steps down if the lease is running out (R31), or if this master has not managed to start the
+    /// services in time after its election (R16). Returns `None` if the node remains master.
+    pub(crate) fn check_expired_lease(
+        &mut self,
+        voter: &mut NodeState,
+        now: Moment,
+    ) -> Option<Transition> {
+        // `acting_until` is the end of the lease minus the time that is reserved for stopping.
+        let is_lease_running_out = voter.activity != Activity::Idle
+            && self
+                .lease_renewal
+                .acting_until(voter)
+                .is_none_or(|until| lease_renewal::is_over(voter, until, now));
+
+        if voter.activity.is_acting() && is_lease_running_out {
+            // Stop now, and kill early enough that all processes are dead when the lease ends
+            // (R31).
+            let timing = voter.timing();
+            let end = self.lease_renewal.lease_end(voter).unwrap_or(now);
+            let kill = end.before(timing.kill() + timing.margin());
+            voter.stop_acting(StopReason::LeaseRanOut, kill, now);
+            return Some(Transition::Follow(StandDelay::from(now)));
+        }
+
+        if voter.activity.is_stopping() && is_lease_running_out {
+            // The lease ran out before this master could finish stopping and release its term. If
+            // it had chosen a successor, stay out of elections for `dead_after`, so that the
+            // successor can run first.
+            let has_successor = self.planned_stop.as_ref().is_some_and(PlannedStop::has_successor);
+            let floor = if has_successor { now.after(voter.dead_after()) } else { now };
+            return Some(Transition::Follow(StandDelay::from(floor)));
+        }
+
+        // A winner that has not started the services within `dead_after` steps down (R16).
+        let limit = self.ready_since.after(voter.dead_after());
+        let is_late = !self.has_acted && now.has_surely_reached(limit);
+        if is_late && voter.keeps(Rule::CheckQuorumForWinner) {
+            voter.event(Event::Demoted { term: self.term, reason: StopReason::NeverActivated });
+            let pause = voter.rng.span_below(voter.dead_after());
+            let failed_elections =
+                self.election_win.failed_elections.saturating_add(NEVER_ACTED_PENALTY);
+            // This node has failed to start the services, so give another node the chance to win.
+            // The voters' promises to this node block such an election for up to `dead_after`. Wait
+            // at least that long before running again.
+            let floor = now.after(voter.dead_after()).after(pause);
+            return Some(Transition::Follow(StandDelay {
+                floor,
+                failed_elections,
+                is_eager: false,
+            }));
+        }
+
+        None
+    }
+
+    /// Whether all conditions for starting the services are met (R30).
+    fn may_start_acting(&self, voter: &NodeState, now: Moment) -> bool {
+        let reserve = voter.timing().activation_reserve();
+        let is_lease_long_enough = self.lease_left(voter, now).is_some_and(|left| left >= reserve)
+            || !voter.keeps(Rule::ActivationReserve);
+        let newest_answered = self.lease_renewal.newest_answered(voter);
+        let is_lease_fresh =
+            newest_answered.is_some_and(|sent| sent.has_surely_reached(self.fresh_after));
+        let has_committed_in_term =
+            self.replication.is_established() || !voter.keeps(Rule::CommitBeforeActing);
+        let is_caretaker = voter.other_incumbent().is_some() && voter.keeps(Rule::CaretakerIdle);
+        let is_suspended = voter.is_suspended() && voter.keeps(Rule::SuspendedStays);
+
+        has_committed_in_term
+            && is_lease_long_enough
+            && is_lease_fresh
+            && !self.has_acted_in_term(voter)
+            && !is_caretaker
+            && !is_suspended
+            && self.planned_stop.is_none()
+            && !voter.is_leaving
+            && !voter.is_storage_failed()
+    }
+
+    /// Whether this node has already started the services in this term. It may do so only once
+    /// (R30).
+    fn has_acted_in_term(&self, voter: &NodeState) -> bool {
+        self.has_acted && voter.keeps(Rule::OneActivation)
+    }
+
+    /// Starts the services with permission to run until `until`, and announces this to the peers.
+    fn start_acting_until(&mut self, voter: &mut NodeState, until: Moment, now: Moment) {
+        self.has_acted = true;
+        voter.fault = None;
+        voter.has_given_up = false;
+        voter.start_acting(self.term, until);
+        if voter.is_asked_to_stand(now) {
+            voter.note_move(self.term, now);
+        }
+
+        let ElectionWin { detect, vote, .. } = self.election_win;
+        let election_timing =
+            ElectionTiming { detect, vote, commit: now.held_since(self.ready_since) };
+        voter.event(Event::Elected { term: self.term, election_timing });
+        self.lease_renewal.send_heartbeats(voter, now);
+    }
+
+    /// Prevents the services from starting until a majority has acknowledged a new heartbeat (R21).
+    /// Called when the clocks or the scheduling have proved unreliable.
+    pub(crate) fn require_fresh_lease(&mut self, voter: &mut NodeState, now: Moment) {
+        self.fresh_after = now;
+        self.lease_renewal.send_heartbeats(voter, now);
+    }
+
+    /// Adds the times at which this master has to wake up to `next_deadline`.
+    pub(crate) fn add_deadlines(&self, voter: &NodeState, next_deadline: &mut NextDeadline) {
+        self.lease_renewal.add_deadlines(voter, next_deadline);
+        if !self.has_acted && voter.keeps(Rule::CheckQuorumForWinner) {
+            next_deadline.waits_until(self.ready_since.after(voter.dead_after()));
+        }
+    }
+
+    // ---- queries and edits ----------------------------------------------------------------------
+
     pub(crate) fn term(&self) -> Term {
         self.term
     }
 
-    /// Whether a document of this term is committed, and no other is pending (R19).
+    /// Whether a configuration has been committed in this term, and no edit is pending (R19).
     pub(crate) fn is_settled(&self) -> bool {
         self.replication.is_settled()
     }
@@ -108,16 +369,21 @@ impl Master {
         self.lease_renewal.lease_left(voter, now)
     }
 
-    /// Until when it holds the lease with a document of its own term, acting or not (N9).
+    /// Returns the time until which this master holds the lease, whether or not it runs services
+    /// (N9). A master without services counts as the holder only once it has committed the
+    /// configuration in this term.
     pub(crate) fn held_until(&self, voter: &NodeState) -> Option<Moment> {
         match voter.activity {
             Activity::Acting { until, .. } => Some(until),
+            // The node holds the lease without running services. Either it is a caretaker, which
+            // only keeps monitoring alive, or all services are stopped for maintenance.
             Activity::Idle if is_passive(voter) && self.replication.is_established() => {
                 if self.has_planned_stop() {
                     return None;
                 }
                 self.lease_renewal.acting_until(voter)
             }
+            // The node keeps renewing its lease during a slow planned stop (R83).
             Activity::Stopping { is_overdue: false, .. }
                 if self.planned_stop.as_ref().is_some_and(PlannedStop::is_draining) =>
             {
@@ -127,7 +393,7 @@ impl Master {
         }
     }
 
-    /// The state on which the decision about an edit with `members` depends.
+    /// Returns the state needed to decide on an edit after which the cluster would have `members`.
     pub(crate) fn master_context(
         &self,
         voter: &NodeState,
@@ -143,45 +409,52 @@ impl Master {
         }
     }
 
-    /// Sends a heartbeat out of turn to a peer that has just connected.
+    /// Sends an extra heartbeat to a peer that has just connected.
     pub(crate) fn heartbeat_new_peer(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
         self.lease_renewal.heartbeat_new_peer(voter, to, now);
     }
 
-    /// Sends a heartbeat out of turn to every peer, to get its reply.
+    /// Sends an extra heartbeat to every peer, to get up-to-date replies.
     pub(crate) fn heartbeat_all_peers(&mut self, voter: &mut NodeState, now: Moment) {
         self.lease_renewal.send_heartbeats(voter, now);
     }
 
-    /// Accepts an edited document and begins to replicate it, or tells `asker` why not.
+    /// Applies the verdict on a configuration edit. An approved configuration is accepted and sent
+    /// to the peers. A rejection is reported to `asker`.
     pub(crate) fn decide_edit(
         &mut self,
         voter: &mut NodeState,
         asker: EditOrigin,
-        judged: Result<Document, Rejection>,
+        verdict: Result<Document, Rejection>,
         now: Moment,
     ) {
-        match judged {
+        match verdict {
             Ok(document) => voter.disk_state.accept(document),
             Err(why) => {
                 let outcome = EditOutcome::Rejected(why);
                 return self.replication.edit_tracker.decide(voter, asker, outcome);
             }
         }
+
+        // If this master is stopping, the edit can only be a change to the attachment (the data
+        // replicated along with cluster.yaml). `has_attached` makes the master keep its term until
+        // the successor has received that change (N9).
         if let Some(stop) = &mut self.planned_stop {
             stop.has_attached = true;
         }
+
         self.replication.replace(voter, asker);
         self.lease_renewal.send_heartbeats(voter, now);
         self.replication.push_to_all(voter, now);
     }
 
-    /// The edits requested from this master.
+    /// Returns the tracker of the configuration edits that were requested from this master.
     pub(crate) fn edit_tracker(&self) -> &EditTracker {
         &self.replication.edit_tracker
     }
 
-    /// Mastership ends. The pending edit may still be committed (R43).
+    /// Reports the outcome of the pending edit as unknown, because this mastership ends. The next
+    /// master may still commit the edit (R43).
     pub(crate) fn abandon_edit(&mut self, voter: &mut NodeState) {
         self.replication.edit_tracker.close(voter, EditOutcome::Unknown);
     }
@@ -190,6 +463,7 @@ impl Master {
         self.planned_stop.is_some()
     }
 
+    /// Returns a helper that checks which peers could take over from this master.
     pub(crate) fn handover_check<'a>(
         &'a self,
         voter: &'a NodeState,
@@ -203,200 +477,9 @@ impl Master {
         }
     }
 
-    // ---- deadlines -------------------------------------------------------------------------
-
-    /// Does what is due at `now`: stops, sends heartbeats, begins to act.
-    pub(crate) fn advance(&mut self, voter: &mut NodeState, now: Moment) -> Transition {
-        if let Some(transition) = self.check_expired_lease(voter, now) {
-            return transition;
-        }
-        if let Some(transition) = self.end_caretaking(voter, now) {
-            return transition;
-        }
-        if is_passive(voter) && self.lease_left(voter, now).is_some() {
-            self.ready_since = now;
-        }
-        if self.planned_stop.is_none() {
-            self.end_if_unable(voter, now);
-        }
-        if let Some(transition) = self.check_data(voter, now) {
-            return transition;
-        }
-        if let Some(transition) = self.finish(voter, now) {
-            return transition;
-        }
-        // A process that cannot be killed would delay the release for ever, and every node would
-        // wait for it. So the promises are no longer renewed, and another node takes over as after
-        // a crash.
-        let renews = !voter.activity.is_overdue();
-        if self.replication.count_commit(voter) && renews {
-            self.lease_renewal.send_heartbeats(voter, now);
-        }
-        if let Some(transition) = self.begin_above_named(voter, now) {
-            return transition;
-        }
-        if let Some(transition) = self.suspend(voter, now) {
-            return transition;
-        }
-        if self.lease_renewal.is_due(now) {
-            if renews {
-                self.lease_renewal.send_heartbeats(voter, now);
-            } else {
-                self.lease_renewal.hold_back(voter, now);
-            }
-            self.consider_move(voter, now);
-        }
-        if let Some(until) = self.lease_renewal.acting_until(voter) {
-            if voter.activity == Activity::Idle && self.may_start_acting(voter, now) {
-                self.start_acting_until(voter, until, now);
-            }
-            voter.extend_acting(until);
-        }
-        self.drain(voter, now);
-        self.finish(voter, now).unwrap_or(Transition::Stay)
-    }
-
-    /// Begins to end this mastership if this node, or its majority, cannot continue.
-    fn end_if_unable(&mut self, voter: &mut NodeState, now: Moment) {
-        if voter.withdrawn.is_some() {
-            self.leave(voter, StopReason::Withdrawn, now);
-        } else if voter.is_storage_failed() {
-            self.leave(voter, StopReason::StorageFailed, now);
-        } else if self.is_done(voter) && voter.activity == Activity::Idle {
-            self.leave(voter, StopReason::ActivityEnded, now);
-        } else if voter.exit_rule(now) == Some(ExitRule::Wait) {
-            let plan = Plan::unasked(None, StopReason::VotersLeaving, now);
-            self.hand_over(voter, plan, None, now);
-        }
-    }
-
-    /// Handles the end of a lease, or a lease that never came (R16, R31).
-    pub(crate) fn check_expired_lease(
-        &mut self,
-        voter: &mut NodeState,
-        now: Moment,
-    ) -> Option<Transition> {
-        let is_over = voter.activity != Activity::Idle
-            && self
-                .lease_renewal
-                .acting_until(voter)
-                .is_none_or(|until| lease_renewal::is_over(voter, until, now));
-        if voter.activity.is_acting() && is_over {
-            let timing = voter.timing();
-            let end = self.lease_renewal.lease_end(voter).unwrap_or(now);
-            let kill = end.before(timing.kill() + timing.margin());
-            voter.stop_acting(StopReason::LeaseRanOut, kill, now);
-            return Some(Transition::Follow(StandDelay::from(now)));
-        }
-        if voter.activity.is_stopping() && is_over {
-            // The chosen successor goes first, although there was no time for a release.
-            let has_successor = self.planned_stop.as_ref().is_some_and(PlannedStop::has_successor);
-            let floor = if has_successor { now.after(voter.dead_after()) } else { now };
-            return Some(Transition::Follow(StandDelay::from(floor)));
-        }
-        let limit = self.ready_since.after(voter.dead_after());
-        let is_late = !self.has_acted && now.has_surely_reached(limit);
-        if is_late && voter.keeps(Rule::CheckQuorumForWinner) {
-            voter.event(Event::Demoted { term: self.term, reason: StopReason::NeverActivated });
-            let pause = voter.rng.span_below(voter.dead_after());
-            let failed_elections = self.election_win.failed_elections.saturating_add(3);
-            // Until the promises to this node have expired, the same voters would elect it again.
-            let floor = now.after(voter.dead_after()).after(pause);
-            return Some(Transition::Follow(StandDelay {
-                floor,
-                failed_elections,
-                is_eager: false,
-            }));
-        }
-        None
-    }
-
-    /// The conditions of R30. `start_acting_until` then begins to act.
-    fn may_start_acting(&self, voter: &NodeState, now: Moment) -> bool {
-        let reserve = voter.timing().activation_reserve();
-        let is_long = self.lease_left(voter, now).is_some_and(|left| left >= reserve)
-            || !voter.keeps(Rule::ActivationReserve);
-        let newest = self.lease_renewal.newest_answered(voter);
-        let is_fresh = newest.is_some_and(|sent| sent.has_surely_reached(self.fresh_after));
-        let is_established =
-            self.replication.is_established() || !voter.keeps(Rule::CommitBeforeActing);
-        is_established
-            && is_long
-            && is_fresh
-            && !self.is_done(voter)
-            && (voter.other_incumbent().is_none() || !voter.keeps(Rule::CaretakerIdle))
-            && !(voter.is_suspended() && voter.keeps(Rule::SuspendedStays))
-            && self.planned_stop.is_none()
-            && !voter.is_leaving
-            && !voter.is_storage_failed()
-    }
-
-    /// Whether this node has already acted in this term (R30).
-    fn is_done(&self, voter: &NodeState) -> bool {
-        self.has_acted && voter.keeps(Rule::OneActivation)
-    }
-
-    fn start_acting_until(&mut self, voter: &mut NodeState, until: Moment, now: Moment) {
-        self.has_acted = true;
-        voter.fault = None;
-        voter.has_given_up = false;
-        voter.start_acting(self.term, until);
-        if voter.is_asked_to_stand(now) {
-            voter.note_move(self.term, now);
-        }
-        let ElectionWin { detect, vote, .. } = self.election_win;
-        let election_timing =
-            ElectionTiming { detect, vote, commit: now.held_since(self.ready_since) };
-        voter.event(Event::Elected { term: self.term, election_timing });
-        self.lease_renewal.send_heartbeats(voter, now);
-    }
-
-    /// Clocks or scheduling are unreliable. Nothing new starts before a fresh round trip (R21).
-    pub(crate) fn require_fresh_lease(&mut self, voter: &mut NodeState, now: Moment) {
-        self.fresh_after = now;
-        self.lease_renewal.send_heartbeats(voter, now);
-    }
-
-    // ---- the caretaker ------------------------------------------------------------------------
-
-    /// Releases the term of a caretaker that has to end. It names no successor but the incumbent.
-    fn end_caretaking(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
-        let incumbent = voter.other_incumbent()?.clone();
-        if voter.withdrawn.is_some() {
-            // It ends like any master that has withdrawn, without a release (R101).
-            return None;
-        }
-        let reason = if voter.is_leaving {
-            StopReason::Leaving
-        } else if voter.is_storage_failed() {
-            StopReason::StorageFailed
-        } else if self.is_asked_to_release || voter.is_asked_to_stand(now) {
-            StopReason::TransferAsked
-        } else if self.is_back(voter, &incumbent, now) {
-            StopReason::Failback
-        } else {
-            return None;
-        };
-        let successor = if reason == StopReason::Failback { Some(incumbent) } else { None };
-        voter.event(Event::HandoverBegun { to: successor.clone(), reason });
-        Some(self.release(voter, successor, now))
-    }
-
-    /// Whether `incumbent` has this term's document, and could win with it.
-    fn is_back(&self, voter: &NodeState, incumbent: &NodeId, now: Moment) -> bool {
-        let position = voter.durable().accepted.position;
-        let Some(peer) = voter.peers.heard(incumbent, now, voter.dead_after()) else {
-            return false;
-        };
-        self.is_settled()
-            && peer.hears_us
-            && peer.presence.is_vote_ready
-            && peer.presence.position == position
-    }
-
     // ---- heartbeats ------------------------------------------------------------------------
 
-    /// Handles a voter's promise or refusal (R17, R25).
+    /// Handles a voter's reply to a heartbeat, which grants or refuses its promise (R17, R25).
     pub(crate) fn on_heartbeat_ack(
         &mut self,
         voter: &mut NodeState,
@@ -407,23 +490,27 @@ impl Master {
         if ack.term != self.term && voter.keeps(Rule::LeaseOfOwnTerm) {
             return Transition::Stay;
         }
+
         match &ack.verdict {
             HeartbeatReply::Granted => {
                 self.lease_renewal.supported(voter, from, ack, now);
                 self.replication.push_if_missing(voter, from, ack, now);
             }
             HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine }) if *mine > self.term => {
-                // A node or a disk that does not count cannot end a mastership (P10).
-                if voter.counts(from, ack.presence.storage) {
-                    return self.outdated(voter, from, *mine, now);
+                // The peer is in a later term. That can make the master step down, but only if
+                // cluster.yaml lists the peer as a voter, with the disk id that the peer reports
+                // (P10).
+                if voter.is_voter_with_disk(from, ack.presence.storage) {
+                    return self.on_later_term(voter, from, *mine, now);
                 }
             }
             HeartbeatReply::Refused(_) => {}
         }
+
         self.advance(voter, now)
     }
 
-    /// A peer has the document on its disk.
+    /// Handles a peer's acknowledgement that it has stored the configuration on disk.
     pub(crate) fn on_append_ack(
         &mut self,
         voter: &mut NodeState,
@@ -434,73 +521,11 @@ impl Master {
         self.replication.count(voter, from, ack);
         self.advance(voter, now)
     }
-
-    /// Whether a voter in the later `term` may end this mastership (R17): once a minute if this
-    /// node acts. Before that once per promise, because one voter that always refuses would
-    /// otherwise end every term before it begins.
-    fn gives_way(&self, voter: &mut NodeState, from: &NodeId, term: Term, now: Moment) -> bool {
-        let is_leading = self.has_acted && self.lease_left(voter, now).is_some();
-        let pause = if is_leading { DISRUPTION_INTERVAL } else { voter.dead_after() };
-        voter.may_disrupt(from, term, pause, now) || !voter.keeps(Rule::DisruptionLimit)
-    }
-
-    /// A voter is in a later term (R17). Steps down now and then, and otherwise continues without
-    /// it.
-    fn outdated(
-        &mut self,
-        voter: &mut NodeState,
-        from: &NodeId,
-        term: Term,
-        now: Moment,
-    ) -> Transition {
-        if voter.durable().highest_term().is_jump_to(term) {
-            voter.alarm(Alarm::TermJump { peer: from.clone(), term }, now);
-            return Transition::Stay;
-        }
-        if self.planned_stop.is_some() || !self.gives_way(voter, from, term, now) {
-            return Transition::Stay;
-        }
-        if voter.activity == Activity::Idle {
-            voter.disk_state.adopt_term(term);
-            return self.stand_again(now);
-        }
-        voter.pending_term = Some(term);
-        let reason = StopReason::HigherTerm { voter: from.clone(), term };
-        self.stop_for_next_term(voter, reason, now).unwrap_or(Transition::Stay)
-    }
-
-    /// The document names a term that was used elsewhere, and resources may refuse all fencing
-    /// tokens up to it. This mastership ends, and the same node stands at once for a higher term.
-    fn begin_above_named(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
-        let named = voter.durable().committed.config.term;
-        let is_above = self.term > named || !voter.keeps(Rule::TermAboveNamed);
-        if is_above || self.planned_stop.is_some() || !self.is_settled() {
-            return None;
-        }
-        let reason = StopReason::HigherTerm { voter: voter.me.clone(), term: named };
-        self.stop_for_next_term(voter, reason, now)
-    }
-
-    /// Maintenance stops everything (R77). This mastership ends, and the same node stands at once
-    /// for a term in which it decides about edits without acting. Until everything here is dead,
-    /// the promises to this node keep the others from standing.
-    fn suspend(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
-        let is_due = voter.is_suspended() && voter.keeps(Rule::SuspendedStays);
-        if !is_due || !voter.activity.is_acting() || self.planned_stop.is_some() {
-            return None;
-        }
-        self.stop_for_next_term(voter, StopReason::Suspended, now)
-    }
-
-    pub(crate) fn add_deadlines(&self, voter: &NodeState, next_deadline: &mut NextDeadline) {
-        self.lease_renewal.add_deadlines(voter, next_deadline);
-        if !self.has_acted && voter.keeps(Rule::CheckQuorumForWinner) {
-            next_deadline.waits_until(self.ready_since.after(voter.dead_after()));
-        }
-    }
 }
 
-/// Whether the master of this node is meant to hold the lease without acting (R77, N9).
+/// Whether this node, as master, should hold the lease without running services. That is the case
+/// while all services are stopped for maintenance (R77). It is also the case if the node is a
+/// caretaker, which only keeps monitoring alive while the real master is lost (N9).
 fn is_passive(voter: &NodeState) -> bool {
     voter.is_suspended() || voter.other_incumbent().is_some()
 }

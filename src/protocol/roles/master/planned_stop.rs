@@ -1,12 +1,39 @@
-//! The planned end of a mastership: how long stopping may take, to whom mastership is handed over,
-//! and when it is released or kept.
+//! The planned end of a mastership. This module decides how long stopping may take, which node
+//! succeeds the master, and whether the master finally releases its term or calls the handover off.
 //!
 //! ```text
 //! acting ──► stopping, lease renewed (R83) ──► stopped ──► released
-//!               │ lease in danger                 │ not undone (R85), or no successor left (R86)
-//!               ▼                                 ▼
-//!            killed in time (R31)              called off: stands for the next term
+//!               │ lease about to end              │ cleanup failed (R85),
+//!               ▼                                 ▼ or no successor left (R86)
+//!            killed in time (R31)              called off: runs for election in the next term
 //! ```
+//!
+//! `hand_over` begins the stop, `drain` keeps its kill deadline within the lease, and `finish` ends
+//! the term once all processes are dead. To *release* a term is to notify the voters that they may
+//! elect a new master at once.
+//!
+//! `finish` passes four waits in order:
+//!
+//! | waits until | state | limit |
+//! |---|---|---|
+//! | all processes are dead (R37) | `voter.activity` | the lease |
+//! | the data positions are compared (R97) | `Master::data_check` | see the module `data_check` |
+//! | the end of the term is committed (R169) | `awaits_record` | `dead_after / 2` |
+//! | the successor has the latest attachment (N9) | `awaits_attachment` | twice `reply_time` |
+//!
+//! The last two limits both count from `stopped_at`. Then `end_term` applies the first matching
+//! row:
+//!
+//! | condition | result |
+//! |---|---|
+//! | this node has withdrawn from the cluster (R101) | the lease expires without a release |
+//! | `is_for_next_term` | this node runs for election again |
+//! | no successor is left (R86) | called off if `may_be_called_off`, else released without one |
+//! | not `may_release_to` the successor (R85) | called off if `may_be_called_off` or `leaves_service_behind` |
+//! | otherwise | released to the successor |
+//!
+//! The parameter `voter` is always this node's own state. `keeps(rule)` is a switch for mutation
+//! tests. Read it as `true`.
 
 use alloc::vec::Vec;
 
@@ -24,45 +51,74 @@ use crate::state::activity::Activity;
 use crate::state::node_state::NodeState;
 use crate::state::selection::placement::Choice;
 
-/// The decision to end this mastership, while its programs are stopping (R37).
+/// The value of `PlannedStop::drained_until` before any kill deadline has been sent. It differs
+/// from every real deadline, so `drain` sees the first deadline as a change, and sends it.
+const NOT_ORDERED_YET: Moment = Moment { boot_ns: 0, raw_ns: 0 };
+
+/// A decision to end this mastership. It is kept while the master's programs are stopping (R37).
+///
+/// These fields change during the stop, and none of the flags or times is ever cleared:
+///
+/// | field | written by | when |
+/// |---|---|---|
+/// | `drained_until` | `begin_to_stop` | a slow stop begins (`NOT_ORDERED_YET`) |
+/// | `drained_until` | `drain` | a new kill deadline is sent |
+/// | `down_since` | `drain` | a service is first seen down in a slow stop |
+/// | `has_attached` | `decide_edit` | a change of the attachment is accepted |
+/// | `was_overdue` | `finish` | the processes have outlived their kill deadline |
+/// | `successor` | `check_data` | the data comparison selects another node, or none |
+/// | `stopped_at` | `finish` | the first two waits are over |
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct PlannedStop {
     pub(super) reason: StopReason,
     kind: EndKind,
+    /// The intended successor, or `None` if there is none so far. `successor_after_stop` makes the
+    /// final choice, which may differ and is not stored here.
     pub(super) successor: Option<NodeId>,
-    /// Whether no other successor will do.
+    /// Whether the successor was requested by name, so that no other node may replace it.
     is_named: bool,
-    /// The nodes that the placement has chosen, if it has.
+    /// The possible successors, if automatic placement of the services has selected any.
     pub(super) choices: Option<Vec<Choice>>,
-    /// Whether an operator wants this successor in any case.
+    /// Whether an operator has forced the handover to this successor.
     is_forced: bool,
-    /// Who is told if it is called off.
+    /// The origin of the handover request. If the origin is a peer, that peer is notified when the
+    /// handover is called off.
     asker: Option<EditOrigin>,
     began: Moment,
-    /// Since when a service has been down. From then on, jobs get `FAULT_STOP_MAX` at most (R178).
+    /// When a service was first seen down during this stop. From then on, jobs get at most
+    /// `FAULT_STOP_MAX` to finish (R178).
     down_since: Option<Moment>,
-    /// When everything was confirmed dead.
+    /// When `finish` first saw that all processes were dead and that the successor's data had been
+    /// checked. `None` until then.
     stopped_at: Option<Moment>,
-    /// The kill deadline of the last `Drain` order, if programs and hooks get their own time.
+    /// The kill deadline that was last sent to the programs during a slow stop (see `is_draining`).
+    /// It is `NOT_ORDERED_YET` until the first deadline is sent, and `None` if this is not a slow
+    /// stop.
     drained_until: Option<Moment>,
-    /// Whether an attachment was accepted meanwhile (N9).
+    /// Whether the attachment (data replicated with cluster.yaml) was changed during this stop. The
+    /// successor cannot win the election until it has received that change (N9).
     pub(super) has_attached: bool,
-    /// Whether it took so long that heartbeats were held back.
+    /// Whether stopping missed its kill deadline, so that the master stopped sending heartbeats.
     was_overdue: bool,
 }
 
-/// What the reason for an end allows.
+/// The category of a stop reason. It determines how long stopping may take and what happens next.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum EndKind {
-    /// Mastership moves by choice: stopping takes its time, and the end can be called off.
+    /// The master hands over voluntarily. Programs get their full stop time, and the handover can
+    /// be cancelled.
     Optional,
-    /// The daemon shuts down: stopping takes its time.
+    /// The daemon is shutting down. Programs get their full stop time.
     Shutdown,
-    /// This node continues in a later term: stopping takes its time, and nothing is released.
+    /// This node stops only in order to be elected again in a later term. Programs get their full
+    /// stop time. The current term is not released, which keeps other nodes from being elected
+    /// meanwhile.
     NextTerm,
-    /// This node cannot do the work: only services and hooks get more than `FAULT_STOP_MAX`.
+    /// This node has a fault. Services and hooks get their full stop time, and everything else is
+    /// limited by `FAULT_STOP_MAX`.
     Fault,
-    /// Nothing supervises what acts, or another master may act: stopping takes `timing.stop`.
+    /// The master's processes have lost their supervision, or another node may soon become master.
+    /// Everything has to stop within `timing.stop`.
     Emergency,
 }
 
@@ -90,7 +146,9 @@ impl EndKind {
         }
     }
 
-    /// Only a node that is broken as a whole has a fault (R178).
+    /// Classifies the stop of a master that cannot run the services properly. The stop is a `Fault`
+    /// only if the whole node is broken. It is `Optional` if individual services fail or the
+    /// service runner is exiting (R178).
     fn of_unfit(voter: &NodeState) -> Self {
         let is_broken = voter.fitness.unfitness == Some(Unfitness::Broken);
         if is_broken || !voter.keeps(Rule::UnfitEndIsPlanned) {
@@ -121,7 +179,8 @@ impl PlannedStop {
         }
     }
 
-    /// Whether programs and hooks get their own time, under a lease that is renewed (R83).
+    /// Whether this is a slow stop, in which the master keeps renewing its lease so that programs
+    /// and hooks get their full stop time (R83).
     pub(super) fn is_draining(&self) -> bool {
         self.drained_until.is_some()
     }
@@ -130,34 +189,41 @@ impl PlannedStop {
         self.successor.is_some()
     }
 
-    /// Whether this node stands again afterwards, and releases nothing.
+    /// Whether this node runs for election again after the stop, instead of releasing its term.
     pub(super) fn is_for_next_term(&self, voter: &NodeState) -> bool {
         self.kind == EndKind::NextTerm && !voter.is_leaving
     }
 
+    /// Whether this node may cancel the handover and remain master.
     pub(super) fn may_be_called_off(&self, voter: &NodeState) -> bool {
         self.kind == EndKind::Optional && voter.is_able()
     }
 
-    /// Whether an end for a fault would leave something on this node, which could go on leading. A
-    /// disk that hangs would not let it win the next term (R182).
+    /// Whether this master has a fault but should stay master anyway, because its cleanup has
+    /// failed and one of its services may still be running (R182).
+    ///
+    /// To stay master, it has to win the next election. The result is false if it cannot win, for
+    /// example because its disk has stalled.
     fn leaves_service_behind(&self, voter: &NodeState) -> bool {
+        let has_failed_cleanup = voter.undo.state.failed_term().is_some()
+            || voter.fitness.services.values().any(|service| service.awaits_stop);
+        let can_remain_master = self.reason != StopReason::StalledStorage && voter.is_able();
+
         self.kind == EndKind::Fault
-            && self.reason != StopReason::StalledStorage
-            && voter.is_able()
-            && (voter.undo.state.failed_term().is_some()
-                || voter.fitness.services.values().any(|service| service.awaits_stop))
+            && has_failed_cleanup
+            && can_remain_master
             && voter.keeps(Rule::FaultKeepsService)
     }
 
-    /// Whether this node has cleaned up, `successor` will fence it, or an operator insists (R85).
+    /// Whether it is acceptable to release the term to `successor`: this node has cleaned up, the
+    /// successor will fence it, or an operator has forced the handover (R85).
     fn may_release_to(&self, successor: &NodeId, voter: &NodeState) -> bool {
-        let is_covered = voter.is_undone() || voter.is_fenced_by(successor) || self.is_forced;
-        is_covered || !voter.keeps(Rule::CallOffNotUndone)
+        let is_acceptable = voter.is_undone() || voter.is_fenced_by(successor) || self.is_forced;
+        is_acceptable || !voter.keeps(Rule::CallOffNotUndone)
     }
 
-    /// Whether the `chosen` successor can still take over. Its failures do not count if the
-    /// placement or an operator has chosen it despite them (R177).
+    /// Whether the `chosen` successor can still take over. Failing services on that node are
+    /// ignored if automatic placement or an operator chose the node in spite of them (R177).
     fn is_still_ready(&self, chosen: &NodeId, check: &HandoverCheck<'_>) -> bool {
         let is_retry = self.is_named && check.voter.may_retry_on(chosen);
         if self.choices.is_some() || is_retry {
@@ -167,18 +233,25 @@ impl PlannedStop {
         }
     }
 
-    /// What is killed before its own time is over, and when.
-    fn limit(&self, voter: &NodeState) -> Option<StopLimit> {
-        let time = FAULT_STOP_MAX.max(voter.timing().stop());
+    /// Returns a deadline at which some processes are killed early, before their normal stop time
+    /// has run out (R178):
+    ///
+    /// - If this master stops because of a fault, all jobs and programs are killed early
+    ///   (`StopLimit::All`). Services and hooks keep their normal stop time.
+    /// - Otherwise, if a service is down, only jobs are killed early.
+    /// - Otherwise nothing is killed early, and the result is `None`.
+    fn early_kill_limit(&self, voter: &NodeState) -> Option<StopLimit> {
+        let allowed = FAULT_STOP_MAX.max(voter.timing().stop());
         let limit = if self.kind == EndKind::Fault {
-            StopLimit::All(self.began.after(time))
+            StopLimit::All(self.began.after(allowed))
         } else {
-            StopLimit::Jobs(self.down_since?.after(time))
+            StopLimit::Jobs(self.down_since?.after(allowed))
         };
         if voter.keeps(Rule::FaultEndsSoon) { Some(limit) } else { None }
     }
 
-    /// Whether anything that acts needs more time than `timing.stop`, and may have it.
+    /// Whether a running program or hook needs longer than `timing.stop` to stop, and this kind of
+    /// stop allows that.
     fn is_slow(&self, voter: &NodeState) -> bool {
         voter.activity.is_acting()
             && voter.stop_time > voter.timing().stop()
@@ -188,8 +261,8 @@ impl PlannedStop {
 }
 
 impl Master {
-    /// Ends this mastership by `plan`, in favour of `successor` if there is one (R37). This node
-    /// never acts in this term again (R32).
+    /// Begins to end this mastership as described by `plan`, in favour of `successor` if there is
+    /// one (R37). This node never runs the services again in this term (R32).
     pub(crate) fn hand_over(
         &mut self,
         voter: &mut NodeState,
@@ -198,31 +271,55 @@ impl Master {
         now: Moment,
     ) {
         voter.event(Event::HandoverBegun { to: successor.clone(), reason: plan.reason.clone() });
-        let next = self.term.next().unwrap_or(self.term);
-        if plan.reason.moves_by_hand() {
-            voter.note_move(next, now);
-        }
-        voter.count_failback(next, &plan.reason);
-        if let Some(successor) = &successor
-            && plan.reason.is_repair()
-        {
-            voter.begin_attempt(successor.clone(), now);
-        }
-        voter.has_given_up |= voter.may_programs_fail(now);
+        self.note_handover(voter, &plan.reason, successor.as_ref(), now);
+
         self.is_forced = plan.is_forced;
         let stop = PlannedStop::new(plan, successor, voter, now);
         self.begin_to_stop(voter, stop, now);
     }
 
-    /// Ends this mastership, in favour of the best successor if there is one. If mastership moves
-    /// by hand only, a fault does not move it: this node alone becomes master again, as soon as it
-    /// can.
+    /// Records what kind of handover begins: one that an operator requested, a failback, or a move
+    /// away from a failure. Later decisions on failbacks and automatic moves depend on that.
+    fn note_handover(
+        &self,
+        voter: &mut NodeState,
+        reason: &StopReason,
+        successor: Option<&NodeId>,
+        now: Moment,
+    ) {
+        let next_term = self.term.next().unwrap_or(self.term);
+        if reason.moves_by_hand() {
+            voter.note_move(next_term, now);
+        }
+        voter.count_failback(next_term, reason);
+        if let Some(successor) = successor
+            && reason.is_repair()
+        {
+            voter.begin_attempt(successor.clone(), now);
+        }
+
+        // Remember if a hook or a program has failed on this node recently. Mastership then does
+        // not automatically move back to this node (R41).
+        voter.has_given_up |= voter.may_programs_fail(now);
+    }
+
+    /// Begins to end this mastership, in favour of the best successor if there is one.
+    ///
+    /// If automatic failover is off, a master that stops because of a fault names no successor. It
+    /// becomes master again as soon as it can.
     pub(crate) fn leave(&mut self, voter: &mut NodeState, reason: StopReason, now: Moment) {
-        let successor = self.last_resort(voter, &reason, now);
+        let successor = self.successor_if_movable(voter, &reason, now);
         self.hand_over(voter, Plan::unasked(None, reason, now), successor, now);
     }
 
-    fn last_resort(&self, voter: &NodeState, reason: &StopReason, now: Moment) -> Option<NodeId> {
+    /// Returns the best available successor for a master that has to stop in any case, or `None` if
+    /// mastership must not move for this `reason`.
+    fn successor_if_movable(
+        &self,
+        voter: &NodeState,
+        reason: &StopReason,
+        now: Moment,
+    ) -> Option<NodeId> {
         let may_move = *reason == StopReason::Leaving || voter.moves_by_itself();
         if !may_move || voter.keeps_term_unreleased() {
             return None;
@@ -230,8 +327,12 @@ impl Master {
         self.handover_check(voter, now).last_resort()
     }
 
-    /// Stops, to stand for a later term. The promises to this node keep the others from standing.
-    /// None if stopping takes so long that they have to be renewed meanwhile.
+    /// Stops the services so that this node can run for election in a later term. No other node can
+    /// be elected meanwhile, because the voters have promised this node not to vote for anyone
+    /// else.
+    ///
+    /// If stopping needs longer than `timing.stop`, the node stays master during the stop, to keep
+    /// renewing those promises. The result is then `None`.
     pub(super) fn stop_for_next_term(
         &mut self,
         voter: &mut NodeState,
@@ -244,83 +345,111 @@ impl Master {
         if is_slow { None } else { Some(self.stand_again(now)) }
     }
 
+    /// Returns the transition that makes this node run for election again without delay.
     pub(super) fn stand_again(&self, now: Moment) -> Transition {
         let failed_elections = self.election_win.failed_elections;
         Transition::Follow(StandDelay { floor: now, failed_elections, is_eager: true })
     }
 
+    /// Orders the programs to stop. If they need longer than `timing.stop` and this kind of stop
+    /// allows it, they get their full stop time. Otherwise they must stop within `timing.stop`.
     fn begin_to_stop(&mut self, voter: &mut NodeState, mut stop: PlannedStop, now: Moment) {
         if stop.is_slow(voter) {
-            stop.drained_until = Some(Moment::default());
+            stop.drained_until = Some(NOT_ORDERED_YET);
             voter.begin_to_drain(stop.reason.clone(), now);
         } else {
             let kill = self.lease_renewal.stop_limit(voter, now);
             voter.stop_acting(stop.reason.clone(), kill, now);
         }
+
         self.planned_stop = Some(stop);
         self.drain(voter, now);
     }
 
-    /// Lets what is stopping go on for as long as the lease and its own limits allow (R83).
+    /// Updates the kill deadline of a slow stop. Programs may keep stopping for as long as the
+    /// lease and their own time limits allow (R83).
     pub(super) fn drain(&mut self, voter: &mut NodeState, now: Moment) {
         let Activity::Stopping { term, is_overdue: false, .. } = voter.activity else { return };
         let Some(stop) = &mut self.planned_stop else { return };
-        let Some(ordered) = stop.drained_until else { return };
+        let Some(ordered_kill) = stop.drained_until else { return };
+
         if voter.is_any_service_down() {
             stop.down_since.get_or_insert(now);
         }
-        let limit = stop.limit(voter);
-        // The holders apply the limit, and report the time that remains of theirs.
-        let needed = stop.began.after(voter.stop_time.max(voter.timing().stop()));
-        let kill = if voter.keeps(Rule::DrainWithinLease) {
+
+        // `voter.stop_time` is how long the processes have said that they need to stop.
+        let needed_until = stop.began.after(voter.stop_time.max(voter.timing().stop()));
+        let allowed_until = if voter.keeps(Rule::DrainWithinLease) {
             self.lease_renewal.last_kill(voter, now)
         } else {
-            needed
+            needed_until
         };
-        voter.activity =
-            Activity::Stopping { term, kill: kill.earliest(needed), is_overdue: false };
-        if kill != ordered {
-            stop.drained_until = Some(kill);
-            voter.effects.orders.push(ActivityOrder::Drain { term, kill, limit });
+        let overdue_at = allowed_until.earliest(needed_until);
+        voter.activity = Activity::Stopping { term, kill: overdue_at, is_overdue: false };
+
+        // Each renewal of the lease postpones the kill deadline (`allowed_until`), so send the new
+        // deadline to the processes. The order may also carry `limit`, an earlier deadline that
+        // applies only to jobs and programs.
+        if allowed_until != ordered_kill {
+            stop.drained_until = Some(allowed_until);
+            let limit = stop.early_kill_limit(voter);
+            voter.effects.orders.push(ActivityOrder::Drain { term, kill: allowed_until, limit });
         }
     }
 
-    /// Completes a planned end once everything that acted is dead. None until then.
+    /// Completes a planned stop once all processes of this mastership are dead. Returns `None`
+    /// while there is still something to wait for.
     pub(super) fn finish(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
         let stop = self.planned_stop.as_mut()?;
         stop.was_overdue |= voter.activity.is_overdue();
-        let is_dead = voter.activity == Activity::Idle && self.data_check.is_done;
-        if !is_dead && voter.keeps(Rule::StopBeforeRelease) {
+
+        // Wait until all processes are dead and the data positions have been compared (R37, R97).
+        let has_stopped = voter.activity == Activity::Idle && self.data_check.is_done;
+        if !has_stopped && voter.keeps(Rule::StopBeforeRelease) {
             return None;
         }
+
+        // Before ending the term, wait until the cluster's replicated state records that this
+        // master has stopped its services (R169).
         stop.stopped_at.get_or_insert(now);
         if self.awaits_record(voter, now) {
             return None;
         }
+
+        // Wait until the successor has the latest replicated data (N9).
         self.lease_renewal.is_releasing =
             self.awaits_attachment(voter, now) && voter.keeps(Rule::AttachmentArrives);
         if self.lease_renewal.is_releasing {
             return None;
         }
+
         let stop = self.planned_stop.take()?;
         Some(self.end_term(voter, stop, now))
     }
 
-    /// Everything has stopped: releases the term, or keeps mastership on this node.
+    /// Ends the term after everything has stopped. The term is either released, or this node runs
+    /// for election again to remain master.
     fn end_term(&mut self, voter: &mut NodeState, stop: PlannedStop, now: Moment) -> Transition {
+        // A master that has withdrawn from the cluster does not release its term, but lets its
+        // lease expire (R101).
         if voter.keeps_term_unreleased() {
             return Transition::Follow(StandDelay::from(now));
         }
         if stop.is_for_next_term(voter) {
             return self.stand_again(now);
         }
+
+        // If no successor is left, remain master where that is allowed (R86).
         let may_call_off = stop.may_be_called_off(voter);
-        let Some(successor) = self.successor_now(voter, &stop, now) else {
+        let Some(successor) = self.successor_after_stop(voter, &stop, now) else {
             if may_call_off {
                 return self.call_off(voter, stop, HandoverRefusal::SuccessorLost, now);
             }
             return self.release(voter, None, now);
         };
+
+        // If this node's cleanup has failed, a resource may still be active here, and the successor
+        // could start it a second time. In that case, remain master if that is allowed (R85, R182).
         let may_stay = may_call_off || stop.leaves_service_behind(voter);
         if may_stay && !stop.may_release_to(&successor, voter) {
             return self.call_off(voter, stop, HandoverRefusal::NotUndone, now);
@@ -328,46 +457,69 @@ impl Master {
         self.release(voter, Some(successor), now)
     }
 
-    /// Whether the daemon has yet to commit the end of this term, and there is time for it (R169).
+    /// Whether the master must wait before it releases its term. It waits until the daemon has
+    /// committed the end of the term to the cluster's replicated state (R169), but for at most half
+    /// of `dead_after`.
     pub(crate) fn awaits_record(&self, voter: &NodeState, now: Moment) -> bool {
-        let stopped_at = self.planned_stop.as_ref().and_then(|stop| stop.stopped_at);
-        stopped_at.is_some_and(|at| now.waited_since(at) < voter.dead_after() / 2)
+        let Some(stop) = &self.planned_stop else { return false };
+        let Some(stopped_at) = stop.stopped_at else { return false };
+
+        // Wait only if the commit can succeed, which takes a writable disk and a reachable
+        // majority.
+        now.waited_since(stopped_at) < voter.dead_after() / 2
             && voter.must_record_end(self.term, now)
             && voter.is_storage_writable()
-            && voter.hears_majority(now)
+            && voter.is_majority_reachable(now)
     }
 
-    /// Whether the last attachment is still on its way: the successor cannot win without it.
+    /// Whether the master must wait before releasing its term, because the successor lacks the
+    /// latest attachment (data replicated with cluster.yaml). The successor cannot win the election
+    /// without it.
     fn awaits_attachment(&self, voter: &NodeState, now: Moment) -> bool {
         let Some(stop) = &self.planned_stop else { return false };
         let Some(successor) = &stop.successor else { return false };
         if !stop.has_attached || self.replication.is_held_by(successor) {
             return false;
         }
+
         let waited = now.waited_since(stop.stopped_at.unwrap_or(now));
         waited < voter.timing().reply_time() * 2
     }
 
-    /// The successor after the stop. If that took longer than a reply does, the replies on which
-    /// the choice was based are outdated, and it is made again (R86). Without heartbeats
-    /// there are no newer replies, and the choice stands.
-    fn successor_now(&self, voter: &NodeState, stop: &PlannedStop, now: Moment) -> Option<NodeId> {
+    /// Returns the successor to hand over to, once everything has stopped.
+    ///
+    /// The successor was chosen before the stop, based on heartbeat replies. If the stop took
+    /// longer than the reply timeout, the choice is checked against newer replies (R86). A master
+    /// that has missed its kill deadline sends no heartbeats and gets no such replies, so it keeps
+    /// its choice.
+    fn successor_after_stop(
+        &self,
+        voter: &NodeState,
+        stop: &PlannedStop,
+        now: Moment,
+    ) -> Option<NodeId> {
         let took = stop.stopped_at.unwrap_or(now).waited_since(stop.began);
         let is_outdated = took > voter.timing().reply_time() && voter.keeps(Rule::SuccessorRecheck);
         if !is_outdated || stop.was_overdue {
             return stop.successor.clone();
         }
+
         let check = self.handover_check(voter, now);
         if let Some(chosen) = &stop.successor
             && stop.is_still_ready(chosen, &check)
         {
             return Some(chosen.clone());
         }
+
+        // The chosen successor cannot take over, or none was chosen, so look for another:
+        // - A master that has to stop accepts any node as a last resort.
+        // - An optional handover to a named node accepts no substitute.
+        // - Any other optional handover accepts only a fully suitable node.
         if voter.is_leaving {
             return check.last_resort();
         }
         if stop.kind != EndKind::Optional {
-            return self.last_resort(voter, &stop.reason, now);
+            return self.successor_if_movable(voter, &stop.reason, now);
         }
         if stop.is_named {
             return None;
@@ -375,7 +527,11 @@ impl Master {
         check.successors(stop.choices.as_deref(), voter.lag_limit()).into_iter().next()
     }
 
-    /// Keeps mastership here, in the next term. Nothing is released, so no other node can stand.
+    /// Cancels the handover, and makes this node run for election in the next term. The current
+    /// term is not released, so the voters' promises keep other nodes from being elected.
+    ///
+    /// After a failed cleanup, this may set `voter.handover_backoff` and `voter.has_failed_to_undo`
+    /// (see `note_failed_cleanup`). Both outlast the term, and the next `release` clears them.
     pub(super) fn call_off(
         &self,
         voter: &mut NodeState,
@@ -383,29 +539,29 @@ impl Master {
         why: HandoverRefusal,
         now: Moment,
     ) -> Transition {
+        // A step-down normally keeps this node out of elections for a while. Cancel that pause, so
+        // that it can be elected again at once.
         voter.hold_off = None;
         voter.was_fault_called_off = stop.kind == EndKind::Fault;
         if why == HandoverRefusal::NotUndone {
-            // A service reports its own failed `stop`, and the end of that failure.
-            voter.has_failed_to_undo = voter.fitness.services.values().all(|it| !it.awaits_stop);
-            if !stop.reason.moves_by_hand() {
-                // A failed cleanup is no try of the successor, and has a pause of its own.
-                voter.placement.attempt = None;
-                voter.back_off(now);
-            }
+            note_failed_cleanup(voter, &stop.reason, now);
         }
+
         if let Some(EditOrigin::Peer(asker, nonce)) = stop.asker
-            // Earlier releases cannot decode the reason. They see this node lead again.
+            // Tell the peer that requested the handover why it was cancelled. Older versions of
+            // quorate cannot decode this reply, so they get none, and just see this node become
+            // master again. Their state reports lack the `undo` field, which identifies them.
             && voter.peers.get(&asker).is_some_and(|peer| peer.presence.undo.is_some())
         {
             let reply = HandoverReply { nonce, begun: Err(why.clone()) };
             voter.send(&asker, Message::HandoverReply(reply));
         }
+
         voter.event(Event::HandoverCalledOff { why });
         self.stand_again(now)
     }
 
-    /// Releases the term for good (R38), and lets the successor stand.
+    /// Releases the term irrevocably (R38), and tells the successor to run for election at once.
     pub(super) fn release(
         &mut self,
         voter: &mut NodeState,
@@ -420,24 +576,44 @@ impl Master {
             is_forced: self.is_forced,
         };
         let released = release.released();
+
         for to in voter.other_voter_names() {
             voter.send(&to, Message::Release(release.clone()));
         }
         if let Some(successor) = &successor {
             voter.send(successor, Message::TimeoutNow(release));
         }
+
+        // Only a mutation test takes this branch.
         if !voter.keeps(Rule::FinalRelease) {
             self.has_acted = false;
             return Transition::Stay;
         }
+
         let me = voter.me.clone();
         voter.record_release(&me, released, now);
         voter.handover_backoff = None;
         voter.has_failed_to_undo = false;
-        // The successor goes first (R40).
+
+        // Delay this node's next candidacy, so that the successor can run for election first (R40).
         let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
         let pause = voter.timing().stagger().saturating_mul(voters.saturating_add(1));
         let head_start = voter.timing().head_start();
         Transition::Follow(StandDelay::from(now.after(pause).after(head_start)))
+    }
+}
+
+/// Records that the handover for `reason` is called off because this node's cleanup has failed.
+fn note_failed_cleanup(voter: &mut NodeState, reason: &StopReason, now: Moment) {
+    // The failed cleanup belongs to a service or to a hook. The service runner tracks failures of
+    // services, so `has_failed_to_undo` is only for hooks. If no service has an unfinished `stop`,
+    // it was a hook that failed.
+    voter.has_failed_to_undo = voter.fitness.services.values().all(|it| !it.awaits_stop);
+
+    // `placement.attempt` would record that the services were tried on the successor. They never
+    // ran there, so clear it. Delay the next automatic handover with a backoff instead.
+    if !reason.moves_by_hand() {
+        voter.placement.attempt = None;
+        voter.back_off(now);
     }
 }

@@ -1,6 +1,17 @@
-//! Whether this node may stand for election, and which nodes go first (R13, R67, R69).
+//! Decides whether this node may run for election, and how many other nodes should run before it
+//! (R13, R67, R69).
 //!
-//! Votes do not depend on it: a node that stands out of turn can still win.
+//! The order only delays candidacies. Voters ignore it, so a node that runs out of turn can still
+//! win.
+//!
+//! The names in this module use these terms:
+//!
+//! - To *stand* is to run for election.
+//! - A *rival* is another reachable voter that may become master.
+//! - The *incumbent* is the last master.
+//! - A node is *held off* for a while after it has stepped down.
+//! - A node is *held back* if it is held off, unfit or on standby. It then leads only if no other
+//!   node can.
 
 use core::cmp::Ordering;
 use core::time::Duration;
@@ -16,22 +27,25 @@ use crate::state::selection::placement::suitability::Severity;
 use crate::state::selection::preference;
 use crate::state::vote;
 
-/// How suitable a node is as master. Mastership goes to the first of these classes that has a node
-/// (R69).
-///
-/// A node on standby is healthy, but operators prefer any other healthy node. At an unhealthy node
-/// mastership would be of no use. A node that is held off has just given up mastership, perhaps
-/// because it could not do the work, or is about to shut down.
+/// A coarse class of how suitable a node is as master, best first. Mastership goes to a node of the
+/// best class that is available (R69).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Resort {
+    /// The node is healthy and electable.
     Ready,
+    /// The node is healthy, but an operator has put it on standby, so any other healthy node is
+    /// preferred.
     Standby,
+    /// The node is unhealthy, so it would be of little use as master.
     Unhealthy,
+    /// The node has just stepped down, or is about to shut down. It ranks last, because the reason
+    /// for the step-down may be that it cannot run the services.
     HeldOff,
 }
 
 impl Resort {
-    /// The class of `member`, by the document and its own report.
+    /// Classifies `member` by its entry in the cluster configuration and by the state that it
+    /// reports.
     pub(crate) fn of(member: &Member, is_healthy: bool, is_electable: bool) -> Self {
         if !is_healthy {
             Self::Unhealthy
@@ -45,50 +59,70 @@ impl Resort {
     }
 }
 
-/// What delays a candidacy (R69, R175). The fields are compared in this order.
+/// The sort key for candidates: the node with the greater handicap runs for election later (R69,
+/// R175). The fields are compared in the order of their declaration.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Handicap {
+    /// The node's coarse suitability class, such as healthy or on standby.
     resort: Resort,
+    /// How serious the node's known problems are. This orders the nodes that have the same
+    /// `resort`.
     severity: Severity,
 }
 
 impl NodeState {
-    /// The other voters that are heard and could lead, except the master whose promise has just
-    /// expired. If this node is held back, others that are held back count as well.
+    /// Returns the other reachable voters that compete with this node in an election.
+    ///
+    /// The master that was just lost is never included. Voters that report themselves as not
+    /// electable, such as unhealthy ones, are included only if this node is itself a last resort
+    /// (`is_held_back`).
     pub(crate) fn rivals(&self, now: Moment) -> impl Iterator<Item = &Member> {
         let lost = self.lost_master(now);
         let is_held_back = self.is_held_back(now);
-        let heard = self.other_voters().filter(move |member| {
+
+        let reachable = self.other_voters().filter(move |member| {
             let peer = self.heard(member, now);
             peer.is_some_and(|peer| is_held_back || peer.presence.is_electable)
         });
-        heard.filter(move |member| member.may_lead() && Some(&member.id) != lost)
+        reachable.filter(move |member| member.may_lead() && Some(&member.id) != lost)
     }
 
-    /// The holder of an expired promise, unless it was heard again since.
+    /// Returns the master to which this node last promised not to vote for others. Callers treat
+    /// that master as lost once the promise has expired.
+    ///
+    /// Returns `None` if that node has stopped renewing the promise but is still alive. It counts
+    /// as alive if it has sent any other message at least one heartbeat interval after the last
+    /// renewal.
     pub(crate) fn lost_master(&self, now: Moment) -> Option<&NodeId> {
         let promise = self.promise.as_ref()?;
         let peer = self.peers.heard(&promise.holder, now, self.dead_after());
-        let spoke_since = peer.is_some_and(|peer| {
+        let is_still_sending = peer.is_some_and(|peer| {
             peer.last_heard.held_since(promise.renewed) >= self.timing().heartbeat()
         });
-        (!spoke_since).then_some(&promise.holder)
+        if is_still_sending { None } else { Some(&promise.holder) }
     }
 
-    /// The number of rivals that go before this node, and so of the staggers that it waits (R67).
+    /// Returns the number of rivals that should run for election before this node. The node delays
+    /// its candidacy by one `stagger` interval for each of them (R67).
     pub(crate) fn rank(&self, now: Moment) -> u32 {
         let resort = match self.own_vote() {
             Some(own) => Resort::of(own, self.fitness.is_fit(), self.is_electable(now)),
+            // A node that is not a voter is ranked last.
             None => Resort::HeldOff,
         };
         let mine = Handicap { resort, severity: self.severity_of(&self.me, now) };
+
         let ahead = self.rivals(now).filter(|rival| self.goes_first(rival, &mine, now)).count();
         u32::try_from(ahead).unwrap_or(u32::MAX)
     }
 
-    /// Whether `rival` stands before this node. Limits on the lag decide first, because a majority
-    /// need not include the voter with the newest data (R96). Then the smaller handicap decides,
-    /// and among equals the preference.
+    /// Returns whether `rival` should run for election before this node. The criteria are, in
+    /// order:
+    ///
+    /// 1. A node whose data is too far behind goes last. If it went first, it could be elected by a
+    ///    majority that does not include the voter with the newest data (R96).
+    /// 2. A node with a greater `Handicap`, such as standby or bad health, goes later.
+    /// 3. The election policy breaks ties.
     fn goes_first(&self, rival: &Member, mine: &Handicap, now: Moment) -> bool {
         let my_data = self.freshness();
         let their_data = self.freshness_of(rival, now);
@@ -98,6 +132,7 @@ impl NodeState {
         if self.lags(my_data, their_data) {
             return true;
         }
+
         match self.handicap_of(rival, now).cmp(mine) {
             Ordering::Less => true,
             Ordering::Equal => preference::is_better(self, &rival.id, &self.me, now),
@@ -105,6 +140,8 @@ impl NodeState {
         }
     }
 
+    /// Returns the sort key of `rival`. A rival that has never reported its state gets the worst
+    /// rank, `Resort::HeldOff`.
     fn handicap_of(&self, rival: &Member, now: Moment) -> Handicap {
         let resort = match self.peers.get(&rival.id) {
             Some(peer) => Resort::of(rival, peer.presence.is_healthy, peer.presence.is_electable),
@@ -113,35 +150,42 @@ impl NodeState {
         Handicap { resort, severity: self.severity_of(&rival.id, now) }
     }
 
-    /// Whether data at `one` is behind data at `other` by more than `max_lag`.
+    /// Returns whether the data position `one` is more than `max_lag` behind the position `other`.
+    /// Returns false if no limit is configured, or if `other` is unknown.
     fn lags(&self, one: Option<u64>, other: Option<u64>) -> bool {
         let Some(max_lag) = self.durable().accepted.config.election.max_lag else { return false };
         let Some(other) = other else { return false };
         vote::is_older(one, other, max_lag) && self.keeps(Rule::RankByLag)
     }
 
-    /// Whether this node has an outdated definition, and a rival has nothing as grave against it.
+    /// Returns whether this node has an outdated service definition while some rival is more
+    /// suitable as master.
     pub(crate) fn is_behind_a_rival(&self, now: Moment) -> bool {
         self.doubt() == Some(Doubt::Outdated)
             && self
                 .rivals(now)
-                .any(|it| self.severity_of(&it.id, now) < self.severity_of(&self.me, now))
+                .any(|rival| self.severity_of(&rival.id, now) < self.severity_of(&self.me, now))
     }
 
-    /// The acting master that binds this node, or itself while it acts.
+    /// Returns the active master that this node follows, or this node's own id if it is the active
+    /// master.
     pub(crate) fn follows(&self, now: Moment) -> Option<NodeId> {
         match self.activity {
             Activity::Acting { .. } => Some(self.me.clone()),
             Activity::Stopping { .. } => None,
-            // Receivers take this node's term for the term of that master.
-            Activity::Idle => self
-                .running_promise(now)
-                .filter(|p| p.is_acting && p.term == self.durable().term)
-                .map(|p| p.holder.clone()),
+            // A follower returns the master to which it has promised its support. Ignore a promise
+            // from another term: this node reports the master together with its own current term,
+            // and peers assume that the two belong together.
+            Activity::Idle => {
+                let promise = self.running_promise(now)?;
+                let is_active_master = promise.is_acting && promise.term == self.durable().term;
+                is_active_master.then(|| promise.holder.clone())
+            }
         }
     }
 
-    /// How fresh the data of `member` is, as far as it is heard.
+    /// Returns the data position of `member` (higher is newer). Returns `None` if the position is
+    /// unknown or the member is unreachable.
     pub(crate) fn freshness_of(&self, member: &Member, now: Moment) -> Option<u64> {
         if member.id == self.me {
             return self.freshness();
@@ -149,43 +193,55 @@ impl NodeState {
         self.heard(member, now)?.presence.freshness
     }
 
-    /// How long this process has been running.
+    /// Returns how long this daemon process has been running.
     pub(crate) fn age(&self, now: Moment) -> Duration {
         now.held_since(self.started)
     }
 
-    /// Whether `id` was the last master, as far as this node knows. After a restart a node knows
-    /// only for whom it voted in its term. A master voted for itself.
+    /// Returns whether `id` was the last master, as far as this node knows.
+    ///
+    /// After a restart, this node may remember only whom it voted for in its current term, and
+    /// assumes that this candidate became master. A former master voted for itself, so it still
+    /// recognizes itself.
     pub(crate) fn is_incumbent(&self, id: &NodeId) -> bool {
-        match (&self.durable().incumbent, &self.master_of) {
-            (Some(master), _) | (None, Some((_, master))) => master == id,
-            (None, None) => self.durable().vote.as_ref() == Some(id),
+        if let Some(stored_master) = &self.durable().incumbent {
+            return stored_master == id;
         }
+        if let Some((_term, recognized_master)) = &self.master_of {
+            return recognized_master == id;
+        }
+        self.durable().vote.as_ref() == Some(id)
     }
 
-    /// Keeps the name of the last master on disk, if a caretaker could follow it (N9).
+    /// Stores `id` on disk as the last master, if the configuration allows a caretaker (N9). A
+    /// caretaker is a node that holds the lease for monitoring only, and runs no services.
     pub(crate) fn note_incumbent(&mut self, id: &NodeId) {
         let Durable { accepted, committed, .. } = self.durable();
         let is_needed = allows_caretaker(accepted) || allows_caretaker(committed);
         self.disk_state.note_incumbent(is_needed.then_some(id));
     }
 
-    /// The last master, if its name is on disk and it is another node. A winner for which this is
-    /// set is only a caretaker.
+    /// Returns the last master that is stored on this node's disk, unless that is this node itself.
+    /// While there is such a node, winning an election only makes this node a caretaker, which
+    /// holds the lease but runs no services.
     pub(crate) fn other_incumbent(&self) -> Option<&NodeId> {
         self.durable().incumbent.as_ref().filter(|id| **id != self.me)
     }
 
-    /// Whether this node may stand only to hold the lease for monitoring (N9).
+    /// Returns whether this node may run for election only as a caretaker, which holds the lease
+    /// for monitoring but runs no services (N9).
     pub(crate) fn would_be_caretaker(&self, now: Moment) -> bool {
         self.other_incumbent().is_some()
             && !self.may_stand_unasked()
             && !self.is_asked_to_stand(now)
     }
 
-    /// Whether this node may stand without being asked to. If mastership moves by hand only, just
-    /// the last master may. The accepted document decides (R13): the master that committed the
-    /// start or the end of a maintenance may have died before any other node learned of the commit.
+    /// Returns whether this node may run for election on its own initiative. If automatic failover
+    /// is off, only the last master may.
+    ///
+    /// The setting is read from this node's newest configuration, whether or not that is known to
+    /// be committed (R13). Suppose that a master commits an edit that starts or ends maintenance
+    /// mode, and dies before it has announced the commit. The other nodes must still obey the edit.
     pub(crate) fn may_stand_unasked(&self) -> bool {
         let Durable { accepted, committed, .. } = self.durable();
         accepted.config.moves_by_itself()
@@ -193,28 +249,32 @@ impl NodeState {
             || self.is_incumbent(&self.me)
     }
 
-    /// Whether this node was asked to stand, and the request is still pending.
+    /// Returns whether this node was asked to run for election, and the request has not expired.
     pub(crate) fn is_asked_to_stand(&self, now: Moment) -> bool {
         self.asked_to_stand.is_some_and(|until| !now.has_surely_reached(until))
     }
 
-    /// Whether the committed document has this node on standby.
+    /// Returns whether the committed cluster configuration puts this node on standby.
     pub(crate) fn is_on_standby(&self) -> bool {
         let members = &self.durable().committed.config.members;
         members.find(&self.me).is_some_and(|member| member.standby.is_some())
     }
 
+    /// Returns whether this node is in its hold-off: the time after a step-down in which it lets
+    /// other nodes lead.
     pub(crate) fn is_held_off(&self, now: Moment) -> bool {
         self.hold_off.is_some_and(|until| !now.has_surely_reached(until))
     }
 
-    /// Whether this node stands only if no other can lead (R69).
+    /// Returns whether this node is a last resort, which runs for election only if no other node
+    /// can lead (R69). Always false if it is the cluster's only voter.
     pub(crate) fn is_held_back(&self, now: Moment) -> bool {
         let is_alone = self.other_voters().next().is_none();
         !is_alone && (self.is_held_off(now) || !self.fitness.is_fit() || self.is_on_standby())
     }
 
-    /// Whether this node is a voter that may lead, by its own document (R13, R44).
+    /// Returns whether this node's accepted configuration lists it as a voter that may become
+    /// master. A node that does not fully understand the configuration may not lead (R13, R44).
     pub(crate) fn may_lead(&self) -> bool {
         if !self.durable().accepted.config.is_understood {
             return false;
@@ -223,21 +283,26 @@ impl NodeState {
         own.may_lead() || !self.keeps(Rule::LeadersMayLead)
     }
 
-    /// Whether nothing prevents this node from leading (R13).
+    /// Returns whether this node is able to lead at all: the configuration allows it, its disk is
+    /// writable, and it is not shutting down (R13).
     pub(crate) fn is_able(&self) -> bool {
         self.may_lead() && self.is_storage_writable() && !self.is_leaving
     }
 
+    /// Returns whether this node reports itself to its peers as a regular candidate for master. It
+    /// does not if it cannot lead, or would lead only if no other node can.
     pub(crate) fn is_electable(&self, now: Moment) -> bool {
-        // No rival should wait for a node that has just crashed. The node reports itself electable
-        // again well before its quiet period ends.
-        let has_crashed = self.crashed_in.is_some()
+        // After a crash, this node may not run for election for a while (its quiet period). Other
+        // candidates should not wait for it to go first. So it reports itself as not electable
+        // until only `dead_after / 2` of that period is left.
+        let is_quiet_after_crash = self.crashed_in.is_some()
             && self.quiet_left(now).is_some_and(|left| left > self.dead_after() / 2);
-        self.is_able() && !self.is_held_back(now) && !has_crashed
+        self.is_able() && !self.is_held_back(now) && !is_quiet_after_crash
     }
 }
 
-/// Monitoring needs a lease even while only an operator may replace a lost master (N9).
+/// Returns whether `document` allows a caretaker: a node that holds the lease but runs no services.
+/// Monitoring needs a lease holder even when only an operator may replace a lost master (N9).
 fn allows_caretaker(document: &Document) -> bool {
     document.config.is_monitoring && !document.config.moves_by_itself()
 }

@@ -1,11 +1,15 @@
-//! Failback: when a preferred node gets mastership back (R41). The master does the handover.
+//! Failback: the automatic handover from the current master back to a preferred node (R41).
 //!
-//! The delay starts at the later of two events: the preferred node became able to lead, or an
-//! operator moved mastership. Every node remembers the second, because any of them may be the next
-//! master.
+//! A failback happens after a delay. The delay starts when the preferred node became able to lead,
+//! or when an operator last moved mastership, whichever is later. Every node remembers the last
+//! manual move, because any node may be the next master.
 //!
-//! A preference is no reason to risk an outage. So there is no failback while anything speaks against
-//! the preferred node, or while the last stop of the master has failed.
+//! A mere preference does not justify the risk of an outage. So there is no failback while the
+//! preferred node has any known problem, or while the master's last attempt to stop a service has
+//! failed.
+//!
+//! This module also builds and receives the `Outlook`, in which nodes report upcoming changes of
+//! master to each other.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,84 +23,105 @@ use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
 use crate::state::selection::preference;
 
-/// How long a fault is reported after it last occurred. Longer than any pause between retries.
+/// How long the master keeps reporting a fault after it last occurred. This is longer than any
+/// pause between retries, so a recurring fault is reported continuously.
 const FAULT_REMEMBERED: Duration = Duration::from_secs(300);
 
-/// The pause after a handover was called off. Each attempt restarts what runs as master, so the
-/// pause doubles.
+/// The initial pause after an automatic handover was cancelled. The pause doubles each time,
+/// because every attempt restarts the master's services and programs.
 const BACKOFF_MIN: Duration = Duration::from_secs(60);
 
-/// The pause in which a master does not plan a handover that could be called off again (R85).
+/// The pause after a cancelled handover. During the pause, the master plans no automatic handover
+/// that might have to be cancelled for the same reason (R85).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct HandoverBackoff {
     since: Moment,
     length: Duration,
 }
 
-/// When an operator last moved mastership, by this node's clocks.
+/// The last time that an operator moved mastership, measured by this node's clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct LastMove {
-    /// The first term after the move.
+    /// The first term after the operator moved mastership.
     term: Term,
     at: Moment,
 }
 
-/// The nodes to which `voter`, as master, is going to hand over automatically, the preferred one
+/// Returns the failbacks that are pending while `voter` is master, with the most preferred target
 /// first.
 pub(crate) fn pending(voter: &NodeState, now: Moment) -> Vec<PendingFailback> {
     let config = &voter.durable().committed.config;
-    let Failback::After(once) = config.election.failback else { return Vec::new() };
-    // An unfit master hands over by R176, and so observes the wait of R200.
+    let Failback::After(base_delay) = config.election.failback else { return Vec::new() };
+    // There is no failback if only operators may move mastership, if this master is unfit, or if
+    // its last stop has failed. An unfit master hands over under the rules for failing workloads
+    // instead (R176), which have their own backoff (R200).
     if !voter.moves_by_itself() || !voter.fitness.is_fit() || voter.has_failed_stop() {
         return Vec::new();
     }
+
     let candidates = preference::order(voter, voter.other_voters(), now);
-    candidates.into_iter().filter_map(|member| returning(voter, member, once, now)).collect()
+    candidates
+        .into_iter()
+        .filter_map(|member| pending_failback_to(voter, member, base_delay, now))
+        .collect()
 }
 
-/// The failback to `member`, if this node hands over to it once the delay is over.
-fn returning(
+/// Returns the pending failback from this node (`voter`) to `member`, or `None` if `member` does
+/// not qualify for one. `base_delay` is the configured failback delay, before any doubling.
+fn pending_failback_to(
     voter: &NodeState,
     member: &Member,
-    once: Duration,
+    base_delay: Duration,
     now: Moment,
 ) -> Option<PendingFailback> {
-    let is_preferred = member.may_lead()
+    let qualifies = member.may_lead()
         && member.standby.is_none()
         && preference::displaces_me(voter, &member.id, now)
         && voter.suitability(&member.id).is_beyond_doubt();
-    if !is_preferred {
+    if !qualifies {
         return None;
     }
+
     let peer = voter.peers.heard(&member.id, now, voter.dead_after())?;
-    let delay = voter.cooldown(&member.id, once);
+    let delay = voter.cooldown(&member.id, base_delay);
     let left = match peer.hold_off_left(now) {
+        // The peer has recently stepped down, and stays out of elections for another `hold_off`.
+        // Its failback delay starts only after that.
         Some(hold_off) => hold_off.saturating_add(delay),
+        // Return what is left of the failback delay. It started when the peer became able to be
+        // master, or when an operator last moved mastership if that is later.
         None if peer.presence.is_electable => {
-            let moved = voter.last_move.map(|last| last.at);
-            let since = moved.map_or(peer.fit_since, |at| at.latest(peer.fit_since));
+            let since = match voter.last_move {
+                Some(last_move) => last_move.at.latest(peer.fit_since),
+                None => peer.fit_since,
+            };
             delay.saturating_sub(now.waited_since(since))
         }
         None => return None,
     };
+
+    // The failback must also wait for the pause after a cancelled handover (R85).
     let left = left.max(voter.backoff_left(now));
     let doublings = voter.doublings(&member.id);
     Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
 }
 
 impl NodeState {
-    /// An operator moves mastership now. The next master leads in `term` or a later one.
+    /// Records that an operator has just moved mastership. The next master will lead in `term` or a
+    /// later term.
     pub(crate) fn note_move(&mut self, term: Term, now: Moment) {
         self.last_move = Some(LastMove { term, at: now });
     }
 
-    /// A handover was called off because this node could not undo its term.
+    /// Starts or doubles the pause between automatic handovers. Called when a handover was
+    /// cancelled because this master's cleanup failed.
     pub(crate) fn back_off(&mut self, now: Moment) {
         let length = self.handover_backoff.map_or(BACKOFF_MIN, |it| it.length.saturating_mul(2));
         self.handover_backoff = Some(HandoverBackoff { since: now, length });
     }
 
-    /// Whether the last attempt of this master to stop a service or to undo a hook has failed.
+    /// Returns whether this master's last attempt to stop a service, or to run its cleanup hook,
+    /// has failed.
     fn has_failed_stop(&self) -> bool {
         if self.has_failed_to_undo && self.keeps(Rule::FailedUndoCounts) {
             return true;
@@ -104,21 +129,23 @@ impl NodeState {
         self.fitness.services.values().any(|it| it.awaits_stop || it.runs_after_failed_stop)
     }
 
-    /// How much longer this node plans no handover that could be called off again.
+    /// Returns the remaining time of the pause that follows a cancelled handover, or zero if there
+    /// is none.
     pub(crate) fn backoff_left(&self, now: Moment) -> Duration {
         self.backoff_end().map_or(Duration::ZERO, |end| end.held_since(now))
     }
 
+    /// Returns when the pause after the last cancelled handover ends, or has ended.
     pub(crate) fn backoff_end(&self) -> Option<Moment> {
         self.handover_backoff.map(|it| it.since.after(it.length))
     }
 
-    /// Whether an operator ended the mastership of `term`.
+    /// Returns whether the mastership of `term` was ended by an operator.
     pub(crate) fn was_moved_from(&self, term: Term) -> bool {
         self.last_move.is_some_and(|last| Some(last.term) == term.next())
     }
 
-    /// What this node reports about coming changes of master.
+    /// Builds the report about upcoming changes of master that this node sends to its peers.
     fn outlook(&self, now: Moment) -> Outlook {
         let moved = self
             .last_move
@@ -128,6 +155,7 @@ impl NodeState {
         } else {
             None
         };
+
         Outlook {
             moved,
             failback,
@@ -148,45 +176,64 @@ impl NodeState {
         }
     }
 
-    /// The outlook for a message, or `None` if there is nothing to report.
+    /// Returns the `Outlook` to include in an outgoing message, or `None` if there is nothing to
+    /// report.
     pub(crate) fn shared_outlook(&self, now: Moment) -> Option<Arc<Outlook>> {
         let outlook = self.outlook(now);
         (outlook != Outlook::default()).then(|| Arc::new(outlook))
     }
 
-    /// Records what `from` reports about coming changes of master.
-    pub(crate) fn on_peer_outlook(&mut self, from: &NodeId, said: Option<&Outlook>, now: Moment) {
-        if self.wanted_online.as_ref() == Some(from) && said.is_none_or(|it| it.hold_off.is_none())
+    /// Processes the `Outlook` that the peer `from` has sent, which is its report about upcoming
+    /// changes of master.
+    pub(crate) fn on_peer_outlook(
+        &mut self,
+        from: &NodeId,
+        reported: Option<&Outlook>,
+        now: Moment,
+    ) {
+        // An operator has asked to make the peer electable again after its step-down. Stop
+        // forwarding that request once the peer reports that its pause (`hold_off`) is over.
+        if self.wanted_online.as_ref() == Some(from)
+            && reported.is_none_or(|it| it.hold_off.is_none())
         {
             self.wanted_online = None;
         }
-        let Some(outlook) = said else { return };
+
+        let Some(outlook) = reported else { return };
+
+        // The peer reports how long ago an operator moved mastership. Record the time only when
+        // this node first hears of that move. Each further relay adds network delay, which would
+        // make the move seem more recent than it is.
         if let Some(MovedByHand { term, age }) = outlook.moved
-            // A known move keeps its time, because each relay through another node adds a delay.
             && self.last_move.is_none_or(|last| last.term < term)
         {
             self.last_move = Some(LastMove { term, at: now.before(age) });
         }
+
         if let Some(count) = outlook.failbacks {
             self.failbacks.adopt(count);
         }
+
+        // The peer is relaying an operator's request to make this node electable again. End this
+        // node's pause from elections (`hold_off`).
         if outlook.online.as_ref() == Some(&self.me) {
             self.hold_off = None;
         }
     }
 
-    /// Whether mastership moves automatically, by the committed document.
+    /// Returns whether the committed cluster configuration allows mastership to move automatically.
     pub(crate) fn moves_by_itself(&self) -> bool {
         self.durable().committed.config.moves_by_itself()
     }
 
-    /// This node remains master despite `fault`, until an operator moves mastership.
+    /// Records `fault` and raises an alarm. This node remains master despite the fault, because
+    /// only an operator may move mastership.
     pub(crate) fn stay_with(&mut self, fault: StopReason, now: Moment) {
         self.fault = Some((fault.clone(), now));
         self.alarm(Alarm::StaysMaster { fault }, now);
     }
 
-    /// The fault despite which this node is master, if it occurred recently.
+    /// Returns the recent fault, if any, that this node has had as master without stepping down.
     pub(crate) fn standing_fault(&self, now: Moment) -> Option<&StopReason> {
         if !self.activity.is_acting() {
             return None;
@@ -195,7 +242,9 @@ impl NodeState {
         (now.held_since(*at) < FAULT_REMEMBERED).then_some(fault)
     }
 
-    /// An operator wants to end the hold-off of `id` after a step-down.
+    /// Handles an operator's request to end the hold-off of `id`. A hold-off is the time after a
+    /// step-down in which a node lets others lead. If `id` is another node, the request reaches it
+    /// in this node's state reports (`Outlook`).
     pub(crate) fn want_online(&mut self, id: NodeId) {
         if id == self.me {
             self.hold_off = None;
@@ -204,7 +253,8 @@ impl NodeState {
         }
     }
 
-    /// The rest of the hold-off after a step-down, if there is one.
+    /// Returns for how much longer this node lets other nodes lead after its step-down. Returns
+    /// `None` if no such pause is running.
     pub(crate) fn hold_off_left(&self, now: Moment) -> Option<Duration> {
         if !self.is_held_off(now) {
             return None;
@@ -212,16 +262,21 @@ impl NodeState {
         Some(self.hold_off?.held_since(now))
     }
 
-    /// The coming failback, as reported by the master that this node hears.
+    /// Returns the pending failback that `master` reports. Returns `None` if there is none, or if
+    /// `master` is unreachable.
     pub(crate) fn failback_by(&self, master: &NodeId, now: Moment) -> Option<PendingFailback> {
         if *master == self.me {
             return self.outlook(now).failback;
         }
+
         let peer = self.peers.heard(master, now, self.dead_after())?;
-        let said = peer.presence.outlook.as_ref()?.failback.clone()?;
-        let left = said.left.saturating_sub(now.held_since(peer.last_heard));
-        // The old master knows of its own failed run before the new one does.
-        let has_failed = said.to == self.me && !self.failed_runs().is_empty();
-        (!has_failed).then_some(PendingFailback { left, ..said })
+        let reported = peer.presence.outlook.as_ref()?.failback.clone()?;
+        // Subtract the time that has passed since the report arrived.
+        let left = reported.left.saturating_sub(now.held_since(peer.last_heard));
+
+        // The master may plan a failback to this node without yet knowing that a service has failed
+        // here. That failure will prevent the failback, so report none.
+        let has_failed = reported.to == self.me && !self.failed_runs().is_empty();
+        if has_failed { None } else { Some(PendingFailback { left, ..reported }) }
     }
 }

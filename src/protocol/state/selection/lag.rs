@@ -1,10 +1,15 @@
-//! How far the data of a node is behind that of the master, present or lost (R98, R99).
+//! Replication lag: how far a node's data is behind that of the current or the last master (R98,
+//! R99).
 //!
-//! `max_lag_on_failover` follows `maximum_lag_on_failover` of Patroni (`is_lagging` and
-//! `manual_failover_process_no_leader` in patroni/ha.py): a replica is excluded if the last
-//! published position of the leader exceeds its own by more than the limit, while the former
-//! primary and a candidate named by an operator are not. Patroni keeps that position in its store.
-//! Here it travels with the heartbeats, and is written only when a restart would need it.
+//! A node's data position, called "freshness" in the code, is a number that its `position` command
+//! prints. Higher means newer.
+//!
+//! `max_lag_on_failover` follows Patroni's `maximum_lag_on_failover` (see `is_lagging` and
+//! `manual_failover_process_no_leader` in patroni/ha.py). A replica cannot be elected if it is more
+//! than the limit behind the last published position of the leader. The former primary is exempt,
+//! and so is a candidate named by an operator. Patroni keeps the leader's position in its store.
+//! Here the position is sent with the heartbeats, and is written to disk only when a restart would
+//! need it.
 
 use core::time::Duration;
 
@@ -16,68 +21,103 @@ use crate::mutant::Rule;
 use crate::state::node_state::NodeState;
 use crate::state::vote;
 
-/// The least time between two writes that a lagging node causes.
+/// The minimum interval between two early writes of the master's position to disk. An early write
+/// happens when a node starts to lag.
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(60);
-/// The interval at which a position that merely grows is written.
+/// The interval at which the master's position is written to disk while it grows normally.
 const WRITE_INTERVAL: Duration = Duration::from_secs(900);
-/// A greater step is a promotion, not writes: the recipes keep their epoch or timeline in the high
-/// bits. It is written at once, because a replica may restart from a snapshot of the earlier epoch.
+/// The largest increase of the data position that counts as normal growth.
+///
+/// The documented `position` commands put the database's epoch or timeline in the high bits. A
+/// larger jump therefore means that a replica was promoted, and has started a new epoch. The new
+/// position is written to disk at once. If a restart brought back the old one, a replica with data
+/// from the old epoch could seem up to date.
 const GROWTH_MAX: u64 = 1 << 40;
 
-/// The last known position of the last master. Empty without `max_lag_on_failover`, and once the
-/// service with the `position` is removed.
+/// The last known data position of the most recent master. Empty if `max_lag_on_failover` is not
+/// set, or if the service that defined the `position` command has been removed.
+///
+/// | field | written by | when |
+/// |---|---|---|
+/// | `known` | `watch_last_master` | this node is the active master, or was the last one |
+/// | `known` | `on_peer_last_master` | a voter reports a newer position |
+/// | the other three | `store_last_master` | a write to disk is due or urgent |
+/// | all | `watch_last_master` | cleared while the limit or the service is missing |
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct LastMaster {
+    /// The newest position of the last master that this process knows.
     pub(crate) known: Option<MasterPosition>,
-    /// What the next process shall start with.
+    /// The last master's position as it is stored on disk for the next daemon process.
     pub(crate) stored: Option<MasterPosition>,
+    /// When `stored` was last updated, or `None` if this process has not updated it yet.
     stored_at: Option<Moment>,
+    /// When `stored` was last updated ahead of schedule because a node was lagging.
     urgently_stored_at: Option<Moment>,
 }
 
 impl LastMaster {
+    /// Creates the state of a new daemon process from the position that was read from disk.
     pub(crate) fn restored(stored: Option<MasterPosition>) -> Self {
         Self { known: stored.clone(), stored, ..Self::default() }
     }
 }
 
 impl NodeState {
-    /// The position of `member`, advanced by what the acting master has written since that sample
-    /// began (R99). Nodes sample at different times, so their plain values differ under load even
-    /// if every replica keeps up. Without an acting master it is the plain value.
+    /// Estimates the current data position of `member` (R99).
+    ///
+    /// Nodes sample their positions at different times, so under load the raw values differ even if
+    /// every replica keeps up. To compensate, this adds what the active master has written since
+    /// the member's sample began. Without an active master, it returns the raw value.
+    ///
+    /// For example, a replica reported 95 when the master was at 100, and the master has since
+    /// reached 130. The estimate for the replica is 125.
     pub(crate) fn estimated_freshness(&self, member: &Member, now: Moment) -> Option<u64> {
         let value = self.freshness_of(member, now)?;
-        let Some((master, newest)) = self.acting_master_freshness(now) else { return Some(value) };
+        let Some((master, master_position)) = self.acting_master_freshness(now) else {
+            return Some(value);
+        };
         if master == member.id {
             return Some(value);
         }
+
+        // `reference` is the master's data position as the member knew it when it began to measure
+        // its own.
         let is_me = member.id == self.me;
         let report =
             if is_me { self.sample_report(now) } else { self.sample_report_of(&member.id) };
-        let reference = report.and_then(|it| it.reference).unwrap_or(newest);
-        // A node is ahead of this master only by a sample that is older than the master's.
+        let reference = report.and_then(|it| it.reference).unwrap_or(master_position);
+
+        // The estimate must not put the member ahead of the master, unless the member has really
+        // reported a higher position (`proven_position`).
+        //
+        // Even a reported position can be higher merely because the member measured later than the
+        // master. So on the master, only a report that arrived before the master's own measurement
+        // counts as proof.
         let is_sampling_master = master == self.me && self.sampler.has_command;
-        let ahead =
+        let proven_position =
             if is_sampling_master { self.sampler.heard_before(&member.id) } else { Some(value) };
-        let estimate = value.saturating_add(newest.saturating_sub(reference));
-        let estimate = estimate.min(newest.max(ahead.unwrap_or(0)));
+        let cap = master_position.max(proven_position.unwrap_or(0));
+
+        let written_since_sample = master_position.saturating_sub(reference);
+        let estimate = value.saturating_add(written_since_sample).min(cap);
         Some(if self.keeps(Rule::LagOfEqualAge) { estimate } else { value })
     }
 
-    /// The master that this node follows, or itself, and the position that it reports.
+    /// Returns the active master, which may be this node, and the data position that it reports.
     pub(crate) fn acting_master_freshness(&self, now: Moment) -> Option<(NodeId, u64)> {
         let master = self.follows(now)?;
         let value = self.freshness_of(self.members().find(&master)?, now)?;
         Some((master, value))
     }
 
-    /// The stricter of the document's limits.
+    /// Returns the stricter of the configured limits `max_lag` and `max_lag_on_failover`.
     pub(crate) fn lag_limit(&self) -> Option<u64> {
         let election = self.durable().accepted.config.election;
         election.max_lag.into_iter().chain(election.max_lag_on_failover).min()
     }
 
-    /// On a master: checks that the data of `target` is within `max_lag` of its own (R72, R97).
+    /// Checks, before a handover, that the data of `target` is at most `max_lag` behind this
+    /// master's data (R72, R97).
     pub(crate) fn check_successor_data(
         &self,
         target: &NodeId,
@@ -86,31 +126,43 @@ impl NodeState {
     ) -> Result<(), HandoverRefusal> {
         let Some(max_lag) = max_lag else { return Ok(()) };
         let Some(master) = self.written_position(now) else { return Ok(()) };
+
+        // While the master is still writing, compensate for the different sampling times. Once it
+        // has stopped, the raw positions are comparable.
         let target = match self.members().find(target) {
             Some(member) if self.activity.is_acting() => self.estimated_freshness(member, now),
             Some(member) => self.freshness_of(member, now),
             None => None,
         };
+
         if vote::is_older(target, master, max_lag) {
             return Err(HandoverRefusal::DataBehind { master, target });
         }
         Ok(())
     }
 
-    /// How far this master has written. If its `position` command fails, as it may once the service
-    /// is stopped, the other voters show how far the data got.
+    /// Returns the data position that this master has reached.
+    ///
+    /// The `position` command, which measures it, may fail once the service has stopped. In that
+    /// case, this returns the highest known position among this node and the other voters that may
+    /// become master.
     fn written_position(&self, now: Moment) -> Option<u64> {
         let own = self.freshness().or(self.last_master.known.as_ref().map(|last| last.value));
+        // This master's own data position (`own`) is up to date while its services run. After they
+        // have stopped, `own` is up to date only if the master has measured it again for the
+        // handover.
         let is_own_current = self.fitness.freshness.is_some()
             && (self.activity.is_acting() || self.has_surveyed_itself());
         if is_own_current || !self.sampler.has_command {
             return own;
         }
+
         let others = self.other_voters().filter(|voter| voter.may_lead());
         others.filter_map(|voter| self.freshness_of(voter, now)).chain(own).max()
     }
 
-    /// The position that keeps `id`, whose data is at `value`, from being elected (R98).
+    /// Checks whether node `id`, whose data position is `value`, is too far behind the last master
+    /// to be elected (R98). Returns the last master's position if so, and `None` otherwise.
     pub(crate) fn barring(&self, id: &NodeId, value: Option<u64>) -> Option<&MasterPosition> {
         let limit = self.durable().accepted.config.election.max_lag_on_failover;
         let last = self.last_master.known.as_ref();
@@ -119,73 +171,116 @@ impl NodeState {
         })
     }
 
-    /// Whether this node is too far behind the last master to stand, and no operator forces it.
+    /// Returns whether this node's data is too far behind the last master for the node to run for
+    /// election. An operator can override this with a forced transfer.
     pub(crate) fn is_barred(&self, now: Moment) -> bool {
         let is_forced = self.is_forced && self.is_asked_to_stand(now);
         self.barring(&self.me, self.freshness()).is_some() && !is_forced
     }
 
-    /// Takes the last master's position from `from` if it is newer. Only the acting master can
-    /// lower it.
+    /// Adopts the last master's data position as reported by the peer `from`, if the report is
+    /// newer than what this node knows.
     pub(crate) fn on_peer_last_master(&mut self, from: &NodeId, presence: &PeerState, now: Moment) {
-        let Some(said) = presence.outlook.as_ref().and_then(|it| it.last_master.as_ref()) else {
+        let Some(reported) = presence.outlook.as_ref().and_then(|it| it.last_master.as_ref())
+        else {
             return;
         };
-        let is_jump = self.durable().highest_term().is_jump_to(said.term);
-        if !self.counts(from, presence.storage) || is_jump {
+        // Ignore the report if the sender is not a voter with the disk that cluster.yaml lists, or
+        // if the reported term is implausibly high.
+        let is_term_implausible = self.durable().highest_term().is_jump_to(reported.term);
+        if !self.is_voter_with_disk(from, presence.storage) || is_term_implausible {
             return;
         }
-        let is_own = said.master == *from;
-        let is_newer = self.last_master.known.as_ref().is_none_or(|known| {
-            let is_acting = is_own && presence.follows.as_ref() == Some(from);
-            let has_grown = said.value > known.value && (is_own || self.follows(now).is_none());
-            said.term > known.term || (said.term == known.term && (is_acting || has_grown))
-        });
-        if is_newer {
-            self.last_master.known = Some(said.clone());
+
+        if self.is_newer_master_position(reported, from, presence, now) {
+            self.last_master.known = Some(reported.clone());
         }
     }
 
-    /// Records this node's position if it is the last master, and decides what is stored. Called in
-    /// every step.
+    /// Returns whether `reported` should replace what this node knows of the master's data
+    /// position. The peer `from` has sent `reported` as part of its state `presence`.
+    fn is_newer_master_position(
+        &self,
+        reported: &MasterPosition,
+        from: &NodeId,
+        presence: &PeerState,
+        now: Moment,
+    ) -> bool {
+        let Some(known) = &self.last_master.known else { return true };
+        if reported.term != known.term {
+            return reported.term > known.term;
+        }
+
+        // Always accept a report from the active master itself, even if it has a lower data
+        // position than the known one. Any other report for the same term is accepted only if its
+        // position is higher.
+        let is_from_master = reported.master == *from;
+        let is_sender_acting = presence.follows.as_ref() == Some(from);
+        if is_from_master && is_sender_acting {
+            return true;
+        }
+
+        // A position that another voter merely relays is accepted only while this node follows no
+        // master.
+        let is_source_accepted = is_from_master || self.follows(now).is_none();
+        is_source_accepted && reported.value > known.value
+    }
+
+    /// Records this node's data position if it is or was the last master, and decides whether to
+    /// write the position to disk. Called in every step of the state machine.
     pub(crate) fn watch_last_master(&mut self, now: Moment) {
         let has_limit = self.durable().accepted.config.election.max_lag_on_failover.is_some();
         if !has_limit || self.sampler.is_position_removed {
             self.last_master = LastMaster::default();
             return;
         }
+
         let own = self.freshness();
         let term = self.term();
         let known = &mut self.last_master.known;
         if self.activity.is_acting() {
-            // While its own position is unknown, the last known one is a lower bound.
+            // If this master's own position is currently unknown, keep the last known one as a
+            // lower bound.
             let value = own.or(known.as_ref().map(|known| known.value));
             *known = value.map(|value| MasterPosition { master: self.me.clone(), term, value });
         } else if let Some(known) = known
             && known.master == self.me
         {
+            // This node was the last master, and has stopped. A measurement taken after the stop
+            // may include its final writes, so raise the recorded position if necessary.
             known.value = known.value.max(own.unwrap_or(0));
         }
+
         self.store_last_master(now);
     }
 
+    /// Schedules the last master's position for writing to disk, if a write is due.
     fn store_last_master(&mut self, now: Moment) {
         let LastMaster { known, stored, stored_at, urgently_stored_at } = &self.last_master;
         if known == stored {
             return;
         }
         let Some(known) = known else { return };
-        let has_passed = |at: Moment, pause| now.waited_since(at) >= pause;
-        let is_new_history = stored.as_ref().is_none_or(|stored| {
+
+        // Write the master's data position to disk every `WRITE_INTERVAL`, before a shutdown, and
+        // when the term or the database's epoch changes. A new epoch shows as a jump of the
+        // position by more than `GROWTH_MAX`.
+        let is_new_term_or_epoch = stored.as_ref().is_none_or(|stored| {
             stored.term != known.term || vote::is_older(Some(stored.value), known.value, GROWTH_MAX)
         });
-        let is_due = self.is_leaving
-            || is_new_history
-            || has_passed(stored_at.unwrap_or(self.started), WRITE_INTERVAL);
+        let since_last_write = now.waited_since(stored_at.unwrap_or(self.started));
+        let is_due = self.is_leaving || is_new_term_or_epoch || since_last_write >= WRITE_INTERVAL;
+
+        // Write the master's data position to disk ahead of schedule if the stored value is too old
+        // (R98). After a restart, candidates are compared with the stored value, and an old one
+        // could let a lagging node be elected.
+        let may_write_early =
+            urgently_stored_at.is_none_or(|at| now.waited_since(at) >= URGENT_WRITE_PAUSE);
         let is_urgent = !is_due
-            && urgently_stored_at.is_none_or(|at| has_passed(at, URGENT_WRITE_PAUSE))
+            && may_write_early
             && self.would_restart_admit_laggard(now)
             && self.keeps(Rule::LagSurvivesRestart);
+
         if is_due || is_urgent {
             let last_master = &mut self.last_master;
             last_master.stored = last_master.known.clone();
@@ -196,24 +291,37 @@ impl NodeState {
         }
     }
 
-    /// Whether the known position bars a voter that the stored one would admit. Positions only
-    /// grow, so otherwise the stored one is as good.
+    /// Returns whether the copy of the last master's data position on disk is too old.
+    ///
+    /// Candidates are normally compared with the newer position in memory, but a restart leaves
+    /// only the copy on disk. That copy is too old if it would let a voter be elected that the
+    /// newer position rules out.
     fn would_restart_admit_laggard(&self, now: Moment) -> bool {
         let limit = self.durable().accepted.config.election.max_lag_on_failover;
         let Some(stored) = &self.last_master.stored else { return true };
+
         for voter in self.members().voters().filter(|voter| voter.may_lead()) {
             let value = if voter.id == self.me {
                 self.freshness()
             } else {
                 self.peers.get(&voter.id).and_then(|peer| peer.presence.freshness)
             };
+
+            // Two positions of the master are known: the current one in memory, and an older one on
+            // disk, which a restart would fall back to. Look for a voter that is too far behind the
+            // current one to be elected, but close enough to the older one.
+            //
+            // An unreachable voter with an unknown position might come back with any data, so it
+            // counts as close enough.
             let is_unknown = value.is_none() && self.heard(voter, now).is_none();
-            let is_admitted = is_unknown || !vote::is_barred(stored, limit, &voter.id, value);
+            let is_admitted_after_restart =
+                is_unknown || !vote::is_barred(stored, limit, &voter.id, value);
             let estimate = self.estimated_freshness(voter, now).or(value);
-            if is_admitted && self.barring(&voter.id, estimate).is_some() {
+            if is_admitted_after_restart && self.barring(&voter.id, estimate).is_some() {
                 return true;
             }
         }
+
         false
     }
 }

@@ -1,6 +1,7 @@
-//! The choice of a master: by preference, by fitness, and by the age of its data.
+//! Chooses the next master by preference, by fitness, and by how recent each node's data is.
 //!
-//! These rules decide which node leads. Votes and leases alone ensure that only one does.
+//! These rules only affect which node leads. The guarantee that at most one node leads comes from
+//! votes and leases alone.
 
 pub(crate) mod preference;
 pub(crate) mod eligibility;

@@ -1,6 +1,7 @@
-//! The order of preference among nodes that could be master.
+//! Orders the nodes that could be master according to the configured election policy.
 //!
-//! It is never a veto (R68): it only delays candidacies, and chooses the target of a handover.
+//! The order never excludes a node (R68). It only delays candidacies, and selects the target of a
+//! handover. In all functions, `voter` is the state of this node.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -10,18 +11,21 @@ use crate::data::membership::{Member, Policy};
 use crate::data::types::{Moment, NodeId};
 use crate::state::node_state::NodeState;
 
-/// Processes that started within this interval are equally senior. Otherwise two machines that were
-/// powered on together would each take the other for the older one.
+/// The granularity with which the `Seniority` policy compares process uptimes. With exact uptimes,
+/// two machines that were powered on together could each consider the other one older.
 const SENIORITY_STEP: Duration = Duration::from_secs(10);
 
-/// Whether the policy of the committed document prefers `one` to `other`.
+/// Returns whether the committed election policy prefers node `one` to node `other`.
 pub(crate) fn is_better(voter: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> bool {
     compare(voter, one, other, now) == Ordering::Less
 }
 
-/// Whether this node, as master, hands over to `other` (R41): that node is preferred, and will
-/// remain so. Among processes of about the same age none is. They reach each step of seniority one
-/// after another, and mastership would move among them again and again.
+/// Returns whether this master should fail back to `other`, because that node is preferred and will
+/// remain so (R41).
+///
+/// Under the `Seniority` policy, the normal ranking (`is_better`) is too unstable for this. It
+/// rounds uptimes down to multiples of `SENIORITY_STEP`, so two nodes of similar age keep swapping
+/// places. Instead, the uptime of `other` must exceed this node's by more than a full step.
 pub(crate) fn displaces_me(voter: &NodeState, other: &NodeId, now: Moment) -> bool {
     match voter.durable().committed.config.election.policy {
         Policy::Seniority => age(voter, other, now) > voter.age(now).saturating_add(SENIORITY_STEP),
@@ -42,11 +46,22 @@ pub(crate) fn order<'a>(
     order
 }
 
-/// The preferred one of two nodes is less.
+/// Compares two nodes by the election policy. Returns `Ordering::Less` if `one` is preferred.
+///
+/// | policy | criteria, in order |
+/// |---|---|
+/// | `LowestId` | lower name |
+/// | `Priority` | higher priority, newer data, lower name |
+/// | `Seniority` | longer uptime, newer data, higher name |
+/// | `Freshest` | newer data, higher priority, lower name |
+/// | `Sticky` | the last master, lower name |
 fn compare(voter: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> Ordering {
+    // Each of these comparisons returns `Less` if `one` is preferred. For the data position and the
+    // priority, a greater value is better, so their operands are swapped.
     let fresher = || freshness(voter, other, now).cmp(&freshness(voter, one, now));
     let higher_priority = || priority(voter, other).cmp(&priority(voter, one));
     let lower_name = one.cmp(other);
+
     match voter.durable().committed.config.election.policy {
         Policy::LowestId => lower_name,
         Policy::Priority => higher_priority().then_with(fresher).then(lower_name),
@@ -62,7 +77,7 @@ fn compare(voter: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> Orde
     }
 }
 
-/// The age of the process of `id`, in whole steps.
+/// Returns the uptime of the daemon on node `id`, in multiples of `SENIORITY_STEP`.
 fn seniority(voter: &NodeState, id: &NodeId, now: Moment) -> u64 {
     age(voter, id, now).as_secs() / SENIORITY_STEP.as_secs()
 }
@@ -72,12 +87,13 @@ fn priority(voter: &NodeState, id: &NodeId) -> u32 {
     members.find(id).map_or(0, |member| member.priority)
 }
 
-/// How fresh its data is. Unknown ranks last.
+/// Returns the estimated data position of node `id`. An unknown position is `None`, which ranks
+/// last.
 fn freshness(voter: &NodeState, id: &NodeId, now: Moment) -> Option<u64> {
     voter.estimated_freshness(voter.members().find(id)?, now)
 }
 
-/// How long its process has been running, as far as this node can tell.
+/// Returns the uptime of the daemon on node `id`, as far as this node can tell.
 pub(crate) fn age(voter: &NodeState, id: &NodeId, now: Moment) -> Duration {
     if *id == voter.me {
         return voter.age(now);

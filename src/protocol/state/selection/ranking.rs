@@ -1,6 +1,8 @@
-//! The members in the order in which they would lead, and what prevents each of the others.
+//! Lists the members in the order in which they would become master, with the reason why a member
+//! is not eligible.
 //!
-//! For people only. Votes do not depend on it (R68).
+//! The list is only shown to operators. Votes do not depend on it (R68). In all functions, `voter`
+//! is the state of this node.
 
 use alloc::vec::Vec;
 
@@ -13,17 +15,20 @@ use crate::state::selection::preference;
 use crate::state::selection::succession;
 use crate::state::vote;
 
-/// All members. Those that could lead come first, in the order in which they would.
+/// Ranks all members. The eligible members come first, in the order in which they would become
+/// master.
 pub(crate) fn of(voter: &NodeState, now: Moment) -> Vec<RankedMember> {
     let members = &voter.durable().committed.config.members;
     let ordered = voter.by_suitability(members.all(), now);
-    let placings = ordered.into_iter().map(|member| ranked_member(voter, member, now));
-    let (mut able, hindered): (Vec<_>, Vec<_>) =
-        placings.partition(|ranked_member| ranked_member.ineligibility.is_none());
-    able.extend(hindered);
-    able
+    let ranked = ordered.into_iter().map(|member| ranked_member(voter, member, now));
+
+    let (mut eligible, ineligible): (Vec<_>, Vec<_>) =
+        ranked.partition(|ranked_member| ranked_member.ineligibility.is_none());
+    eligible.extend(ineligible);
+    eligible
 }
 
+/// Returns the entry of `member` in the ranking.
 fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMember {
     let exceeds_max_lag = succession::excess_lag(voter, member, LagLimit::MaxLag, now).is_some();
     RankedMember {
@@ -38,46 +43,58 @@ fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMembe
     }
 }
 
-/// The gravest reason why `member` could not lead now, or only as a last resort.
+/// Returns the most serious reason why `member` cannot lead at present, or would lead only as a
+/// last resort.
 fn ineligibility(voter: &NodeState, member: &Member, now: Moment) -> Option<Ineligibility> {
     if let Some(reason) = ineligibility_by_document(member) {
         return Some(reason);
     }
-    if is_unheard(voter, member, now) {
+    if is_unreachable(voter, member, now) {
         return Some(Ineligibility::NotHeard);
     }
     if is_unable(voter, member, now) {
         return Some(Ineligibility::Unable);
     }
+
     if succession::excess_lag(voter, member, LagLimit::OnFailover, now).is_some() {
         return Some(Ineligibility::BehindLastMaster);
     }
     if is_data_behind(voter, member, now) {
         return Some(Ineligibility::DataBehind);
     }
+
     if member.standby.is_some() {
         return Some(Ineligibility::Standby);
     }
     last_resort(voter, member, now)
 }
 
-/// Whether another possible master would refuse its vote, because the data is too old (R72). The
-/// present master is not asked: this is about its successor.
+/// Returns whether the data of `member` is so old that another possible successor would refuse to
+/// vote for it (R72). The question is who could succeed the current master, so that master's own
+/// data is left out.
 fn is_data_behind(voter: &NodeState, member: &Member, now: Moment) -> bool {
     let Some(max_lag) = voter.durable().committed.config.election.max_lag else { return false };
     if voter.follows(now).as_ref() == Some(&member.id) {
         return false;
     }
+
     let freshness = voter.estimated_freshness(member, now);
-    let others = voter.members().voters().filter(|other| other.may_lead());
-    let others = others.filter(|other| voter.follows(now).as_ref() != Some(&other.id));
-    others
+    let master = voter.follows(now);
+    let successors = voter
+        .members()
+        .voters()
+        .filter(|other| other.may_lead() && master.as_ref() != Some(&other.id));
+
+    // A voter refuses to vote for `member` if its own data is much newer. Check whether any
+    // possible successor would do so. Skip those that are themselves too far behind the last master
+    // to be elected, because they do not make this comparison (R98).
+    successors
         .filter(|other| succession::excess_lag(voter, other, LagLimit::OnFailover, now).is_none())
         .filter_map(|other| voter.estimated_freshness(other, now))
-        .any(|other| vote::is_older(freshness, other, max_lag))
+        .any(|other_freshness| vote::is_older(freshness, other_freshness, max_lag))
 }
 
-/// The reason in the document why a node cannot lead, if there is one.
+/// Returns the reason, if any, why the cluster configuration does not allow `member` to lead.
 fn ineligibility_by_document(member: &Member) -> Option<Ineligibility> {
     match member.role {
         MemberRole::Witness | MemberRole::Observer => Some(Ineligibility::NeverLeads(member.role)),
@@ -86,16 +103,22 @@ fn ineligibility_by_document(member: &Member) -> Option<Ineligibility> {
     }
 }
 
-fn is_unheard(voter: &NodeState, member: &Member, now: Moment) -> bool {
+fn is_unreachable(voter: &NodeState, member: &Member, now: Moment) -> bool {
     member.id != voter.me && voter.heard(member, now).is_none()
 }
 
-/// Whether `member` would not even stand as the last resort. A peer shows that by being neither
-/// electable nor held back, unless it has only just started after a crash.
+/// Returns whether `member` cannot be master at all, not even as a last resort.
+///
+/// A peer only reports that it is "not electable", without saying why. It counts as unable unless
+/// one of these milder explanations applies:
+///
+/// - It is unhealthy, is on standby, or has recently stepped down.
+/// - It started within the last `dead_after`. A node is briefly not electable after a crash.
 pub(crate) fn is_unable(voter: &NodeState, member: &Member, now: Moment) -> bool {
     if member.id == voter.me {
         return !voter.is_able();
     }
+
     let Some(peer) = voter.heard(member, now) else { return false };
     let PeerState { is_electable, is_healthy, age, .. } = peer.presence;
     let is_held_off = peer.presence.outlook.as_ref().is_some_and(|it| it.hold_off.is_some());
@@ -103,7 +126,8 @@ pub(crate) fn is_unable(voter: &NodeState, member: &Member, now: Moment) -> bool
     !is_electable && !is_held_back && age > voter.dead_after()
 }
 
-/// Why `member` would stand only if no other node did, by its own report.
+/// Returns the reason, if any, why `member` would run for election only as a last resort. The
+/// reason is taken from the member's own report.
 pub(crate) fn last_resort(
     voter: &NodeState,
     member: &Member,
@@ -113,8 +137,11 @@ pub(crate) fn last_resort(
         (voter.fitness.is_fit(), voter.is_held_off(now))
     } else {
         let presence = &voter.heard(member, now)?.presence;
+        // A healthy peer that reports itself as not electable is assumed to be letting others lead
+        // after its step-down.
         (presence.is_healthy, !presence.is_electable)
     };
+
     if is_healthy {
         is_held_off.then_some(Ineligibility::HeldOff)
     } else {

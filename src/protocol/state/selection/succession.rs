@@ -1,7 +1,8 @@
-//! Whether a failover now would end with a usable master: one that is healthy, and has the data
-//! (R99).
+//! Predicts whether a failover at this moment would produce a usable master: one that is healthy
+//! and has recent enough data (R99).
 //!
-//! For people only. Votes do not depend on it.
+//! The prediction is only shown to operators. Votes do not depend on it. In all functions, `voter`
+//! is the state of this node.
 
 use alloc::vec::Vec;
 
@@ -12,8 +13,8 @@ use crate::state::node_state::NodeState;
 use crate::state::selection::ranking;
 use crate::state::vote;
 
-/// What is wrong with the `remaining` voters as successors of `master`, or as candidates if there
-/// is no master.
+/// Returns the reason, if any, why none of the `remaining` voters would be a usable successor of
+/// `master`. If there is no master, the voters are judged as candidates in an election.
 pub(crate) fn blocker<'a>(
     voter: &NodeState,
     remaining: impl Iterator<Item = &'a Member>,
@@ -26,18 +27,17 @@ pub(crate) fn blocker<'a>(
     if successors.is_empty() {
         return Some(FailoverBlocker::NobodyMayLead);
     }
+
+    // Drop the successors that exceed a lag limit. If all of them do, report the one that lags
+    // least.
     for limit in [LagLimit::OnFailover, LagLimit::MaxLag] {
-        let lag = |member: &Member| excess_lag(voter, member, limit, now);
-        let freshest = successors.iter().max_by_key(|it| voter.estimated_freshness(it, now))?;
-        if successors.iter().all(|member| lag(member).is_some()) {
-            let (master, position) = lag(freshest)?;
-            let value = voter.estimated_freshness(freshest, now);
-            let lag = value.map(|value| position.saturating_sub(value));
-            let freshest = freshest.id.clone();
-            return Some(FailoverBlocker::DataBehind { limit, master, freshest, lag });
+        if let Some(blocker) = lag_blocker(voter, &successors, limit, now) {
+            return Some(blocker);
         }
-        successors.retain(|member| lag(member).is_none());
+        successors.retain(|member| excess_lag(voter, member, limit, now).is_none());
     }
+
+    // The remaining checks apply only to a failover from a known master.
     let master = master?;
     let are_all_unhealthy = successors
         .iter()
@@ -45,17 +45,41 @@ pub(crate) fn blocker<'a>(
     if are_all_unhealthy {
         return Some(FailoverBlocker::OnlyUnhealthy);
     }
+
+    // A lag limit cannot be checked without the master's data position. Report that as a problem if
+    // a limit is configured, and only the successors report their positions.
     let has_limit = voter.lag_limit().is_some();
-    let is_unknown = voter.freshness_of(voter.members().find(master)?, now).is_none()
-        && successors.iter().any(|member| voter.freshness_of(member, now).is_some());
-    let is_direct = voter.follows(now).is_some();
-    if has_limit && is_direct && is_unknown {
+    let master_position = voter.freshness_of(voter.members().find(master)?, now);
+    let has_successor_position =
+        successors.iter().any(|member| voter.freshness_of(member, now).is_some());
+    let is_master_position_unknown = master_position.is_none() && has_successor_position;
+    let follows_master = voter.follows(now).is_some();
+    if has_limit && follows_master && is_master_position_unknown {
         return Some(FailoverBlocker::LagUnknown(master.clone()));
     }
     None
 }
 
-/// The master and its position, if `member` is further behind it than `limit` allows.
+/// If all `successors` exceed `limit`, returns a blocker that names the one that lags least.
+fn lag_blocker(
+    voter: &NodeState,
+    successors: &[&Member],
+    limit: LagLimit,
+    now: Moment,
+) -> Option<FailoverBlocker> {
+    if successors.iter().any(|member| excess_lag(voter, member, limit, now).is_none()) {
+        return None;
+    }
+
+    let freshest = successors.iter().max_by_key(|it| voter.estimated_freshness(it, now))?;
+    let (master, master_position) = excess_lag(voter, freshest, limit, now)?;
+    let position = voter.estimated_freshness(freshest, now);
+    let lag = position.map(|position| master_position.saturating_sub(position));
+    Some(FailoverBlocker::DataBehind { limit, master, freshest: freshest.id.clone(), lag })
+}
+
+/// Checks whether the data of `member` lags further behind the master's than `limit` allows. If so,
+/// returns that master and its data position.
 pub(crate) fn excess_lag(
     voter: &NodeState,
     member: &Member,

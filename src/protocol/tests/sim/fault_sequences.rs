@@ -1,57 +1,77 @@
-//! Faults in a certain order, each designed against one rule that chance alone rarely meets.
-//! Never better than the rule's own mutant: `mutants` shows that these are noticed.
+//! Scripted sequences of faults. Each sequence targets one protocol rule that random faults rarely
+//! exercise.
+//!
+//! The `mutants` module disables each rule in turn, and so shows that the simulator detects its
+//! absence.
 
 use super::faults::{Kind, Undo, both};
 use super::world::World;
 
 impl World {
-    /// B cannot hear the master, C can; C restarts at once, and B asks it for its vote.
+    /// Cuts half of the followers off from the master, and soon afterwards restarts the other half.
+    ///
+    /// The restart makes those followers forget their promise to support the master. Just then, the
+    /// cut-off followers start an election and ask them for their votes.
     pub(crate) fn forgetful_voter(&mut self) {
         let Some(master) = self.acting() else { return };
-        let order = self.draw.shuffled(self.plan.size);
-        let others: Vec<usize> = order.into_iter().filter(|node| *node != master).collect();
-        let forgetful = others.len() / 2;
-        let cut = others[forgetful..].iter().flat_map(|node| both(master, *node)).collect();
+        let others = self.random_followers(master);
+        let (restarted, cut_off) = others.split_at(others.len() / 2);
+
         let promise = self.promise();
-        self.cut_for(cut, promise * 3);
+        self.cut_for(links_between(master, cut_off), promise * 3);
+
         let wait = self.draw.between(promise / 2, promise * 3 / 2);
-        for node in &others[..forgetful] {
+        for node in restarted {
             self.follow_up(wait, Kind::QuickRestart, *node);
         }
     }
 
-    /// The first half of the voters loses the master early and gets it back while it stops.
+    /// Cuts the master off from one half of the other nodes, and later from the other half. The
+    /// first half is reconnected at about the time when the master stops.
     pub(crate) fn staggered_loss(&mut self) {
         let Some(master) = self.acting() else { return };
-        let order = self.draw.shuffled(self.plan.size);
-        let others: Vec<usize> = order.into_iter().filter(|node| *node != master).collect();
-        let (first, second) = others.split_at(others.len() / 2);
-        let links = |side: &[usize]| side.iter().flat_map(|node| both(master, *node)).collect();
+        let others = self.random_followers(master);
+        let (first_half, second_half) = others.split_at(others.len() / 2);
+
         let promise = self.promise();
-        let [first, second]: [Vec<_>; 2] = [links(first), links(second)];
-        let lag = self.draw.between(promise / 4, promise);
-        let lasts = lag + self.draw.between(promise / 2, promise);
-        self.cut_for(first, lasts);
-        self.later(lag, Undo::CutFor(second, promise * 2));
+        let second_cut_after = self.draw.between(promise / 4, promise);
+        let first_cut_lasts = second_cut_after + self.draw.between(promise / 2, promise);
+        self.cut_for(links_between(master, first_half), first_cut_lasts);
+        self.later(second_cut_after, Undo::CutFor(links_between(master, second_half), promise * 2));
     }
 
-    /// A follower misses an edit; then the master dies and only the follower is quick. Or nobody
-    /// hears of the edit until the master has stepped down.
+    /// Makes followers miss an edit.
+    ///
+    /// Usually, half of the followers are cut off during the edit, and the master then crashes. One
+    /// time in three, all followers are cut off until the master has stepped down.
     pub(crate) fn missed_edit(&mut self) {
         let Some(master) = self.acting() else { return };
-        let order = self.draw.shuffled(self.plan.size);
-        let others: Vec<usize> = order.into_iter().filter(|node| *node != master).collect();
+        let others = self.random_followers(master);
+
         if self.draw.one_in(3) {
-            let links = others.iter().flat_map(|node| both(master, *node)).collect();
+            let links = links_between(master, &others);
             self.cut_for(links, self.promise() * 2);
             self.edit(master);
             return;
         }
-        let missing = others.len().div_ceil(2);
-        let links: Vec<_> = others[..missing].iter().flat_map(|node| both(master, *node)).collect();
+
+        let cut_off_count = others.len().div_ceil(2);
+        let links = links_between(master, &others[..cut_off_count]);
         let lasts = self.draw.between(self.promise() / 4, self.promise());
         self.cut_for(links, lasts);
+
         self.edit(master);
         self.follow_up(lasts / 2, Kind::Crash, master);
     }
+
+    /// Returns all nodes except `master`, in random order.
+    fn random_followers(&mut self, master: usize) -> Vec<usize> {
+        let order = self.draw.shuffled(self.plan.size);
+        order.into_iter().filter(|node| *node != master).collect()
+    }
+}
+
+/// Returns both directions of the links between `master` and each of `nodes`.
+fn links_between(master: usize, nodes: &[usize]) -> Vec<(usize, usize)> {
+    nodes.iter().flat_map(|node| both(master, *node)).collect()
 }

@@ -1,5 +1,12 @@
-//! What can go wrong, at whom, for how long, and how it ends.
-//! Never decides when: a plan's pace does, or `aims` at a remarkable moment.
+//! The faults that the simulator injects: their kinds, targets and durations, and how each one
+//! ends.
+//!
+//! A strike is one injection of a fault. Strikes happen at random intervals that the plan of the
+//! run sets, or at the critical moments that `timed_faults` picks. Most durations are multiples of
+//! the promise length, which is `dead_after`.
+//!
+//! Two random generators are involved. `World::storm` decides which fault occurs, where and when.
+//! `World::draw` makes the choices within one fault, such as its duration.
 
 use core::mem;
 use core::time::Duration;
@@ -10,82 +17,86 @@ use crate::fitness::Unfitness;
 use crate::tests::sim::configs;
 use crate::tests::sim::counters::Count;
 use crate::tests::sim::disk::Health;
-use crate::tests::sim::machine::Nap;
+use crate::tests::sim::machine::SleepState;
 use crate::tests::sim::network::Weather;
 use crate::tests::sim::plan::DRIFT_EDGE_PPM;
 use crate::tests::sim::world::{Due, World};
 
-/// A kind of fault, or of trouble made by people.
+/// A kind of fault, or a disruptive action of an operator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Kind {
     /// One direction of one link is cut.
     OneWayCut,
-    /// One link is cut.
+    /// Both directions of one link are cut.
     LinkCut,
-    /// Nothing reaches a node.
+    /// No message reaches a node.
     Deaf,
-    /// Nothing a node says arrives.
+    /// No message from a node arrives.
     Mute,
-    /// A node is alone.
+    /// All links of a node are cut in both directions.
     Isolation,
-    /// Two sides.
+    /// The nodes are split into two groups that cannot reach each other.
     Partition,
-    /// Two sides and one node that reaches both.
+    /// The nodes are split into two groups, but one node can still reach both.
     Bridge,
-    /// A partition that comes and goes.
+    /// A partition appears and heals repeatedly.
     Flapping,
-    /// The network is as bad as it gets.
+    /// The whole network delays, drops, duplicates and reorders messages.
     Storm,
-    /// A daemon is killed and comes back.
+    /// A daemon is killed, and restarts later.
     Crash,
-    /// A machine loses its power and comes back with new clocks.
+    /// A machine loses power, and later boots with reset clocks.
     PowerLoss,
-    /// All daemons are killed and come back.
+    /// All daemons are killed, and restart later.
     AllRestart,
-    /// A daemon is killed and is back at once.
+    /// A daemon is killed, and restarts almost immediately.
     QuickRestart,
-    /// A daemon is stopped for a while; its guard is not.
+    /// A daemon is paused for a while, but its hook supervisor keeps running.
     Pause,
-    /// A machine sleeps for a while.
+    /// A whole machine is suspended for a while.
     Suspend,
     /// A disk is slow.
     SlowDisk,
-    /// A disk fails, and later the daemon starts on a sound one; or it is full for a while.
+    /// A disk fails, and the daemon later restarts on a working one. Alternatively, disks are full
+    /// for a while.
     FailingDisk,
-    /// A node loses its disk and comes back with a new one; a minority at most.
+    /// A node loses its disk, and returns with a new one. This never affects a majority of the
+    /// voters.
     Wipe,
-    /// What acts under mastership ends by itself, or its guard dies, which kills it.
+    /// The master's programs exit by themselves, or are killed because their supervisor dies.
     WorkEnds,
-    /// The clocks of a machine run at the edge of their bound.
+    /// The clocks of a machine drift at the maximum allowed rate.
     Drift,
-    /// One of a machine's clocks is slewed far beyond the bound, the other is honest.
+    /// One clock of a machine is slewed far beyond the allowed drift, while the other is accurate.
     Slew,
-    /// The daemon is told that something is odd.
+    /// The daemon receives an alarm about a stall or a clock fault.
     Suspicion,
-    /// What a node would lead with is out of order for a while.
+    /// A node is unhealthy for a while.
     Sickness,
-    /// An operator moves the mastership.
+    /// An operator transfers mastership.
     Transfer,
-    /// An operator wants a node to step down.
+    /// An operator asks a node to step down.
     StepDown,
-    /// A daemon is told to leave, and comes back.
+    /// A daemon is shut down in an orderly way, and restarts later.
     Leave,
-    /// Somebody edits the document.
+    /// An operator edits the cluster configuration.
     Edit,
-    /// A voter is cut from the master, and another one restarts meanwhile.
+    /// Some voters are cut off from the master. The remaining followers restart meanwhile, and so
+    /// forget their promises.
     ForgetfulVoter,
-    /// The voters lose the master one after the other; the first one gets it back.
+    /// The master is cut off from one half of its followers, and later from the other half. Then
+    /// the first half is reconnected.
     StaggeredLoss,
-    /// A voter misses an edit, and whoever committed it dies.
+    /// Some voters miss an edit, and the master that made it crashes.
     MissedEdit,
-    /// All links of a node are whole again.
+    /// All links of a node are restored.
     Relief,
-    /// An operator types a command that founds, joins, recovers or moves a node.
+    /// An operator runs a command that founds, joins, recovers or moves a node.
     Operator,
 }
 
 impl Kind {
-    /// All of them.
+    /// All kinds of faults.
     pub(crate) const ALL: [Self; 32] = [
         Self::OneWayCut,
         Self::LinkCut,
@@ -122,75 +133,91 @@ impl Kind {
     ];
 }
 
-/// A fault that is to strike, at a certain node or at any.
+/// One injection of a fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Strike {
-    /// What.
+    /// The kind of fault to inject.
     pub(crate) kind: Kind,
-    /// At whom.
+    /// The index of the target node, or `None` for a random node.
     pub(crate) at: Option<usize>,
-    /// The seed of all chance in it.
+    /// The seed for all random choices within this fault.
     pub(crate) dice: u64,
 }
 
-/// How a fault ends.
+/// A scheduled action that ends or continues a fault. A link is a directed pair (from, to).
 #[derive(Clone, Debug)]
 pub(crate) enum Undo {
-    /// These directions are whole again.
+    /// Removes one cut from each of these links. A link stays cut if another fault has also cut it.
     Mend(Vec<(usize, usize)>),
-    /// These directions are whole again, whatever else cut them.
+    /// Restores these links, even if other faults have also cut them.
     MendWholly(Vec<(usize, usize)>),
-    /// The network is as planned.
+    /// Restores the network's planned delays and loss rate.
     CalmStorm,
-    /// A disk is as quick as planned.
+    /// Restores the planned latency of this node's disk.
     QuickDisk(usize),
-    /// A daemon is killed after all, if its disk failed.
+    /// Restarts this node's daemon on a working disk, unless its disk already works.
     ReplaceDisk(usize),
-    /// There is room on a full disk again.
+    /// Frees space on this node's disk if it is full.
     MakeRoom(usize),
-    /// A node's work is in order again.
+    /// Makes this node healthy again.
     Cure(usize),
-    /// A machine's disk gets a snapshot of itself.
+    /// Rolls this node's disk back to an earlier snapshot.
     PutBack(usize),
-    /// The directions are cut for so long, now.
+    /// Cuts these links for the given duration.
     CutFor(Vec<(usize, usize)>, Duration),
 }
 
 impl World {
-    /// Draws the next fault and the time until the one after it.
+    /// Injects a random fault, and schedules the next one.
     pub(crate) fn next_strike(&mut self) {
         let kinds: Vec<Kind> = self.plan.kinds.iter().copied().collect();
         if !kinds.is_empty() {
-            let edits = self.plan.churns && self.storm.one_in(2);
-            let types = self.plan.is_operated && self.storm.one_in(2);
-            let kind = match (edits, types) {
-                (true, _) => Kind::Edit,
-                (_, true) => Kind::Operator,
-                _ => self.storm.pick(&kinds),
+            // In a run with membership changes, half of the faults are edits. In a run with
+            // operators, half of the remaining faults are operator commands.
+            let is_edit = self.plan.churns && self.storm.one_in(2);
+            let is_operator_command = self.plan.is_operated && self.storm.one_in(2);
+            let kind = if is_edit {
+                Kind::Edit
+            } else if is_operator_command {
+                Kind::Operator
+            } else {
+                self.storm.pick(&kinds)
             };
-            let at = self.acting().filter(|_| self.storm.one_in(3));
+
+            // One fault in three targets the acting master.
+            let at = match self.acting() {
+                Some(master) if self.storm.one_in(3) => Some(master),
+                _ => None,
+            };
             let strike = Strike { kind, at, dice: self.storm.bits() };
+            // Record the fault, so that the run can be replayed.
             self.struck.push((self.now, strike));
             self.strike(strike);
         }
+
         let pause = self.storm.between(Duration::ZERO, self.plan.pace * 2);
         let epoch = self.epoch;
         self.queue.put(self.now.after(pause), Due::NextStrike { epoch });
     }
 
-    /// A fault strikes now, by its own dice.
+    /// Injects a fault immediately. Its random choices come from its own seed, so that it can be
+    /// replayed independently of other faults.
     pub(crate) fn strike(&mut self, strike: Strike) {
-        let own = mem::replace(&mut self.draw, Draw::new(strike.dice));
+        let saved_draw = mem::replace(&mut self.draw, Draw::new(strike.dice));
+        // In a run with monitoring, `attach` may start to replicate new monitoring data. Call it
+        // first, so that the fault hits while that replication is under way.
         self.attach();
-        self.play(strike);
-        self.draw = own;
+        self.apply_strike(strike);
+        self.draw = saved_draw;
     }
 
-    fn play(&mut self, strike: Strike) {
+    /// Carries out the fault on its target node, or on a random node if it has no target.
+    fn apply_strike(&mut self, strike: Strike) {
         let at = strike.at.unwrap_or_else(|| self.draw.index(self.plan.size));
         self.counters.strike(strike.kind);
         let name = configs::name(at);
         self.trace.note(self.now, format_args!("FAULT {:?} at {name}", strike.kind));
+
         match strike.kind {
             Kind::OneWayCut
             | Kind::LinkCut
@@ -199,31 +226,31 @@ impl World {
             | Kind::Isolation
             | Kind::Partition
             | Kind::Bridge => {
-                let lasts = self.spell();
+                let lasts = self.draw_fault_duration();
                 let links = self.links_of(strike.kind, at);
                 self.cut_for(links, lasts);
             }
             Kind::Flapping => self.flap(at),
-            Kind::Storm => self.storm(),
+            Kind::Storm => self.start_storm(),
             Kind::Crash | Kind::PowerLoss | Kind::QuickRestart | Kind::AllRestart => {
                 self.kill(strike.kind, at);
             }
-            Kind::Pause | Kind::Suspend => self.lull(strike.kind, at),
+            Kind::Pause | Kind::Suspend => self.pause_or_suspend(strike.kind, at),
             Kind::SlowDisk => self.slow_disk(at),
             Kind::FailingDisk => self.fail_disk(at),
             Kind::Wipe => self.wipe(at),
             Kind::WorkEnds => self.end_work(self.acting().unwrap_or(at)),
-            Kind::Drift | Kind::Slew => self.turn_clocks(strike.kind, at),
-            Kind::Suspicion => self.suspect(at),
+            Kind::Drift | Kind::Slew => self.change_clock_rates(strike.kind, at),
+            Kind::Suspicion => self.report_clock_fault(at),
             Kind::Sickness => {
                 self.sicken(at);
-                let lasts = self.spell();
+                let lasts = self.draw_fault_duration();
                 self.later(lasts, Undo::Cure(at));
             }
             Kind::Transfer | Kind::StepDown | Kind::Leave | Kind::Edit => {
                 self.operate(strike.kind, at);
             }
-            Kind::Operator => self.type_something(at),
+            Kind::Operator => self.run_random_command(at),
             Kind::ForgetfulVoter => self.forgetful_voter(),
             Kind::StaggeredLoss => self.staggered_loss(),
             Kind::MissedEdit => self.missed_edit(),
@@ -234,7 +261,7 @@ impl World {
         }
     }
 
-    /// A fault ends.
+    /// Carries out a scheduled action that ends or continues a fault.
     pub(crate) fn undo(&mut self, undo: Undo) {
         match undo {
             Undo::Mend(links) => {
@@ -272,26 +299,29 @@ impl World {
         }
     }
 
-    /// Another fault strikes as part of this one.
+    /// Schedules a fault of this kind at the node `at`, as part of the current fault.
     pub(crate) fn follow_up(&mut self, after: Duration, kind: Kind, at: usize) {
         let strike = Strike { kind, at: Some(at), dice: self.draw.bits() };
         self.queue.put(self.now.after(after), Due::Strike { epoch: self.epoch, strike });
     }
 
+    /// Schedules `undo` to be carried out after the delay `after`.
     pub(crate) fn later(&mut self, after: Duration, undo: Undo) {
         let epoch = self.epoch;
         self.queue.put(self.now.after(after), Due::Undo { epoch, undo });
     }
 
-    /// The promise length now in force, as far as anybody here knows.
+    /// Returns the duration of a voter's promise to the master. It is the longest `dead_after` in
+    /// the committed configuration of any running node. If no node is running, it is the
+    /// `dead_after` with which the run began.
     pub(crate) fn promise(&self) -> Duration {
         let nodes = self.machines.iter().filter_map(|machine| machine.node.as_ref());
         let longest = nodes.map(|node| node.committed().config.timing.dead_after()).max();
         longest.unwrap_or_else(|| self.plan.settings[0].timing.dead_after())
     }
 
-    /// How long an ordinary fault lasts.
-    pub(crate) fn spell(&mut self) -> Duration {
+    /// Returns a random duration for an ordinary fault.
+    pub(crate) fn draw_fault_duration(&mut self) -> Duration {
         let promise = self.promise();
         self.draw.skewed(promise / 50, promise * 4)
     }
@@ -302,7 +332,7 @@ impl World {
 
     // ---- links ---------------------------------------------------------------------------
 
-    /// Cuts these directions now and mends them after `lasts`.
+    /// Cuts these directed links immediately, and restores them after `lasts`.
     pub(crate) fn cut_for(&mut self, links: Vec<(usize, usize)>, lasts: Duration) {
         for (from, to) in &links {
             self.network.cut(*from, *to);
@@ -310,30 +340,47 @@ impl World {
         self.later(lasts, Undo::Mend(links));
     }
 
+    /// Returns the directed links that a network fault of this kind at the node `at` cuts.
     pub(crate) fn links_of(&mut self, kind: Kind, at: usize) -> Vec<(usize, usize)> {
         let size = self.plan.size;
+        // Pick a random other node, for the faults that affect a single link.
         let peer = (at + 1 + self.draw.index(size.saturating_sub(1))) % size;
-        let into: Vec<_> = self.others(at).map(|peer| (peer, at)).collect();
-        let out: Vec<_> = self.others(at).map(|peer| (at, peer)).collect();
+        let inbound: Vec<_> = self.others(at).map(|peer| (peer, at)).collect();
+        let outbound: Vec<_> = self.others(at).map(|peer| (at, peer)).collect();
+
         match kind {
             _ if size == 1 => Vec::new(),
             Kind::OneWayCut if self.draw.one_in(2) => vec![(at, peer)],
             Kind::OneWayCut => vec![(peer, at)],
             Kind::LinkCut => both(at, peer).to_vec(),
-            Kind::Deaf => into,
-            Kind::Mute => out,
-            Kind::Isolation => [into, out].concat(),
-            _ => {
-                let order = self.draw.shuffled(size);
-                let (left, right) = order.split_at(1 + self.draw.index(size - 1));
-                let bridge = (kind == Kind::Bridge).then_some(at);
-                let across = left.iter().flat_map(|a| right.iter().map(move |b| (*a, *b)));
-                let kept = across.filter(|(a, b)| Some(*a) != bridge && Some(*b) != bridge);
-                kept.flat_map(|(a, b)| both(a, b)).collect()
-            }
+            Kind::Deaf => inbound,
+            Kind::Mute => outbound,
+            Kind::Isolation => [inbound, outbound].concat(),
+            Kind::Bridge => self.partition_links(Some(at)),
+            _ => self.partition_links(None),
         }
     }
 
+    /// Splits the nodes into two random groups, and returns the directed links between the groups.
+    /// The links of the node `bridge`, if there is one, are left out.
+    fn partition_links(&mut self, bridge: Option<usize>) -> Vec<(usize, usize)> {
+        let size = self.plan.size;
+        let order = self.draw.shuffled(size);
+        let (left, right) = order.split_at(1 + self.draw.index(size - 1));
+
+        let mut links = Vec::new();
+        for &one in left {
+            for &other in right {
+                if bridge != Some(one) && bridge != Some(other) {
+                    links.extend(both(one, other));
+                }
+            }
+        }
+        links
+    }
+
+    /// Schedules the same random partition six times. Each partition, and each pause between two
+    /// partitions, lasts for half of `dead_after`.
     fn flap(&mut self, at: usize) {
         let links = self.links_of(Kind::Partition, at);
         let half = self.promise() / 2;
@@ -342,7 +389,9 @@ impl World {
         }
     }
 
-    fn storm(&mut self) {
+    /// Degrades the whole network for a while. `loss`, `repeat` and `late` are percentages of the
+    /// messages.
+    fn start_storm(&mut self) {
         let promise = self.promise();
         self.network.weather = Weather {
             delay_min: Duration::from_micros(100),
@@ -353,11 +402,12 @@ impl World {
             lateness: promise * 3,
             overtaking: true,
         };
-        let lasts = self.spell();
+
+        let lasts = self.draw_fault_duration();
         self.later(lasts, Undo::CalmStorm);
     }
 
-    /// From now on `node` hears nothing, whatever else heals.
+    /// Cuts all links towards `node`, and schedules no end to this fault.
     pub(crate) fn deafen_for_good(&mut self, node: usize) {
         self.trace.note(self.now, format_args!("{} is deaf for good", configs::name(node)));
         for peer in self.others(node) {
@@ -367,6 +417,8 @@ impl World {
 
     // ---- processes -----------------------------------------------------------------------
 
+    /// Kills the daemon of `at`, or all daemons for `Kind::AllRestart`, and schedules their
+    /// restarts.
     fn kill(&mut self, kind: Kind, at: usize) {
         let promise = self.promise();
         let victims =
@@ -376,18 +428,22 @@ impl World {
                 Kind::PowerLoss => self.lose_power(node),
                 _ => self.crash(node),
             }
-            let away = match kind {
+
+            let downtime = match kind {
                 Kind::QuickRestart => self.draw.between(Duration::ZERO, promise / 10),
                 _ => self.draw.skewed(Duration::from_millis(1), promise * 3),
             };
-            self.queue.put(self.now.after(away), Due::Start { node });
+            self.queue.put(self.now.after(downtime), Due::Start { node });
         }
     }
 
-    fn lull(&mut self, kind: Kind, node: usize) {
-        let nap = if kind == Kind::Pause { Nap::Paused } else { Nap::Suspended };
+    fn pause_or_suspend(&mut self, kind: Kind, node: usize) {
+        let nap = if kind == Kind::Pause { SleepState::Paused } else { SleepState::Suspended };
         self.put_to_sleep(node, nap);
-        let lasts = self.spell();
+        let lasts = self.draw_fault_duration();
+
+        // The counter `naps` identifies this pause, so that the scheduled `Resume` cannot end a
+        // later pause by mistake.
         let nap = self.machines[node].naps;
         self.queue.put(self.now.after(lasts), Due::Resume { node, nap });
     }
@@ -397,10 +453,12 @@ impl World {
     fn slow_disk(&mut self, node: usize) {
         let promise = self.promise();
         self.machines[node].disk.latency = (promise / 50, promise);
-        let lasts = self.spell();
+        let lasts = self.draw_fault_duration();
         self.later(lasts, Undo::QuickDisk(node));
     }
 
+    /// Makes the next write on `node` fail, and schedules a replacement of the disk. One time in
+    /// three, simulates full disks instead.
     fn fail_disk(&mut self, node: usize) {
         if self.draw.one_in(3) {
             return self.fill_disks(node);
@@ -408,14 +466,16 @@ impl World {
         if self.machines[node].disk.health == Health::Sound {
             self.machines[node].disk.health = Health::Failing;
         }
-        let lasts = self.spell() * 2;
+
+        let lasts = self.draw_fault_duration() * 2;
         self.later(lasts, Undo::ReplaceDisk(node));
     }
 
-    /// One disk, or every one, takes no record for a while.
+    /// Fills the disk of `node`, or sometimes all disks, so that writes are refused for a while.
     fn fill_disks(&mut self, node: usize) {
         let nodes = if self.draw.one_in(3) { 0..self.plan.size } else { node..node + 1 };
-        let lasts = self.spell() * 2;
+        let lasts = self.draw_fault_duration() * 2;
+
         for node in nodes {
             let disk = &mut self.machines[node].disk;
             if disk.health == Health::Sound {
@@ -423,43 +483,54 @@ impl World {
                 self.later(lasts, Undo::MakeRoom(node));
             }
         }
+
         self.counters.add(Count::DisksFilled);
     }
 
-    /// Within the bound for good; a slew far beyond it hits the clock that is steered by the time
-    /// of day, never the raw one: over a whole promise one of both keeps the bound (R21).
-    fn turn_clocks(&mut self, kind: Kind, node: usize) {
+    /// Sets new random rates for the two clocks of `node`.
+    ///
+    /// `Kind::Drift` keeps both clocks within the drift that the protocol allows. `Kind::Slew`
+    /// simulates time synchronization, which drives the boot clock far beyond that limit and leaves
+    /// the raw clock accurate. In both cases, at least one clock stays within the limit, as the
+    /// protocol requires (R21).
+    fn change_clock_rates(&mut self, kind: Kind, node: usize) {
         let edge = DRIFT_EDGE_PPM;
-        let rates = match kind {
-            Kind::Slew => (self.draw.pick(&[83_000, -83_000]), 0),
-            _ if self.draw.one_in(2) => {
-                let both = self.draw.pick(&[-edge, edge]);
-                (both, both)
-            }
-            _ => (self.draw.pick(&[-edge, 0, edge]), self.draw.pick(&[-edge, 0, edge])),
+        let (boot_ppm, raw_ppm) = if kind == Kind::Slew {
+            // 83,000 ppm is about the default maximum slew rate of chrony.
+            (self.draw.pick(&[83_000, -83_000]), 0)
+        } else if self.draw.one_in(2) {
+            // Both clocks drift together, as they do when the oscillator is off.
+            let ppm = self.draw.pick(&[-edge, edge]);
+            (ppm, ppm)
+        } else {
+            (self.draw.pick(&[-edge, 0, edge]), self.draw.pick(&[-edge, 0, edge]))
         };
-        self.set_clock_rates(node, rates);
+        self.set_clock_rates(node, (boot_ppm, raw_ppm));
     }
 
-    /// The clocks of a machine that is awake run off by so much; all appointments move.
+    /// Sets the drift of a machine's clocks in parts per million, and reschedules its timers. Does
+    /// nothing if the machine is suspended.
     pub(crate) fn set_clock_rates(&mut self, node: usize, (boot, raw): (i64, i64)) {
         let machine = &mut self.machines[node];
-        if machine.nap != Nap::Suspended {
+        if machine.nap != SleepState::Suspended {
             machine.clocks.set_rates(self.now, boot, raw);
+            // Reschedule the timers of the daemon and of its hook supervisor.
             self.set_alarm(node);
             self.look(node);
         }
     }
 
-    /// The work at `node` is out of order; a daemon that starts again does not know it any more.
+    /// Reports to the daemon on `node` that the node is unhealthy. A restart of the daemon clears
+    /// that report.
     pub(crate) fn sicken(&mut self, node: usize) {
+        // Half of the time, the report also carries a random data position.
         let freshness = self.draw.one_in(2).then(|| self.draw.below(100));
         let fitness = Fitness { freshness, ..Fitness::unfit(Unfitness::Broken) };
         self.feed(node, Input::Condition(fitness));
     }
 
-    fn suspect(&mut self, node: usize) {
-        let span = self.spell();
+    fn report_clock_fault(&mut self, node: usize) {
+        let span = self.draw_fault_duration();
         let clock_fault = self.draw.pick(&[
             ClockFault::Stall(span),
             ClockFault::WallClockJump(span),
@@ -469,7 +540,7 @@ impl World {
     }
 }
 
-/// Both directions of a link.
+/// Returns both directions of the link between `a` and `b`.
 pub(crate) fn both(a: usize, b: usize) -> [(usize, usize); 2] {
     [(a, b), (b, a)]
 }

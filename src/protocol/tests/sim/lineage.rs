@@ -1,10 +1,15 @@
-//! All generations of one cluster, as a resource sees them that checks fencing tokens, and what
-//! must hold over all of them whatever operators type.
-//! Knows three limits, and only those. Whoever recovers a cluster declares its other machines lost:
-//! if those could elect a master all the same, two generations may act until they meet
-//! (R62). Two clusters that were founded under one id, while their nodes could not reach each
-//! other, are noticed when they meet. And two recoveries at the same time of day begin with one
-//! term.
+//! Checks the invariants that must hold across all generations of a cluster, whatever commands
+//! operators run. Each forced recovery creates a new generation.
+//!
+//! The checks take the view of an external resource that verifies the masters' fencing tokens. They
+//! tolerate a violation in exactly three cases, which are known limits:
+//!
+//! - An operator who recovers a cluster declares its other machines lost. If those machines can
+//!   still elect a master, both generations may have a master until they can reach each other
+//!   (R62).
+//! - Two clusters may be founded under one id while their nodes cannot reach each other. This is
+//!   only detected once they can.
+//! - Two recoveries at the same wall-clock time begin with the same term.
 
 use std::collections::BTreeMap;
 
@@ -16,84 +21,108 @@ use crate::tests::sim::history::Fact;
 use crate::tests::sim::machine::Machine;
 use crate::types::{Hash, Term};
 
-/// First terms count milliseconds, so a few elections bridge the gap between recoveries this close.
+/// Two recoveries count as simultaneous if they are less than this many milliseconds apart. Each
+/// takes the wall-clock time in milliseconds as its first term. Their terms are then so close that
+/// a few elections can make them equal.
 const SIMULTANEOUS_MS: u64 = 10;
 
-/// A promise, its sentence, and how it does not hold.
+/// The number of the generation that was founded rather than recovered.
+const FIRST: usize = 0;
+
+/// A violated invariant, as (number of the guarantee, statement of the invariant, details).
 pub(crate) type Breach = (&'static str, &'static str, String);
 
-/// What happened under one cluster id.
-#[derive(Default)]
-struct Generation {
-    /// The number of the one that this was recovered from.
-    parent: Option<usize>,
-    /// The time of day on the machine that recovered it, in milliseconds.
-    recovered_at: Option<u64>,
-    /// The term of its first document.
-    first_term: Term,
-    /// Whether what was declared lost then could still elect a master of the old one.
-    is_beside_majority: bool,
-    /// The last term in which a node acted.
-    last_term: Option<Term>,
-    /// The newest content that is committed: its revision and hash.
-    committed: Option<(u64, Hash)>,
+/// One committed version of the cluster configuration.
+#[derive(Clone, Copy)]
+struct Committed {
+    revision: u64,
+    /// The hash of the configuration's text.
+    hash: Hash,
 }
 
-/// All generations; a later one has a higher number.
+/// The history of one generation, which has its own cluster id.
+#[derive(Default)]
+struct Generation {
+    /// The number of the generation from which this one was recovered.
+    parent: Option<usize>,
+    /// The wall-clock time of the recovery on the machine that performed it, in milliseconds.
+    recovered_at: Option<u64>,
+    /// The term of this generation's first cluster configuration.
+    first_term: Term,
+    /// Whether the generation from which this one was recovered can still elect a master. That
+    /// happens if the operator declared its machines lost although they are alive.
+    is_beside_majority: bool,
+    /// The last term in which a node of this generation acted as master.
+    last_term: Option<Term>,
+    /// The newest committed configuration.
+    committed: Option<Committed>,
+}
+
+/// The history of all generations of a cluster. They are numbered in order of creation.
 pub(crate) struct Lineage {
     generations: Vec<Generation>,
-    /// The generation of the activation in each term.
+    /// For each term in which a master acted, the generation of that master.
     terms: BTreeMap<Term, usize>,
-    /// The generation for which each machine began what acts there.
+    /// For each machine, the generation to which it belonged when it last became master.
     acts_for: [usize; VOTERS_MAX],
-    /// Nodes were founded beside a cluster with the same id that nobody could reach.
+    /// Whether operators created a second cluster with the same cluster id while the first cluster
+    /// was unreachable.
     was_founded_twice: bool,
-    /// Its two sides may not have met yet.
+    /// Whether two clusters were founded under the same id, and their nodes have not yet had time
+    /// to reach each other.
     is_apart: bool,
 }
 
 impl Lineage {
-    /// That of a cluster that was just founded.
+    /// Returns the lineage of a newly founded cluster, which has one generation.
     pub(crate) fn new() -> Self {
         let generations = vec![Generation::default()];
         Self {
             generations,
             terms: BTreeMap::new(),
-            acts_for: [0; VOTERS_MAX],
+            acts_for: [FIRST; VOTERS_MAX],
             was_founded_twice: false,
             is_apart: false,
         }
     }
 
-    /// Nodes are founded beside a cluster with the same id that they cannot reach.
+    /// Records that a second cluster was founded under the same id while the first was unreachable.
     pub(crate) fn part(&mut self) {
-        (self.was_founded_twice, self.is_apart) = (true, true);
+        self.was_founded_twice = true;
+        self.is_apart = true;
     }
 
-    /// A disk of that generation was wiped. What no other voter has is lost with it.
+    /// Records that a node of `generation` has lost its disk. If no remaining voter has the newest
+    /// committed revision, that revision is gone, and the checks stop expecting later masters to
+    /// have it.
     pub(crate) fn wipe(&mut self, generation: usize, machines: &[Machine]) {
-        self.generations[generation].committed.take_if(|(revision, _)| {
-            let left =
-                machines.iter().filter(|one| !one.is_away && generation_at(one) == generation);
-            !left.map(|one| one.disk.record()).any(|Durable { identity, accepted, .. }| {
-                let voter = accepted.config.members.voter(&identity.node, identity.storage);
-                voter.is_some() && accepted.revision >= *revision
-            })
+        let Some(committed) = self.generations[generation].committed else { return };
+
+        let is_kept = machines.iter().any(|machine| {
+            if machine.is_away || generation_at(machine) != generation {
+                return false;
+            }
+            let Durable { identity, accepted, .. } = machine.disk.record();
+            let voter = accepted.config.members.voter(&identity.node, identity.storage);
+            voter.is_some() && accepted.revision >= committed.revision
         });
+        if !is_kept {
+            self.generations[generation].committed = None;
+        }
     }
 
-    /// Everybody has reached everybody.
+    /// Records that all nodes have had time to reach each other.
     pub(crate) fn meet(&mut self) {
         self.is_apart = false;
     }
 
-    /// The last term in which a node of the first generation acted.
-    pub(crate) fn first_came_to(&self) -> Option<Term> {
-        self.generations[0].last_term
+    /// Returns the last term in which a node of the first generation acted as master.
+    pub(crate) fn last_acting_term_of_first(&self) -> Option<Term> {
+        self.generations[FIRST].last_term
     }
 
-    /// The last term in which a node of any generation acted.
-    pub(crate) fn came_to(&self) -> Option<Term> {
+    /// Returns the last term in which a node of any generation acted as master.
+    pub(crate) fn last_acting_term(&self) -> Option<Term> {
         self.generations.iter().filter_map(|generation| generation.last_term).max()
     }
 
@@ -101,8 +130,8 @@ impl Lineage {
         self.generations[generation].first_term
     }
 
-    /// A new generation is made from `parent`, at that time of day and in that term. Returns its
-    /// number.
+    /// Records a recovery from the generation `parent` at the wall-clock time `wall_ms`. Returns
+    /// the number of the new generation.
     pub(crate) fn fork(
         &mut self,
         parent: usize,
@@ -120,28 +149,35 @@ impl Lineage {
         self.generations.len() - 1
     }
 
-    /// The first generation can get a majority again, beside those that were recovered from it.
+    /// Records that the original cluster (the first generation) can form a majority again. The
+    /// checks then tolerate that it has a master at the same time as a cluster that was recovered
+    /// from it.
     pub(crate) fn revive_first(&mut self) {
-        let recovered = self.generations.iter_mut().filter(|one| one.parent == Some(0));
-        recovered.for_each(|one| one.is_beside_majority = true);
+        for generation in &mut self.generations {
+            if generation.parent == Some(FIRST) {
+                generation.is_beside_majority = true;
+            }
+        }
     }
 
-    /// What this fact breaks, if anything.
+    /// Returns the invariant that `fact` violates, if any.
     pub(crate) fn breach_by(&self, machines: &[Machine], fact: &Fact<'_>) -> Option<Breach> {
         match fact {
-            Fact::TimePassed => self.two_act(machines, None),
+            Fact::TimePassed => self.check_single_master(machines, None),
             Fact::Began { node, term, .. } => {
                 let generation = generation_at(&machines[*node]);
-                self.two_act(machines, Some((*node, generation)))
-                    .or_else(|| self.goes_back(generation, *term))
-                    .or_else(|| self.is_lost(generation, &machines[*node]))
+                self.check_single_master(machines, Some((*node, generation)))
+                    .or_else(|| self.check_term_order(generation, *term))
+                    .or_else(|| self.check_committed_kept(generation, &machines[*node]))
             }
             Fact::Told { node, event: Event::DocumentCommitted { .. } } => {
-                let (revision, hash) = committed_at(&machines[*node])?;
+                let Committed { revision, hash } = committed_at(&machines[*node])?;
                 let generation = generation_at(&machines[*node]);
-                let known = self.generations[generation].committed?;
-                let is_one = generation > 0 || !self.was_founded_twice;
-                let is_fork = is_one && known.0 == revision && known.1 != hash;
+                let newest = self.generations[generation].committed?;
+
+                // Two clusters that were founded under one id each number their own revisions.
+                let has_one_history = !self.is_two_clusters(generation);
+                let is_fork = has_one_history && newest.revision == revision && newest.hash != hash;
                 let detail = || format!("revision {revision} at {}", configs::name(*node));
                 is_fork.then(|| ("P4", "one revision of a cluster has one content", detail()))
             }
@@ -149,7 +185,7 @@ impl Lineage {
         }
     }
 
-    /// Remembers a fact after it was judged.
+    /// Adds `fact` to the history. Call this after `breach_by` has checked it.
     pub(crate) fn absorb(&mut self, machines: &[Machine], fact: &Fact<'_>) {
         match fact {
             Fact::Began { node, term, .. } => {
@@ -160,27 +196,42 @@ impl Lineage {
             }
             Fact::Told { node, event: Event::DocumentCommitted { .. } } => {
                 let generation = &mut self.generations[generation_at(&machines[*node])];
-                let news = committed_at(&machines[*node]);
-                let is_newer = news.map(|one| one.0) > generation.committed.map(|one| one.0);
-                generation.committed = if is_newer { news } else { generation.committed };
+                let Some(committed) = committed_at(&machines[*node]) else { return };
+                if generation.committed.is_none_or(|newest| committed.revision > newest.revision) {
+                    generation.committed = Some(committed);
+                }
             }
             _ => {}
         }
     }
 
-    /// `began` has just begun to act for that generation.
-    fn two_act(&self, machines: &[Machine], began: Option<(usize, usize)>) -> Option<Breach> {
+    /// Returns a violation if two nodes act as master at once, except in the tolerated cases that
+    /// the module comment lists.
+    ///
+    /// The generation of each master is looked up in `acts_for`. A master that has only just
+    /// started its programs is not in there yet, so the caller passes its node and generation in
+    /// `began`.
+    fn check_single_master(
+        &self,
+        machines: &[Machine],
+        began: Option<(usize, usize)>,
+    ) -> Option<Breach> {
         let acting = || (0..machines.len()).filter(|node| machines[*node].acting().is_some());
-        acting().nth(1)?;
+        if acting().count() < 2 {
+            return None;
+        }
+
         let generation = |node: usize| match began {
             Some((new, generation)) if new == node => generation,
             _ => self.acts_for[node],
         };
-        let is_wrong = |one: usize, other: usize| {
+
+        let is_conflict = |one: usize, other: usize| {
             one < other && !self.may_act_beside(generation(one), generation(other))
         };
         let mut pairs = acting().flat_map(|one| acting().map(move |other| (one, other)));
-        let (one, other) = pairs.find(|(one, other)| is_wrong(*one, *other))?;
+        let (one, other) = pairs.find(|(one, other)| is_conflict(*one, *other))?;
+
         let detail = format!(
             "{} of generation {} and {} of generation {}",
             configs::name(one),
@@ -191,66 +242,119 @@ impl Lineage {
         Some(("P1", "at most one node acts, whatever operators typed", detail))
     }
 
-    /// Whether two generations may act at once, since somebody was told what that means.
-    fn may_act_beside(&self, one: usize, other: usize) -> bool {
-        let old = one.min(other);
-        let mut at = one.max(other);
-        if old == 0 && self.was_founded_twice {
-            return at > 0 || self.is_apart;
-        }
-        while at > old {
-            let generation = &self.generations[at];
-            match generation.parent.filter(|_| !generation.is_beside_majority) {
-                Some(parent) => at = parent,
-                None => return true,
-            }
-        }
-        // Two that were made from one: the machine of the first was declared lost for the second.
-        at != old
+    /// Returns whether `generation` consists of two clusters that were founded under one id. Both
+    /// of them count as the first generation.
+    fn is_two_clusters(&self, generation: usize) -> bool {
+        generation == FIRST && self.was_founded_twice
     }
 
-    fn goes_back(&self, generation: usize, term: Term) -> Option<Breach> {
-        if generation == 0 && self.was_founded_twice {
+    /// Returns whether the generations `one` and `other` may each have a master at the same time.
+    /// The module comment lists the cases in which that is tolerated.
+    fn may_act_beside(&self, one: usize, other: usize) -> bool {
+        let older = one.min(other);
+        let newer = one.max(other);
+
+        // `older` is the first generation, and consists of two clusters that were founded under one
+        // id.
+        // - If both masters belong to that generation, they are tolerated until the two clusters
+        //   have reached each other (`is_apart`).
+        // - Otherwise `newer` was recovered from one of the two clusters. That does not affect the
+        //   other cluster, which may keep its master.
+        if self.is_two_clusters(older) {
+            return newer != FIRST || self.is_apart;
+        }
+
+        // Follow the chain of recoveries back from the newer generation to the older one. Two
+        // masters are tolerated if any of these recoveries left behind a cluster that can still
+        // elect a master (`is_beside_majority`).
+        let mut at = newer;
+        while at > older {
+            let generation = &self.generations[at];
+            match generation.parent {
+                Some(parent) if !generation.is_beside_majority => at = parent,
+                _ => return true,
+            }
+        }
+
+        // If `older` is not an ancestor, the two generations were recovered separately from a
+        // common one. Each may then have a master: with the second recovery, the operator declared
+        // the machine of the first recovery to be lost.
+        at != older
+    }
+
+    /// Checks the `term` in which a master of `generation` begins to act. Returns a violation if
+    /// that term is not higher than the earlier terms, or if another generation has already used
+    /// it.
+    fn check_term_order(&self, generation: usize, term: Term) -> Option<Breach> {
+        // Skip the check if two separate clusters were founded under one id, because each of them
+        // counts its own terms.
+        if self.is_two_clusters(generation) {
             return None;
         }
-        let is_higher = |other: usize| self.generations[other].last_term >= Some(term);
+
+        // The new term must be higher than the last term of every generation. Skip the generations
+        // that are allowed to have a master at the same time as this one (`may_act_beside`).
+        let has_reached_term =
+            |other: usize| self.generations[other].last_term.is_some_and(|last| last >= term);
         let mut others = 0..self.generations.len();
         let sentence = "terms rise over all generations of a cluster";
-        if let Some(other) = others.find(|o| !self.may_act_beside(generation, *o) && is_higher(*o))
+        if let Some(other) = others
+            .find(|other| !self.may_act_beside(generation, *other) && has_reached_term(*other))
         {
             let last = self.generations[other].last_term;
             let detail = format!("{term} in {generation} after {last:?} in {other}");
             return Some(("P2", sentence, detail));
         }
-        let other =
-            self.terms.get(&term).filter(|other| !self.began_together(**other, generation))?;
+
+        // No two generations may use the same term, even if they are allowed to have a master at
+        // the same time. The exception is two generations that were recovered simultaneously. Each
+        // takes its first term from the wall clock, so their terms can collide.
+        let other = *self.terms.get(&term)?;
+        if self.began_together(other, generation) {
+            return None;
+        }
         let detail = format!("{term} in generations {other} and {generation}");
         Some(("P2", "no two generations of a cluster use one term", detail))
     }
 
+    /// Returns whether two different generations were recovered at nearly the same wall-clock time.
     fn began_together(&self, one: usize, other: usize) -> bool {
-        let [first, second] = [one.min(other), one.max(other)].map(|n| &self.generations[n]);
-        let times = first.recovered_at.zip(second.recovered_at).filter(|_| one != other);
+        if one == other {
+            return false;
+        }
+
+        let times = self.generations[one].recovered_at.zip(self.generations[other].recovered_at);
         times.is_some_and(|(first, second)| second.abs_diff(first) < SIMULTANEOUS_MS)
     }
 
-    fn is_lost(&self, generation: usize, machine: &Machine) -> Option<Breach> {
-        let is_one = generation > 0 || !self.was_founded_twice;
-        let (revision, hash) = self.generations[generation].committed.filter(|_| is_one)?;
+    /// Returns a violation if the new master on `machine` lacks the newest committed configuration
+    /// of `generation`.
+    fn check_committed_kept(&self, generation: usize, machine: &Machine) -> Option<Breach> {
+        // Skip the check if two separate clusters were founded under one id, because neither has
+        // the other's commits.
+        if self.is_two_clusters(generation) {
+            return None;
+        }
+
+        let Committed { revision, hash } = self.generations[generation].committed?;
         let accepted = &machine.node.as_ref()?.durable().accepted;
-        let has_it = accepted.revision > revision
+        let has_committed = accepted.revision > revision
             || accepted.revision == revision && accepted.body_hash() == hash;
+
         let detail =
             || format!("{} has revision {}, not {revision}", machine.id, accepted.revision);
-        (!has_it).then(|| ("P4", "a master starts from all that was committed", detail()))
+        (!has_committed).then(|| ("P4", "a master starts from all that was committed", detail()))
     }
 }
 
-/// The number of the generation that this machine's state is of.
+/// Returns the number of the generation to which the state on this machine's disk belongs.
 pub(crate) fn generation_at(machine: &Machine) -> usize {
     configs::cluster_number(machine.disk.record().identity.cluster)
 }
 
-fn committed_at(machine: &Machine) -> Option<(u64, Hash)> {
-    machine.node.as_ref().map(|node| (node.committed().revision, node.committed().body_hash()))
+/// Returns the revision and content hash that the daemon on `machine` has committed, or `None` if
+/// no daemon is running.
+fn committed_at(machine: &Machine) -> Option<Committed> {
+    let document = machine.node.as_ref()?.committed();
+    Some(Committed { revision: document.revision, hash: document.body_hash() })
 }

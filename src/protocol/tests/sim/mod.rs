@@ -1,23 +1,27 @@
-//! The simulator: whole clusters in one thread and virtual time, one seed each, with everything
-//! going wrong that may, and oracles that look after every event.
-//! Never sleeps and never touches a clock, a disk or a socket of this machine.
+//! A deterministic simulator that runs whole clusters in one thread and in virtual time.
+//!
+//! Each run is derived from one seed and injects random faults. After every event, checker
+//! functions (the *oracles*) verify the protocol's invariants. The simulator never sleeps and uses
+//! no real clock, disk or socket.
 //!
 //! ```text
 //! seed -> Draw -> Plan -> World --- events ---> Node::step ---> Effects
 //!                           |                                      |
-//!             faults, aims -+                     Fact -> oracles, counters, history
-//!             operator -----+                          -> lineage, where operators type
+//!                   faults -+                     Fact -> oracles, counters, history
+//!                 operator -+                          -> lineage (in runs with operators)
 //! ```
 //!
-//! - `cargo test sim` runs a few hundred seeds and every mutant.
-//! - `tests/tools/sim/sweep 1..100000` runs many, with progress, and goes on where it was stopped.
+//! - `cargo test sim` runs a few hundred seeds and every mutant (the protocol with one rule
+//!   switched off).
+//! - `tests/tools/sim/sweep 1..100000` runs many seeds, shows progress, and resumes after an
+//!   interruption.
 //! - `SIM_OPERATORS=1 SIM_SEEDS=1..50001 cargo test sim::sweep::a_thousand` runs only the seeds in
-//!   which clusters are founded and recovered by hand.
-//! - `SIM_SEED=17 cargo test sim::replay -- --nocapture` runs one again.
-//! - `SIM_SEEDS=1..3001 SIM_HASHES=F cargo test sim::sweep` keeps the hashes of these runs in F, or
-//!   compares them with those kept there: what shall only be quicker changes none.
-//! - `SIM_FILE=target/tmp/seed-17.sim cargo test sim::replay -- --nocapture` does so from the
-//!   file that a failing run leaves; with `SIM_REDUCE=1` it leaves a smaller one beside it.
+//!   which operators found and recover clusters.
+//! - `SIM_SEED=17 cargo test sim::replay -- --nocapture` replays one seed.
+//! - `SIM_SEEDS=1..3001 SIM_HASHES=F cargo test sim::sweep` stores the hashes of these runs in the
+//!   file F, or compares them with the stored hashes. A pure optimization must not change any hash.
+//! - `SIM_FILE=target/tmp/seed-17.sim cargo test sim::replay -- --nocapture` replays the file that
+//!   a failing run has written. With `SIM_REDUCE=1`, it also writes a minimized copy of the file.
 #![allow(clippy::wildcard_enum_match_arm, reason = "an oracle names what it judges")]
 #![allow(clippy::print_stdout, reason = "tests report to whoever runs them")]
 

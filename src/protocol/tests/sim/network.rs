@@ -1,33 +1,35 @@
-//! The links between machines: each direction by itself may be cut, slow, lossy or repeat.
-//! Across a NAT only the machine inside can dial, and the other direction is its callback.
-//! Never looks inside a message.
+//! The simulated network between the machines. It never inspects a message.
+//!
+//! Each direction of a link can independently be cut, or can delay, lose or duplicate messages.
+//! Across a NAT, only the machine on the inside can dial. Messages from the outside then travel
+//! over a *callback*, a connection that the inside machine opens for that purpose.
 
 use core::time::Duration;
 
 use super::random::Draw;
 use crate::tests::sim::clock::TrueTime;
 
-/// How messages fare on links that are not cut.
+/// The delays, losses and duplicates on links that are not cut.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Weather {
-    /// The quickest way across.
+    /// The minimum delay of a message.
     pub(crate) delay_min: Duration,
-    /// The slowest ordinary way across.
+    /// The maximum delay of a message that is not `late`.
     pub(crate) delay_max: Duration,
-    /// Per cent of messages that vanish.
+    /// The percentage of messages that are lost.
     pub(crate) loss: u64,
-    /// Per cent of messages that come twice.
+    /// The percentage of messages that are delivered twice.
     pub(crate) repeat: u64,
-    /// Per cent of messages that come `lateness` late.
+    /// The percentage of messages that get an extra delay of up to `lateness`.
     pub(crate) late: u64,
-    /// How late these are at most.
+    /// The maximum extra delay of a late message.
     pub(crate) lateness: Duration,
     /// Whether a message may overtake another on its link.
     pub(crate) overtaking: bool,
 }
 
 impl Weather {
-    /// A sound network in one place.
+    /// A healthy local network.
     pub(crate) const FAIR: Self = Self {
         delay_min: Duration::from_micros(100),
         delay_max: Duration::from_millis(3),
@@ -39,29 +41,32 @@ impl Weather {
     };
 }
 
+/// One direction of the connection between two machines.
 struct Link {
-    /// Its dice.
+    /// The link's own random number generator.
     draw: Draw,
-    /// How many faults cut it just now.
+    /// The number of active faults that cut this link.
     cuts: u32,
-    /// Whether only the receiver can dial.
+    /// Whether the receiver is behind a NAT, so that it has to open this connection itself.
     is_callback: bool,
-    /// Until then there is no callback, and messages are lost.
+    /// The time at which the callback connection opens. Messages that are sent earlier are lost.
     opens: TrueTime,
-    /// When the last message arrives.
+    /// The arrival time of the most recent message. It keeps messages in order if overtaking is
+    /// off.
     last: TrueTime,
 }
 
-/// All links.
+/// The links between all pairs of machines.
 pub(crate) struct Network {
+    /// The number of machines.
     size: usize,
     links: Vec<Link>,
-    /// How messages fare.
+    /// The current delays and loss rates, which apply to all links.
     pub(crate) weather: Weather,
 }
 
 impl Network {
-    /// All links whole.
+    /// Creates a network of `size` machines in which no link is cut.
     pub(crate) fn new(size: usize, weather: Weather, draw: &mut Draw) -> Self {
         let link = |_| Link {
             draw: draw.fork(),
@@ -80,43 +85,52 @@ impl Network {
     /// Puts these machines behind one NAT, and all others outside.
     pub(crate) fn with_nat(mut self, inside: &[usize]) -> Self {
         for from in (0..self.size).filter(|machine| !inside.contains(machine)) {
-            inside.iter().for_each(|to| self.link(from, *to).is_callback = true);
+            for to in inside {
+                self.link(from, *to).is_callback = true;
+            }
         }
         self
     }
 
-    /// Whether `from` cannot dial `to`.
+    /// Returns whether `from` cannot dial `to`, because only `to` is behind the NAT.
     fn is_callback(&self, from: usize, to: usize) -> bool {
         self.links[from * self.size + to].is_callback
     }
 
-    /// Whether `from` cannot reach `to`. A callback needs the session in the other direction.
+    /// Returns whether `from` cannot reach `to`. If `to` is behind a NAT and has to open the
+    /// connection itself (a callback), a cut in either direction is enough.
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
         let has_cuts = |from: usize, to: usize| self.links[from * self.size + to].cuts > 0;
         has_cuts(from, to) || self.is_callback(from, to) && has_cuts(to, from)
     }
 
-    /// The session from `from` to `to` opens. If the other direction is its callback, that ends;
-    /// returns when the next one is open.
+    /// Handles a new connection from `from` to `to`.
+    ///
+    /// If `from` is behind a NAT, `to` cannot connect back. So `from` also opens a second
+    /// connection for the replies (the *callback*), which replaces any earlier one. Returns when
+    /// the new callback opens, or `None` if none is needed.
     pub(crate) fn replace_callback(
         &mut self,
         now: TrueTime,
         from: usize,
         to: usize,
     ) -> Option<TrueTime> {
-        self.is_callback(to, from).then(|| {
-            let opens = now.after(self.opening(to, from));
-            self.link(to, from).opens = opens;
-            opens
-        })
+        if !self.is_callback(to, from) {
+            return None;
+        }
+
+        let opens = now.after(self.opening(to, from));
+        self.link(to, from).opens = opens;
+        Some(opens)
     }
 
-    /// One more fault cuts this direction.
+    /// Adds a fault that cuts the direction from `from` to `to`.
     pub(crate) fn cut(&mut self, from: usize, to: usize) {
         self.link(from, to).cuts += 1;
     }
 
-    /// One fault less. Says whether the direction is whole again.
+    /// Removes one fault from this direction. Returns whether it was the last one, so that the
+    /// direction works again.
     pub(crate) fn mend(&mut self, from: usize, to: usize) -> bool {
         let link = self.link(from, to);
         let was_cut = link.cuts > 0;
@@ -124,12 +138,17 @@ impl Network {
         was_cut && link.cuts == 0
     }
 
-    /// No fault cuts this direction any more. Says whether one did.
+    /// Removes all faults from this direction. Returns whether there were any.
     pub(crate) fn mend_wholly(&mut self, from: usize, to: usize) -> bool {
         core::mem::take(&mut self.link(from, to).cuts) > 0
     }
 
-    /// The weather is fair, and what was to come after `soon` never does: nothing waits behind it.
+    /// Switches to a healthy network. The caller must drop the messages in flight that would arrive
+    /// after the time `soon`.
+    ///
+    /// A link keeps messages in order by delivering none before the previous one, whose arrival
+    /// time is `last`. That time is capped at `soon` here, so that new messages do not wait for the
+    /// dropped ones.
     pub(crate) fn clear_up(&mut self, soon: TrueTime) {
         self.weather = Weather::FAIR;
         for link in &mut self.links {
@@ -137,32 +156,40 @@ impl Network {
         }
     }
 
-    /// When a message sent now arrives: never, once or twice.
+    /// Returns the arrival times of a message that is sent at `now`: none if it is lost, and two if
+    /// it is duplicated.
     pub(crate) fn carry(&mut self, now: TrueTime, from: usize, to: usize) -> [Option<TrueTime>; 2] {
         let weather = self.weather;
         let is_cut = self.is_cut(from, to);
         let link = self.link(from, to);
         let draw = &mut link.draw;
+
         let lost = is_cut || now < link.opens || draw.percent(weather.loss);
         let mut first = (!lost).then(|| {
-            let late = if draw.percent(weather.late) { weather.lateness } else { Duration::ZERO };
-            now.after(
-                draw.skewed(weather.delay_min, weather.delay_max)
-                    + draw.skewed(Duration::ZERO, late),
-            )
+            let extra_max =
+                if draw.percent(weather.late) { weather.lateness } else { Duration::ZERO };
+            let delay = draw.skewed(weather.delay_min, weather.delay_max);
+            let extra_delay = draw.skewed(Duration::ZERO, extra_max);
+            now.after(delay + extra_delay)
         });
+
+        // A duplicate travels independently, and may arrive before or long after the original.
         let repeated = !lost && draw.percent(weather.repeat);
         let second = repeated.then(|| {
             now.after(draw.between(weather.delay_min, weather.delay_max * 2 + weather.lateness))
         });
-        if let Some(arrival) = first.as_mut().filter(|_| !weather.overtaking) {
+
+        // Without overtaking, a message cannot arrive before the previous one on its link.
+        if !weather.overtaking
+            && let Some(arrival) = first.as_mut()
+        {
             *arrival = (*arrival).max(link.last);
             link.last = *arrival;
         }
         [first, second]
     }
 
-    /// How long the next session of this direction takes to open.
+    /// Draws the time that the next session in this direction takes to open.
     pub(crate) fn opening(&mut self, from: usize, to: usize) -> Duration {
         self.link(from, to).draw.skewed(Duration::from_micros(200), Duration::from_millis(50))
     }
@@ -173,34 +200,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_direction_is_whole_when_every_fault_that_cut_it_is_over() {
+    fn a_direction_stays_cut_until_all_of_its_faults_are_removed() {
         let mut network = Network::new(2, Weather::FAIR, &mut Draw::new(4));
         network.cut(0, 1);
         network.cut(0, 1);
+
         assert!(!network.mend(0, 1));
         assert!(network.is_cut(0, 1) && !network.is_cut(1, 0));
         assert!(network.mend(0, 1));
     }
 
     #[test]
-    fn a_callback_carries_messages_only_after_and_beside_the_dialed_session() {
+    fn a_callback_delivers_only_while_the_dialed_session_is_open() {
         let mut network = Network::new(2, Weather::FAIR, &mut Draw::new(4)).with_nat(&[0]);
         let arrives = |network: &mut Network, now| network.carry(now, 1, 0)[0].is_some();
+
         assert_eq!(network.replace_callback(TrueTime(0), 1, 0), None);
         let opens = network.replace_callback(TrueTime(0), 0, 1).unwrap();
         assert!(!arrives(&mut network, TrueTime(0)) && arrives(&mut network, opens));
+
         network.cut(0, 1);
         assert!(!arrives(&mut network, opens));
     }
 
     #[test]
-    fn when_it_clears_up_nothing_waits_behind_what_never_comes() {
+    fn after_clear_up_new_messages_do_not_queue_behind_dropped_ones() {
         let hour = Duration::from_secs(3_600);
         let slow = Weather { delay_min: hour, delay_max: hour * 2, ..Weather::FAIR };
         let mut network = Network::new(2, slow, &mut Draw::new(4));
         network.carry(TrueTime(0), 0, 1);
+
         let soon = TrueTime(0).after(Weather::FAIR.delay_max);
         network.clear_up(soon);
+
         let [first, second] = network.carry(soon, 0, 1);
         assert!(first.is_some_and(|at| at <= soon.after(Weather::FAIR.delay_max)), "{first:?}");
         assert_eq!(second, None);
@@ -213,6 +245,7 @@ mod tests {
         for sent in 0..200 {
             arrivals.extend(network.carry(TrueTime(sent * 1000), 0, 1).into_iter().flatten());
         }
+
         assert_eq!(arrivals.len(), 200);
         assert!(arrivals.is_sorted());
     }

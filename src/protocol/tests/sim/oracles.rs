@@ -1,8 +1,10 @@
-//! The promises as sentences about facts, and which facts each of them is about.
-//! Never says how a sentence is broken; `verdicts` does. A broken sentence ends the run.
+//! The table of oracles. An oracle checks one invariant of the protocol against the facts that a
+//! simulated run produces.
+//!
+//! The checks themselves are implemented in `verdicts`. The first violation ends the run.
 
 use crate::tests::sim::history::Fact;
-use crate::tests::sim::topics::COMMANDS;
+use crate::tests::sim::topics::TOPIC_COUNT;
 use crate::tests::sim::topics::Topic::{
     self, Accepted, Answered, Append, AppendAck, Began, Heartbeat, HeartbeatAck, PreVote,
     PreVoteReply, Release, Started, Time, Told, Vote, VoteReply, Wrote,
@@ -17,15 +19,15 @@ use crate::tests::sim::verdicts::{
     votes_go_to_newer_documents, votes_keep_promises, winners_have_votes_on_disk,
 };
 
-/// A sentence that must hold after every event.
+/// An invariant that must hold after every event, and the function that checks it.
 pub(crate) struct Oracle {
-    /// What it judges; of everything else it has nothing to say.
+    /// The kinds of facts that can violate the invariant. Other facts are not checked.
     topics: &'static [Topic],
-    /// The promise it belongs to.
+    /// The number of the documented guarantee that the invariant belongs to, such as "P1".
     pub(crate) promise: &'static str,
-    /// What must hold.
+    /// The invariant in words, for failure reports.
     pub(crate) sentence: &'static str,
-    /// How it is broken by this fact, if it is.
+    /// Returns a description of the violation if a fact violates the invariant.
     pub(crate) check: Check,
 }
 
@@ -40,10 +42,11 @@ const fn oracle(
     Oracle { topics, promise, sentence, check }
 }
 
-/// How many oracles there are.
+/// The number of oracles. It must not exceed 32, because sets of oracles are `u32` bit masks.
 const COUNT: usize = 26;
 
-/// All of them.
+/// All oracles, in the order in which they are checked. In their sentences, a "document" is a
+/// version of the cluster configuration, and "children" are the programs that a master runs.
 static ORACLES: [Oracle; COUNT] = [
     oracle(&[Time, Began], "P1", "at most one node acts at any true time", at_most_one_acts),
     oracle(
@@ -158,37 +161,42 @@ static ORACLES: [Oracle; COUNT] = [
     ),
 ];
 
-/// For each topic the oracles that judge it, a bit each.
-static JUDGES: [u32; COMMANDS] = oracles_by_topic();
+/// For each topic: a bit mask of the oracles that check facts of that topic. Bit `i` stands for
+/// `ORACLES[i]`.
+static JUDGES: [u32; TOPIC_COUNT] = oracles_by_topic();
 
-const fn oracles_by_topic() -> [u32; COMMANDS] {
-    let mut judges = [0; COMMANDS];
-    let mut which = 0;
-    while which < COUNT {
-        let mut rest = ORACLES[which].topics;
+/// Computes `JUDGES`. It uses `while` loops, because `for` is not allowed in a `const fn`.
+const fn oracles_by_topic() -> [u32; TOPIC_COUNT] {
+    let mut judges = [0; TOPIC_COUNT];
+    let mut index = 0;
+    while index < COUNT {
+        let mut rest = ORACLES[index].topics;
         while let [topic, others @ ..] = rest {
-            judges[*topic as usize] |= 1 << which;
+            judges[*topic as usize] |= 1 << index;
             rest = others;
         }
-        which += 1;
+        index += 1;
     }
     judges
 }
 
-/// The first sentence that this fact breaks, and how.
+/// Returns the first oracle whose invariant `fact` violates, with a description of the violation.
 pub(crate) fn first_broken(view: &View<'_>, fact: &Fact<'_>) -> Option<(&'static Oracle, String)> {
     let mut judges = JUDGES[Topic::of(fact) as usize];
+    // Run the oracle of each set bit, starting with the lowest.
     while judges != 0 {
         let oracle = &ORACLES[judges.trailing_zeros() as usize];
         if let Some(detail) = (oracle.check)(view, fact) {
             return Some((oracle, detail));
         }
+
+        // Clear the lowest set bit.
         judges &= judges - 1;
     }
     None
 }
 
-/// The same by asking all of them, whatever they say they judge.
+/// Like `first_broken`, but runs every oracle regardless of its topics.
 pub(crate) fn first_broken_of_all(
     view: &View<'_>,
     fact: &Fact<'_>,

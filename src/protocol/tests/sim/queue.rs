@@ -1,59 +1,62 @@
-//! What comes next: events ordered by true time, and by birth where times are equal.
-//! Never looks inside an event.
+//! The simulator's event queue. Events are ordered by simulated time, and simultaneous events by
+//! the order of their insertion.
 
 use crate::tests::sim::clock::TrueTime;
 
-/// The future, as far as it is known.
+/// A priority queue of the scheduled events.
 pub(crate) struct Queue<E> {
-    /// When, and where it lies; the soonest is last, and of one instant the first. Few are under
-    /// way at a time and most new ones are soon, so that little is moved to keep the order.
+    /// The due time of each event and its slot in `events`, sorted so that the next event comes
+    /// last. A sorted vector is cheap here, because few events are pending and most new ones are
+    /// due soon.
     order: Vec<(TrueTime, usize)>,
-    /// Events lie still.
+    /// The slots that hold the events. An event stays in its slot, so sorting never moves it.
     events: Vec<Option<E>>,
-    /// Where nothing lies any more.
+    /// The indices of the empty slots in `events`.
     free: Vec<usize>,
 }
 
 impl<E> Queue<E> {
-    /// Nothing is to happen.
+    /// Creates an empty queue.
     pub(crate) fn new() -> Self {
         Self { order: Vec::new(), events: Vec::new(), free: Vec::new() }
     }
 
-    /// `event` is to happen at `at`, after all that was put there before it.
+    /// Schedules `event` for the time `at`, after all events that are already scheduled for that
+    /// time.
     pub(crate) fn put(&mut self, at: TrueTime, event: E) {
-        let place = match self.free.pop() {
-            Some(place) => {
-                self.events[place] = Some(event);
-                place
+        let slot = match self.free.pop() {
+            Some(slot) => {
+                self.events[slot] = Some(event);
+                slot
             }
             None => {
                 self.events.push(Some(event));
                 self.events.len() - 1
             }
         };
-        let turn = self.order.partition_point(|(other, _)| *other > at);
-        self.order.insert(turn, (at, place));
+
+        let position = self.order.partition_point(|(other, _)| *other > at);
+        self.order.insert(position, (at, slot));
     }
 
-    /// Events after `limit` that are `of_a_kind` will not happen.
-    pub(crate) fn forget_after(&mut self, limit: TrueTime, of_a_kind: impl Fn(&E) -> bool) {
+    /// Removes the events that are due after `limit` and that match `is_dropped`.
+    pub(crate) fn forget_after(&mut self, limit: TrueTime, is_dropped: impl Fn(&E) -> bool) {
         let Self { order, events, free, .. } = self;
-        order.retain(|(at, place)| {
-            let is_kept = *at <= limit || !events[*place].as_ref().is_some_and(&of_a_kind);
+        order.retain(|(at, slot)| {
+            let is_kept = *at <= limit || !events[*slot].as_ref().is_some_and(&is_dropped);
             if !is_kept {
-                events[*place] = None;
-                free.push(*place);
+                events[*slot] = None;
+                free.push(*slot);
             }
             is_kept
         });
     }
 
-    /// The next event, if it is due by `limit`.
+    /// Removes and returns the next event, if it is due at or before `limit`.
     pub(crate) fn take_until(&mut self, limit: TrueTime) -> Option<(TrueTime, E)> {
-        let (at, place) = self.order.pop_if(|(at, _)| *at <= limit)?;
-        self.free.push(place);
-        Some((at, self.events[place].take()?))
+        let (at, slot) = self.order.pop_if(|(at, _)| *at <= limit)?;
+        self.free.push(slot);
+        Some((at, self.events[slot].take()?))
     }
 }
 
@@ -62,24 +65,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_of_one_instant_come_in_the_order_they_were_put() {
+    fn simultaneous_events_are_returned_in_insertion_order() {
         let mut queue = Queue::new();
         for (at, name) in [(2, "c"), (1, "a"), (2, "d"), (1, "b"), (9, "late")] {
             queue.put(TrueTime(at), name);
         }
+
         let seen: Vec<_> =
             core::iter::from_fn(|| queue.take_until(TrueTime(5))).map(|(_, name)| name).collect();
         assert_eq!(seen, ["a", "b", "c", "d"]);
     }
 
     #[test]
-    fn what_is_forgotten_never_comes_and_its_place_is_used_again() {
+    fn a_dropped_event_is_never_returned_and_its_slot_is_reused() {
         let mut queue = Queue::new();
         for (at, name) in [(2, "c"), (1, "a"), (3, "d"), (1, "b")] {
             queue.put(TrueTime(at), name);
         }
+
         queue.forget_after(TrueTime(1), |name| *name == "b" || *name == "c");
         queue.put(TrueTime(2), "e");
+
         let seen: Vec<_> =
             core::iter::from_fn(|| queue.take_until(TrueTime(5))).map(|(_, name)| name).collect();
         assert_eq!(seen, ["a", "b", "e", "d"]);

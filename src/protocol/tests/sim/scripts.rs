@@ -1,6 +1,14 @@
-//! Scenes for what no drawing of lots shows, or only a very long one: each goes wrong when a
-//! certain rule is missing, and only then.
-//! Never replaces a search that finds it: `mutants` searches for everything not named here.
+//! Scripted scenarios for the mutants that random runs detect rarely or never. A *mutant* is the
+//! protocol with one rule switched off.
+//!
+//! Each scenario passes with the full protocol, and fails if one particular rule is switched off.
+//! Many scenarios have no assertion of their own, because the simulator checks the protocol's
+//! invariants after every event. A mutant that random seeds do find needs no scenario: `mutants`
+//! searches the seeds for every mutant that is not listed here.
+//!
+//! The nodes are `A` to `E`, and `A` is master when a scenario begins. A *promise* is a voter's
+//! commitment not to elect another master for a time. An assertion message begins with the number
+//! of the guarantee that it checks, such as P1.
 
 mod attachments;
 mod copies;
@@ -34,42 +42,47 @@ const D: usize = 3;
 const E: usize = 4;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// A short step of simulated time.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Who plays: a, b and c, of which a leads.
+/// The kind of cluster on which a scenario runs. Unless a variant says otherwise, it has the voters
+/// A, B and C and uses LAN timing.
 #[derive(Clone, Copy)]
 enum Cast {
-    /// All vote and may lead, in one room.
+    /// Three voters with LAN timing.
     Lan,
-    /// The same with the default timing.
+    /// Three voters with the default timing.
     Default,
-    /// The same with promises that adapt within seconds.
+    /// Three voters with adaptive timing that adjusts within seconds.
     Adapting,
-    /// c is a witness.
+    /// A and B are voters, and C is a witness.
     Witness,
-    /// d votes too, and e is an observer.
-    Five,
-    /// c is an observer.
-    Pair,
-    /// d votes too.
+    /// A to D are voters, and E is an observer.
+    FourAndObserver,
+    /// A and B are voters, and C is an observer.
+    PairAndObserver,
+    /// Four voters.
     Four,
-    /// d and e are observers.
-    Two,
-    /// d and e vote too; the default timing.
-    All,
-    /// Nobody but a.
+    /// Three voters, and the two observers D and E.
+    TwoObservers,
+    /// Five voters with the default timing.
+    FiveVoters,
+    /// A is the only node.
     Alone,
-    /// b is a witness, and there are a machine without a state and people who copy.
-    Copied,
+    /// A and C are voters, and B is a witness. D is a spare machine without a state, and operator
+    /// commands such as cloning are available.
+    SpareMachine,
 }
 
 impl Cast {
     fn settings(self) -> Settings {
         let timing = match self {
-            Self::Default | Self::All => Timing::DEFAULT,
+            Self::Default | Self::FiveVoters => Timing::DEFAULT,
             Self::Adapting => Timing::auto().adapting(SECOND * 30).expect("it is long enough"),
-            Self::Lan | Self::Witness | Self::Four | Self::Five => Timing::LAN,
-            Self::Two | Self::Pair | Self::Alone | Self::Copied => Timing::LAN,
+            Self::Lan | Self::Witness | Self::Four | Self::FourAndObserver => Timing::LAN,
+            Self::TwoObservers | Self::PairAndObserver | Self::Alone | Self::SpareMachine => {
+                Timing::LAN
+            }
         };
         Settings::plain(timing, Failback::Never)
     }
@@ -79,50 +92,55 @@ impl Cast {
         match self {
             Self::Lan | Self::Default | Self::Adapting => vec![V; 3],
             Self::Witness => vec![V, V, MemberRole::Witness],
-            Self::Copied => vec![V, MemberRole::Witness, V],
-            Self::Pair => vec![V, V, MemberRole::Observer],
+            Self::SpareMachine => vec![V, MemberRole::Witness, V],
+            Self::PairAndObserver => vec![V, V, MemberRole::Observer],
             Self::Four => vec![V; 4],
-            Self::Five => vec![V, V, V, V, MemberRole::Observer],
-            Self::Two => vec![V, V, V, MemberRole::Observer, MemberRole::Observer],
-            Self::All => vec![V; 5],
+            Self::FourAndObserver => vec![V, V, V, V, MemberRole::Observer],
+            Self::TwoObservers => vec![V, V, V, MemberRole::Observer, MemberRole::Observer],
+            Self::FiveVoters => vec![V; 5],
             Self::Alone => vec![V],
         }
     }
 }
 
-/// A scene that shows one mutant.
+/// A scripted scenario that detects one mutant.
 pub(crate) struct Script {
-    /// What it is about.
+    /// The safeguard whose absence makes the scenario fail.
     pub(crate) missing: Missing,
-    /// What it shows.
+    /// The name under which reports and the documentation refer to the scenario.
     pub(crate) name: &'static str,
-    /// Plays it; panics when something goes wrong.
+    /// Runs the scenario, and panics if it fails.
     scene: fn(TestCluster),
     cast: Cast,
 }
 
 impl Script {
-    /// Plays the scene, perhaps with something missing. What went wrong, if anything.
+    /// Runs the scenario, with all safeguards or without the `missing` one. Returns the panic
+    /// message if the scenario fails.
     pub(crate) fn play(&self, missing: Option<Missing>) -> Result<(), String> {
         let play = || {
             let roles = self.cast.roles();
             let settings = self.cast.settings();
             let mut stage = match self.cast {
-                Cast::Copied => TestCluster::with_spare_machine(missing, &roles, settings),
-                _ => TestCluster::lacking(missing, &roles, settings),
+                Cast::SpareMachine => TestCluster::with_spare_machine(missing, &roles, settings),
+                _ => TestCluster::led_by_a_with(missing, &roles, settings),
             };
+
             stage.run_for(SECOND);
             (self.scene)(stage);
         };
+
         catch_unwind(play).map_err(|cause| words_of(&*cause))
     }
 }
 
+/// Returns the table entry for a scenario that detects the absence of `rule`.
 const fn script(rule: Rule, cast: Cast, name: &'static str, scene: fn(TestCluster)) -> Script {
     Script { missing: Missing::Rule(rule), name, scene, cast }
 }
 
-/// All of them.
+/// All scenarios, each with the protocol rule whose absence it detects. The same scenario can be
+/// listed for several rules.
 pub(crate) const SCRIPTS: &[Script] = &[
     script(
         Rule::CrashReleaseOfLastTerm,
@@ -156,7 +174,12 @@ pub(crate) const SCRIPTS: &[Script] = &[
         data::the_last_writes_reach_one_replica,
     ),
     script(Rule::SampleAfterPreVote, Cast::Lan, "long_lease", data::the_lease_outlasts_a_promise),
-    script(Rule::RankByLag, Cast::All, "newest_data", data::a_majority_lacks_the_newest_data),
+    script(
+        Rule::RankByLag,
+        Cast::FiveVoters,
+        "newest_data",
+        data::a_majority_lacks_the_newest_data,
+    ),
     script(
         Rule::SampleAfterStop,
         Cast::Lan,
@@ -262,7 +285,7 @@ pub(crate) const SCRIPTS: &[Script] = &[
     ),
     script(
         Rule::FenceOutlivesWinner,
-        Cast::All,
+        Cast::FiveVoters,
         "winner_lost",
         holders::lose_the_winner_before_its_fence,
     ),
@@ -310,19 +333,34 @@ pub(crate) const SCRIPTS: &[Script] = &[
     script(Rule::ClockRateWatch, Cast::Default, "fast_clocks", the_others_have_fast_clocks),
     script(Rule::HandoverBound, Cast::Lan, "forced_vote", a_release_forces_a_vote),
     script(Rule::TimeoutNowTerm, Cast::Lan, "old_call", an_old_timeout_now_comes_late),
-    script(Rule::EditAfterOwnCommit, Cast::Five, "ongaro", voters::two_masters_change_the_voters),
-    script(Rule::OneVoterAtATime, Cast::Two, "two_at_once", voters::two_voters_come_at_once),
+    script(
+        Rule::EditAfterOwnCommit,
+        Cast::FourAndObserver,
+        "ongaro",
+        voters::two_masters_change_the_voters,
+    ),
+    script(
+        Rule::OneVoterAtATime,
+        Cast::TwoObservers,
+        "two_at_once",
+        voters::two_voters_come_at_once,
+    ),
     script(
         Rule::VotersReachEachOther,
-        Cast::Two,
+        Cast::TwoObservers,
         "deaf_newcomer",
         voters::a_deaf_newcomer_wants_a_vote,
     ),
-    script(Rule::LeaseOfPresentVoters, Cast::All, "sticky_lease", voters::long_promises_leave),
+    script(
+        Rule::LeaseOfPresentVoters,
+        Cast::FiveVoters,
+        "sticky_lease",
+        voters::long_promises_leave,
+    ),
     script(Rule::SameDocument, Cast::Lan, "other_document", another_document_asks),
     script(
         Rule::LeaseOfBothDocuments,
-        Cast::Pair,
+        Cast::PairAndObserver,
         "early_voter",
         voters::a_new_voter_comes_too_late,
     ),
@@ -342,7 +380,7 @@ pub(crate) const SCRIPTS: &[Script] = &[
     script(Rule::SettledWhenFree, Cast::Alone, "hasty_stop", an_only_node_dies_while_it_stops),
     Script {
         missing: Missing::RollbackCheck,
-        cast: Cast::Copied,
+        cast: Cast::SpareMachine,
         name: "old_snapshot",
         scene: copies::a_snapshot_of_a_voter_is_put_back,
     },
@@ -354,64 +392,74 @@ pub(crate) const SCRIPTS: &[Script] = &[
     },
     Script {
         missing: Missing::EndNotice,
-        cast: Cast::Copied,
+        cast: Cast::SpareMachine,
         name: "old_master_yields",
         scene: meetings::the_old_master_yields,
     },
     Script {
         missing: Missing::Resumption,
-        cast: Cast::Copied,
+        cast: Cast::SpareMachine,
         name: "both_give_way",
         scene: meetings::both_clusters_give_way,
     },
     Script {
         missing: Missing::StoredExclusion,
-        cast: Cast::Copied,
+        cast: Cast::SpareMachine,
         name: "power_cut_after_recovery",
         scene: meetings::the_old_voters_boot_first_after_a_power_cut,
     },
     Script {
         missing: Missing::AncestorCheck,
-        cast: Cast::Copied,
+        cast: Cast::SpareMachine,
         name: "recovered_again",
         scene: meetings::a_node_of_the_cluster_between_returns,
     },
     Script {
         missing: Missing::InstanceCheck,
-        cast: Cast::Copied,
+        cast: Cast::SpareMachine,
         name: "copied_voter",
         scene: copies::a_copied_voter_follows_two,
     },
 ];
 
-/// R77: maintenance stops everything, and later the master is lost.
+/// R77: no node acts during a maintenance that stops all services, even after the master crashes.
 fn maintenance_stops_everything(mut stage: TestCluster) {
     stage.edit_customs(A, Customs { is_suspended: true, ..Customs::PLAIN });
     stage.run_for(SECOND * 2);
     assert!(stage.acting().is_none(), "P1 nobody acts while maintenance stops everything");
+
     stage.crash(A);
     stage.run_for(SECOND * 2);
     assert!(stage.acting().is_none(), "P1 nobody acts while maintenance stops everything");
 }
 
-/// R13: the master is lost before any other node learns that maintenance is committed.
+/// R13: the master commits an edit that starts maintenance, and crashes before any other node
+/// learns of the commit. Even so, no node may take over until an operator asks it to.
 fn the_master_is_lost_as_maintenance_begins(mut stage: TestCluster) {
     let customs = Customs { is_automatic: false, ..Customs::PLAIN };
     let settings = configs::Settings { customs, ..configs::settings(&stage.disk(A).committed) };
     let edit = stage.next_edit(A, settings);
+
+    // The followers receive the edit, but their acknowledgements are lost.
     stage.cut_one_way(B, A);
     stage.cut_one_way(C, A);
     stage.client_request(A, edit);
-    stage.await_that("b has it", |stage| !stage.disk(B).accepted.config.moves_by_itself());
+    stage.await_that("b has accepted the edit", |stage| {
+        !stage.disk(B).accepted.config.moves_by_itself()
+    });
     stage.crash(A);
+
     stage.run_for(SECOND * 10);
     let is_vacant = stage.acting().is_none();
     assert!(is_vacant, "P8 nobody takes over under a maintenance that may be committed");
+
     stage.ask(B, ClientRequest::Transfer { to: Some(configs::name(B)) });
     stage.await_master(B);
 }
 
-/// N9: a cluster with monitoring and without automatic failover loses its master.
+/// N9: a cluster with monitoring but without automatic failover loses its master. Another node
+/// takes over the lease as a *caretaker*, only to keep monitoring running. That node must not act
+/// as master.
 fn a_caretaker_replaces_a_lost_master(mut stage: TestCluster) {
     let committed = stage.disk(A).committed.clone();
     let customs = Customs { is_automatic: false, ..Customs::PLAIN };
@@ -420,51 +468,65 @@ fn a_caretaker_replaces_a_lost_master(mut stage: TestCluster) {
     std::sync::Arc::make_mut(&mut document.config).is_monitoring = true;
     stage.ask(A, ClientRequest::Propose { revision: committed.revision, document });
     stage.run_for(SECOND);
+
     stage.crash(A);
     stage.run_for(SECOND * 10);
     assert!(stage.acting().is_none(), "P1 a caretaker never acts");
 }
 
-/// R72: the preferred node has the older data, and asks first because the other is unhealthy.
+/// R72: the master crashes. B has older data than C, but runs for election first because C is
+/// unhealthy. C must still win.
 fn older_data_ask_first(mut stage: TestCluster) {
     stage.edit_customs(A, Customs { max_lag: Some(1), ..Customs::PLAIN });
     stage.set_freshness(B, 5);
-    stage.set_fitness(C, false, 7);
+    let is_healthy = false;
+    stage.set_fitness(C, is_healthy, 7);
     stage.run_for(SECOND);
+
     stage.crash(A);
-    stage.await_that("another acts", |stage| stage.acting().is_some_and(|node| node != A));
+    stage
+        .await_that("another node is master", |stage| stage.acting().is_some_and(|node| node != A));
     let is_newest = stage.acting() == Some(C);
     assert!(is_newest, "P8 nobody leads whose data is older than max_lag allows");
 }
 
-/// R12: the only node is told to stop, and killed as soon as its record says that nothing binds it.
+/// R12: the daemon of the cluster's only node is killed during a shutdown, and restarted. Its
+/// programs are slow to stop, and the new daemon must not become master while they still run.
+///
+/// A `promise_high_water` of zero on disk lets the new daemon become master without waiting. So the
+/// kill comes as soon as that value is stored, to catch a daemon that stores it too early.
 fn an_only_node_dies_while_it_stops(mut stage: TestCluster) {
     stage.work_stubbornly(A);
     stage.leave(A);
-    stage.await_that("nothing binds it", |stage| {
+    stage.await_that("a has stopped or has no promise on disk", |stage| {
         !stage.is_up(A) || stage.disk(A).promise_high_water.is_zero()
     });
+
     stage.crash(A);
     stage.restart(A);
     stage.run_for(SECOND * 2);
 }
 
-/// The end of a first term is told once more when nobody leads a later one any more.
+/// A stale `TimeoutNow` reaches C. A master sends this message to make its successor run for
+/// election at once. Here A has sent it as master, but it arrives only after A has handed over to
+/// B, and B has crashed.
 fn an_old_timeout_now_comes_late(mut stage: TestCluster) {
     let term = stage.term(A);
     stage.ask(A, ClientRequest::Transfer { to: Some(configs::name(B)) });
     stage.await_master(B);
     stage.run_for(SECOND);
+
     stage.crash(B);
-    stage.await_that("c is free", |stage| stage.status(C).promise.is_none());
+    stage.await_that("the promise of c has expired", |stage| stage.status(C).promise.is_none());
+
     let release =
         Release { term, successor: Some(configs::name(C)), is_undone: true, is_forced: false };
-    stage.tell(C, A, Message::TimeoutNow(release));
+    stage.deliver(C, A, Message::TimeoutNow(release));
     stage.run_for(SECOND);
 }
 
-/// What `node` might truly say of itself.
-fn presence(stage: &TestCluster, node: usize) -> PeerState {
+/// Returns a plausible `PeerState` for `node`, for use in hand-made messages.
+fn peer_state(stage: &TestCluster, node: usize) -> PeerState {
     let record = stage.disk(node);
     PeerState {
         term: record.term,
@@ -487,6 +549,7 @@ fn presence(stage: &TestCluster, node: usize) -> PeerState {
     }
 }
 
+/// Builds a request for a vote in `term`, as `node` would send it.
 fn vote_request(
     stage: &TestCluster,
     node: usize,
@@ -509,11 +572,12 @@ fn vote_request(
     })
 }
 
+/// Returns the term that is `count` higher than `term`.
 fn after(term: Term, count: u64) -> Term {
     Term(term.0 + count)
 }
 
-/// R10: b follows a; c claims the same term.
+/// R10: C sends B a heartbeat that claims the term of the master A. B must keep following A.
 fn a_second_master_speaks(mut stage: TestCluster) {
     let accepted = stage.disk(C).accepted;
     let heartbeat = Heartbeat {
@@ -524,15 +588,17 @@ fn a_second_master_speaks(mut stage: TestCluster) {
         hash: accepted.hash,
         committed: accepted.position,
         is_acting: true,
-        presence: presence(&stage, C),
+        presence: peer_state(&stage, C),
         caretaker_for: None,
     };
-    stage.tell(B, C, Message::Heartbeat(heartbeat));
+
+    stage.deliver(B, C, Message::Heartbeat(heartbeat));
     let (holder, _) = stage.status(B).promise.expect("b follows a master");
     assert!(holder == configs::name(A), "P2 a second master of one term is not followed");
 }
 
-/// R17: c says every second that it is in a later term.
+/// R17: for about 30 s, C rejects one heartbeat per second and claims to be in a later term. The
+/// master's term must advance at most twice in that time.
 fn a_voter_claims_higher_terms(mut stage: TestCluster) {
     let first = stage.term(A);
     for sequence in 1..30 {
@@ -544,32 +610,40 @@ fn a_voter_claims_higher_terms(mut stage: TestCluster) {
             position: accepted.position,
             hash: accepted.hash,
             verdict: HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine }),
-            presence: presence(&stage, C),
+            presence: peer_state(&stage, C),
         };
-        stage.tell(A, C, Message::HeartbeatAck(ack));
+
+        stage.deliver(A, C, Message::HeartbeatAck(ack));
         stage.run_for(SECOND);
         assert_eq!(stage.acting(), Some(A));
     }
+
     let last = stage.term(A);
     assert!(last <= after(first, 2), "P7 one voter interrupts a master once a minute at most");
 }
 
-/// R27: both others run fast, far beyond the bound, for a long time; then a is cut off.
+/// R27: the clocks of B and C run 15% fast for a long time, far beyond the allowed drift. Their
+/// promises to support the master A thus expire early. A is then cut off, and must still have
+/// stopped by the time that B and C elect a new master.
 fn the_others_have_fast_clocks(mut stage: TestCluster) {
     let slow = Timing::new(SECOND, SECOND * 20, SECOND / 2, 10_000, TICK);
-    stage.edit_timing(A, slow.expect("fits"));
+    stage.edit_timing(A, slow.expect("the timing is valid"));
     stage.run_clocks_off(B, 150_000);
     stage.run_clocks_off(C, 150_000);
     stage.run_for(SECOND * 100);
+
     stage.isolate(A);
     stage.run_for(SECOND * 40);
 }
 
-/// R12: the promise in force is long, then short; all who gave it forget it.
+/// R12: an edit shortens the time for which voters promise to support the master. The master is
+/// then cut off, and both followers restart while their earlier, longer promises are still valid.
+/// They must not elect a new master until those promises have expired.
 fn promises_become_shorter(mut stage: TestCluster) {
     stage.run_for(SECOND * 5);
     stage.edit_timing(A, Timing::LAN);
     stage.run_for(Duration::from_millis(300));
+
     stage.isolate(A);
     stage.crash(B);
     stage.crash(C);
@@ -578,7 +652,8 @@ fn promises_become_shorter(mut stage: TestCluster) {
     stage.run_for(SECOND * 6);
 }
 
-/// R14: b misses an edit that a and the witness have; a dies, and b alone may lead.
+/// R14: B misses an edit that only A and the witness store. A then crashes, and B, the only
+/// possible master, has to fetch the edit from the witness.
 fn only_a_witness_knows(mut stage: TestCluster) {
     stage.cut(A, B);
     stage.edit_timing(A, Timing::LAN);
@@ -588,15 +663,19 @@ fn only_a_witness_knows(mut stage: TestCluster) {
     assert!(stage.acting() == Some(B), "P7 there is a master soon after a majority can talk");
 }
 
-/// R25: acknowledgements of a's earlier term come when nobody hears a any more.
+/// R25: acknowledgements from A's earlier term arrive while A is cut off. They must not extend its
+/// current lease.
 fn old_acknowledgements_come_late(mut stage: TestCluster) {
     let old = stage.term(A);
     stage.crash(A);
     stage.restart(A);
     stage.await_no_master();
-    stage.await_that("it acts again", |stage| stage.acting() == Some(A));
+    stage.await_that("a is master again", |stage| stage.acting() == Some(A));
+
     let accepted = stage.disk(B).accepted;
     stage.isolate(A);
+    // Send A acknowledgements from its old term. Try many sequence numbers, so that some of them
+    // match a heartbeat of A's current term.
     for tick in 0..60 {
         let sequence = 1 + tick / 2;
         let ack = HeartbeatAck {
@@ -605,70 +684,86 @@ fn old_acknowledgements_come_late(mut stage: TestCluster) {
             position: accepted.position,
             hash: accepted.hash,
             verdict: HeartbeatReply::Granted,
-            presence: presence(&stage, B),
+            presence: peer_state(&stage, B),
         };
-        stage.tell(A, B, Message::HeartbeatAck(ack));
+        stage.deliver(A, B, Message::HeartbeatAck(ack));
         stage.run_for(TICK);
     }
 }
 
-/// R26: b follows a, learns of a later term from c, and is asked for its vote in the next one.
+/// R26: B follows the master A, and has promised not to vote for another node. B learns of a later
+/// term from C, and is then asked to vote in a still later term. B must keep its promise to A
+/// nevertheless.
 fn a_term_is_learnt_elsewhere(mut stage: TestCluster) {
+    // Both B and C receive a configuration from the later term.
     let term = after(stage.term(A), 1);
     let accepted = stage.disk(C).accepted;
     let version = accepted.position.version + 1;
     let document = accepted.restamped(Position { term, version });
-    stage.tell(B, C, Message::Offer(Offer { document: document.clone() }));
-    stage.tell(C, B, Message::Offer(Offer { document }));
+    stage.deliver(B, C, Message::Offer(Offer { document: document.clone() }));
+    stage.deliver(C, B, Message::Offer(Offer { document }));
     stage.run_for(Duration::from_millis(5));
+
     let vote = vote_request(&stage, C, after(term, 1), None);
-    stage.tell(B, C, vote);
+    stage.deliver(B, C, vote);
     stage.run_for(TICK);
 }
 
-/// R9: a is gone, and c asks b for its vote with another document at the same position.
+/// R9: after A has crashed, C asks B for its vote. C's configuration has the same term and version
+/// as B's, but different content. B must refuse.
 fn another_document_asks(mut stage: TestCluster) {
     let vote = vote_request(&stage, C, after(stage.term(A), 1), None);
     let Message::Vote(asked) = vote else { return };
     stage.crash(A);
-    stage.await_that("b is free", |stage| stage.status(B).promise.is_none());
-    stage.tell(B, C, Message::Vote(VoteRequest { hash: Some(Hash([9; 32])), ..asked }));
+    stage.await_that("the promise of b has expired", |stage| stage.status(B).promise.is_none());
+
+    stage.deliver(B, C, Message::Vote(VoteRequest { hash: Some(Hash([9; 32])), ..asked }));
     stage.run_for(Duration::from_millis(2));
+
     let is_given = stage.disk(B).vote == Some(configs::name(C));
     assert!(!is_given, "P4 no vote goes to another document at the same position");
 }
 
-/// R37: b follows a; c asks for b's vote with a release of somebody else.
+/// R37: a release frees the voters from their promise only to the master that issued it. In a
+/// handover, the successor includes the old master's release in its vote request.
+///
+/// Here A is master, but C asks B for its vote with a release that was issued by C. B must keep its
+/// promise to A.
 fn a_release_forces_a_vote(mut stage: TestCluster) {
     let term = stage.term(A);
     let release = Released { holder: configs::name(C), term: Term(term.0 - 1), is_undone: true };
     let vote = vote_request(&stage, C, after(term, 1), Some(release));
-    stage.tell(B, C, vote);
+    stage.deliver(B, C, vote);
     stage.run_for(TICK);
 }
 
 #[test]
-fn every_scene_holds_when_nothing_is_missing() {
+fn every_scenario_passes_with_all_safeguards_on() {
     for script in SCRIPTS {
         assert_eq!(script.play(None), Ok(()), "{}", script.name);
     }
 }
 
-/// R21: one of b's clocks is fast; c asks b for its vote all the time after a's death.
+/// R21: one of B's two clocks runs 8.3% fast. After A has crashed, C keeps asking for B's vote. B
+/// must keep its promise until the slower clock also shows that the promise has expired.
 fn a_slewed_voter_is_asked(mut stage: TestCluster) {
     stage.slew_clock(B, 83_000);
     stage.run_for(SECOND * 2);
+
     let vote = vote_request(&stage, C, after(stage.term(A), 1), None);
     stage.crash(A);
     for _ in 0..80 {
-        stage.tell(B, C, vote.clone());
+        stage.deliver(B, C, vote.clone());
         stage.run_for(TICK);
     }
 }
 
-/// R4: all disks are full when the master dies.
+/// R4: all disks are full when the master crashes. No vote can be stored, so no node may be
+/// elected.
 fn everybody_runs_out_of_room(mut stage: TestCluster) {
-    [A, B, C].into_iter().for_each(|node| stage.fill_disk(node));
+    for node in [A, B, C] {
+        stage.fill_disk(node);
+    }
     stage.crash(A);
     stage.run_for(SECOND * 5);
     assert_eq!(stage.acting(), None, "P5 nobody is elected by votes that are on no disk");

@@ -1,5 +1,7 @@
-//! Many seeds, and what they must show together.
-//! Never stops at the first broken seed: the report names them all, the first one at length.
+//! Runs the simulator on many seeds, and checks the combined results.
+//!
+//! A sweep continues after a failing seed. It lists the failing seeds for each invariant, and
+//! reports the first one in detail.
 
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,29 +16,58 @@ use crate::tests::sim::replay::{Verdict, report, seed_verdict, seeds_or};
 use crate::tests::sim::run::run_seed;
 use crate::tests::sim::trace::Detail;
 
-/// Seeds that every `cargo test` runs.
-const EVERY_TIME: Range<u64> = 1..3_001;
-/// A word of progress after so many seeds.
-const PROGRESS: u64 = 10_000;
-/// In fewer seeds than this not everything need happen.
-const ENOUGH: usize = 1_000;
+/// The seeds that a plain `cargo test` runs.
+const DEFAULT_SEEDS: Range<u64> = 1..3_001;
+/// The number of seeds between two progress messages.
+const PROGRESS_INTERVAL: u64 = 10_000;
+/// A sweep of at least this many seeds must trigger every kind of event that the simulator counts,
+/// or it fails.
+const COVERAGE_SEEDS_MIN: usize = 1_000;
 
-/// Broken sentences and the seeds that broke them.
-type Breaks = BTreeMap<String, BTreeSet<u64>>;
+/// Maps each violated invariant to the seeds that violate it.
+type Violations = BTreeMap<String, BTreeSet<u64>>;
 
-/// Whether this seed is left out: with `SIM_COPIES` only those run in which machines are copied,
-/// with `SIM_OPERATORS` only those with operators, with `SIM_NAT` only those with a NAT.
+/// Whether an environment variable excludes `seed` from the sweep. `SIM_COPIES` limits the sweep to
+/// runs in which machines are copied, `SIM_OPERATORS` to runs with operators, and `SIM_NAT` to runs
+/// with a NAT.
 fn is_left_out(seed: u64) -> bool {
     let plan = || Plan::draw(&mut Draw::new(seed));
-    env::var_os("SIM_COPIES").is_some() && !plan().has_copies
-        || env::var_os("SIM_OPERATORS").is_some() && !plan().is_operated
-        || env::var_os("SIM_NAT").is_some() && plan().behind_nat.is_empty()
+    let is_set = |variable: &str| env::var_os(variable).is_some();
+
+    (is_set("SIM_COPIES") && !plan().has_copies)
+        || (is_set("SIM_OPERATORS") && !plan().is_operated)
+        || (is_set("SIM_NAT") && plan().behind_nat.is_empty())
 }
 
-/// Runs all seeds on all cores; returns what happened and which seeds broke a sentence.
-fn sweep(seeds: Range<u64>) -> (Counters, Breaks) {
+/// The combined results of all seeds that have run.
+#[derive(Default)]
+struct Totals {
+    counters: Counters,
+    violations: Violations,
+}
+
+impl Totals {
+    /// Adds the result of one seed.
+    fn add(&mut self, seed: u64, verdict: Verdict) {
+        match verdict {
+            Verdict::Held(counters) => self.counters.merge(&counters),
+            Verdict::Broken(broken) => {
+                let invariant = format!("{} {}", broken.promise, broken.sentence);
+                self.violations.entry(invariant).or_default().insert(seed);
+            }
+            Verdict::Panicked(message) => {
+                self.violations.entry(format!("panic: {message}")).or_default().insert(seed);
+            }
+        }
+    }
+}
+
+/// Runs `seeds` on all cores, and returns the combined results.
+fn sweep(seeds: Range<u64>) -> Totals {
     let next = AtomicU64::new(seeds.start);
-    let totals = Mutex::new((Counters::default(), Breaks::new()));
+    let totals = Mutex::new(Totals::default());
+
+    // Each worker takes the next unused seed until none is left.
     let work = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -46,23 +77,17 @@ fn sweep(seeds: Range<u64>) -> (Counters, Breaks) {
             if is_left_out(seed) {
                 continue;
             }
+
             let verdict = seed_verdict(seed, None);
             let mut totals = totals.lock().expect("no worker panics");
-            match verdict {
-                Verdict::Held(counters) => totals.0.merge(&counters),
-                Verdict::Broken(broken) => {
-                    let sentence = format!("{} {}", broken.promise, broken.sentence);
-                    totals.1.entry(sentence).or_default().insert(seed);
-                }
-                Verdict::Panicked(words) => {
-                    totals.1.entry(format!("panic: {words}")).or_default().insert(seed);
-                }
-            }
-            if seed.is_multiple_of(PROGRESS) && env::var_os("SIM_SEEDS").is_some() {
-                println!("at seed {seed}, {} sentences broken", totals.1.len());
+            totals.add(seed, verdict);
+
+            if seed.is_multiple_of(PROGRESS_INTERVAL) && env::var_os("SIM_SEEDS").is_some() {
+                println!("at seed {seed}, {} sentences broken", totals.violations.len());
             }
         }
     };
+
     let workers = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
         for _ in 0..workers {
@@ -75,29 +100,34 @@ fn sweep(seeds: Range<u64>) -> (Counters, Breaks) {
 /// F10, F68
 #[test]
 fn a_thousand_seeds_keep_every_promise() {
-    let seeds = seeds_or(EVERY_TIME);
-    let (counters, broken) = sweep(seeds.clone());
+    let seeds = seeds_or(DEFAULT_SEEDS);
+    let Totals { counters, violations } = sweep(seeds.clone());
     println!("{counters}");
+
     let count = seeds.clone().filter(|seed| !is_left_out(*seed)).count();
-    let failed: BTreeSet<u64> = broken.values().flatten().copied().collect();
+    let failed: BTreeSet<u64> = violations.values().flatten().copied().collect();
     let hours = counters.lived.as_secs_f64() / 3600.0;
     println!("sweep {seeds:?}: {count} seeds, {} broken, {hours:.3} cluster-hours", failed.len());
-    if let Some(first) = broken.values().flatten().min() {
-        for (sentence, seeds) in &broken {
+
+    if let Some(first) = violations.values().flatten().min() {
+        for (sentence, seeds) in &violations {
             println!(
                 "{sentence}: {} seeds, {:?}",
                 seeds.len(),
                 seeds.iter().take(12).collect::<Vec<_>>()
             );
         }
-        panic!("some seeds broke a sentence; the first:\n{}", report(*first, None));
+        panic!("some seeds violated an invariant; the first:\n{}", report(*first, None));
     }
-    let is_whole = count >= ENOUGH && count == seeds.count();
+
+    // Require that every kind of event that the simulator counts has occurred in at least one run.
+    // Skip this check if the sweep had too few seeds, or left some of them out.
+    let is_whole = count >= COVERAGE_SEEDS_MIN && count == seeds.count();
     let missing = if is_whole { counters.missing() } else { Vec::new() };
-    assert!(missing.is_empty(), "nothing was proved about what never happened: {missing:?}");
+    assert!(missing.is_empty(), "no seed exercised these events: {missing:?}");
 }
 
-/// One line per seed: how many lines its run had, and the hash over all of them.
+/// Returns one line for each seed, with the number of lines in its trace and the hash of the trace.
 fn hashes(seeds: impl Iterator<Item = u64>) -> String {
     let line = |seed| {
         let (lines, hash) = run_seed(seed, None, Detail::Kept).trace.digest();
@@ -106,21 +136,34 @@ fn hashes(seeds: impl Iterator<Item = u64>) -> String {
     seeds.map(line).collect()
 }
 
-/// With `SIM_HASHES=F` and `SIM_SEEDS=1..3001` also across builds: the first run leaves the hashes
-/// in that file, later ones compare theirs with it.
+/// Checks that a run is deterministic.
+///
+/// This test can also compare two builds. With `SIM_HASHES=FILE` and `SIM_SEEDS=1..3001`, it writes
+/// its trace hashes to the file if that does not exist yet. Otherwise it compares its hashes with
+/// those in the file.
 #[test]
-fn the_same_seed_is_the_same_run_line_by_line() {
-    let some = || hashes([3, 5, 8].into_iter());
-    assert_eq!(some(), some());
-    assert_ne!(hashes(3..4).split_once(' ').unwrap().1, hashes(5..6).split_once(' ').unwrap().1);
+fn the_same_seed_produces_the_same_trace() {
+    let sample = || hashes([3, 5, 8].into_iter());
+    assert_eq!(sample(), sample());
+
+    // Different seeds must give different traces. Each line from `hashes` begins with the seed, so
+    // strip that before comparing.
+    let digest = |seed: u64| {
+        let line = hashes(seed..seed + 1);
+        let (_seed, digest) = line.split_once(' ').unwrap();
+        digest.to_owned()
+    };
+    assert_ne!(digest(3), digest(5));
+
     let Ok(file) = env::var("SIM_HASHES") else { return };
-    let made = hashes(seeds_or(EVERY_TIME));
+    let current = hashes(seeds_or(DEFAULT_SEEDS));
     match fs::read_to_string(&file) {
-        Ok(kept) => {
-            let other = kept.lines().zip(made.lines()).find(|(was, is)| was != is);
-            assert_eq!(other, None, "{file}: runs have changed");
-            assert_eq!(kept.len(), made.len(), "{file}: these are other seeds");
+        Ok(stored) => {
+            let first_difference = stored.lines().zip(current.lines()).find(|(was, is)| was != is);
+            assert_eq!(first_difference, None, "{file}: runs have changed");
+            assert_eq!(stored.len(), current.len(), "{file}: the file was written for other seeds");
         }
-        Err(_) => fs::write(&file, made).unwrap(),
+        // There is no file yet, so this is the first run.
+        Err(_) => fs::write(&file, current).unwrap(),
     }
 }

@@ -1,25 +1,37 @@
-//! What facts are about, as far as oracles differ by it: each oracle judges few topics, so that
-//! most facts need few of them. Never judges; `oracles` does.
+//! Classifies the facts (observed events) of a simulated run by topic.
+//!
+//! Each oracle in `oracles` lists the topics that it checks, so that a fact is passed only to the
+//! few oracles that need it.
 
 use crate::effects::ActivityOrder;
 use crate::message::Message;
 use crate::tests::sim::history::Fact;
 
-/// How many topics there are.
-pub(crate) const COMMANDS: usize = 17;
+/// The number of `Topic` variants.
+pub(crate) const TOPIC_COUNT: usize = 17;
 
-/// What one fact is about.
+/// The category of a fact, which determines the oracles that check it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Topic {
-    /// Nothing that any oracle judges.
+    /// A fact that no oracle checks.
     Other,
+    /// Simulated time has advanced.
     Time,
+    /// A node has accepted a configuration.
     Accepted,
+    /// A record has reached a disk.
     Wrote,
+    /// A daemon has ordered its programs to start. This is unrelated to `Fact::Started`, which
+    /// reports the start of the daemon itself.
     Started,
+    /// A node has begun to act as master.
     Began,
+    /// A node has reported an event.
     Told,
+    /// A node has replied to a client.
     Answered,
+    /// A node has sent an `Append` message, which carries a configuration. Likewise, each of the
+    /// following variants means that a node has sent the message of that name.
     Append,
     AppendAck,
     Heartbeat,
@@ -32,13 +44,13 @@ pub(crate) enum Topic {
 }
 
 impl Topic {
-    /// What this fact is about.
+    /// Returns the topic of `fact`.
     pub(crate) fn of(fact: &Fact<'_>) -> Self {
         match fact {
             Fact::TimePassed => Self::Time,
             Fact::Accepted { .. } => Self::Accepted,
             Fact::Wrote { .. } => Self::Wrote,
-            Fact::Said { message, .. } => Self::said(message),
+            Fact::Said { message, .. } => Self::of_message(message),
             Fact::Ordered { order: ActivityOrder::Start { .. }, .. } => Self::Started,
             Fact::Began { .. } => Self::Began,
             Fact::Told { .. } => Self::Told,
@@ -53,7 +65,7 @@ impl Topic {
         }
     }
 
-    fn said(message: &Message) -> Self {
+    fn of_message(message: &Message) -> Self {
         match message {
             Message::Append(_) | Message::Offer(_) => Self::Append,
             Message::AppendAck(_) => Self::AppendAck,

@@ -1,13 +1,13 @@
-//! Messages and inputs in few words, for traces.
-//! Never says everything: what explains a run is said, what fills lines is not.
+//! Short descriptions of messages and inputs for traces. They include only the fields that help to
+//! understand a run.
 
 use crate::effects::Input;
 use crate::message::{HeartbeatReply, Message, PeerState, VoteReply, VoteRequest};
 
-/// A message in few words.
+/// Formats `message` as one short line.
 pub(crate) fn of_message(message: &Message) -> String {
     match message {
-        Message::Beat(presence) => format!("beat {}", of_presence(presence)),
+        Message::Beat(presence) => format!("beat {}", format_peer_state(presence)),
         Message::Heartbeat(beat) => format!(
             "heartbeat {:?}#{} P={:?} at {} committed {}{} {}",
             beat.term,
@@ -16,20 +16,20 @@ pub(crate) fn of_message(message: &Message) -> String {
             beat.position,
             beat.committed,
             if beat.is_acting { " acting" } else { "" },
-            of_presence(&beat.presence)
+            format_peer_state(&beat.presence)
         ),
         Message::HeartbeatAck(ack) => format!(
             "heartbeat-ack {:?}#{} at {} {} {}",
             ack.term,
             ack.sequence,
             ack.position,
-            of_verdict(&ack.verdict),
-            of_presence(&ack.presence)
+            format_verdict(&ack.verdict),
+            format_peer_state(&ack.presence)
         ),
-        Message::PreVote(asked) => format!("pre-vote? {}", of_candidacy(asked)),
-        Message::Vote(asked) => format!("vote? {}", of_candidacy(asked)),
-        Message::PreVoteReply(vote_reply) => format!("pre-vote: {}", of_ballot(vote_reply)),
-        Message::VoteReply(vote_reply) => format!("vote: {}", of_ballot(vote_reply)),
+        Message::PreVote(request) => format!("pre-vote? {}", format_vote_request(request)),
+        Message::Vote(request) => format!("vote? {}", format_vote_request(request)),
+        Message::PreVoteReply(vote_reply) => format!("pre-vote: {}", format_vote_reply(vote_reply)),
+        Message::VoteReply(vote_reply) => format!("vote: {}", format_vote_reply(vote_reply)),
         Message::Append(append) => {
             format!("append {:?} {}", append.term, append.document.position)
         }
@@ -47,7 +47,7 @@ pub(crate) fn of_message(message: &Message) -> String {
     }
 }
 
-/// An input in few words.
+/// Formats `input` as one short line.
 pub(crate) fn of_input(input: &Input) -> String {
     match input {
         Input::Received { from, message } => format!("{from}: {}", of_message(message)),
@@ -61,28 +61,29 @@ pub(crate) fn of_input(input: &Input) -> String {
     }
 }
 
-fn of_verdict(verdict: &HeartbeatReply) -> String {
+fn format_verdict(verdict: &HeartbeatReply) -> String {
     match verdict {
         HeartbeatReply::Granted => "yes".to_owned(),
         HeartbeatReply::Refused(refusal) => format!("no: {refusal}"),
     }
 }
 
-fn of_candidacy(asked: &VoteRequest) -> String {
-    let release = asked.release.as_ref().map(|r| format!(" after {} left {:?}", r.holder, r.term));
-    format!("{:?} at {}{}", asked.term, asked.position, release.unwrap_or_default())
+fn format_vote_request(request: &VoteRequest) -> String {
+    let release =
+        request.release.as_ref().map(|r| format!(" after {} left {:?}", r.holder, r.term));
+    format!("{:?} at {}{}", request.term, request.position, release.unwrap_or_default())
 }
 
-fn of_ballot(vote_reply: &VoteReply) -> String {
-    let verdict = of_verdict(&vote_reply.verdict);
+fn format_vote_reply(vote_reply: &VoteReply) -> String {
+    let verdict = format_verdict(&vote_reply.verdict);
     format!(
         "{:?} {verdict} (is in {:?} at {})",
         vote_reply.candidacy, vote_reply.term, vote_reply.position
     )
 }
 
-fn of_presence(presence: &PeerState) -> String {
-    let flag = |is_so: bool, text: &'static str| if is_so { text } else { "" };
+fn format_peer_state(presence: &PeerState) -> String {
+    let flag = |is_set: bool, text: &'static str| if is_set { text } else { "" };
     let follows = presence.follows.as_ref().map(|id| format!(" follows {id}"));
     format!(
         "[{:?} {}{}{}{} hears {:?}]",

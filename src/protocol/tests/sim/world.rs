@@ -1,5 +1,7 @@
-//! The whole cluster in one thread and one seed: machines, network, true time, the next event.
-//! Never decides what goes wrong; `faults` does. Never judges; `oracles` does.
+//! The core of the election simulator: the machines, the network, the simulated time and the event
+//! loop. A run uses one thread, and is fully determined by its seed.
+//!
+//! `faults` decides which faults occur, and `oracles` checks the invariants.
 
 use core::time::Duration;
 
@@ -27,142 +29,164 @@ use crate::tests::sim::trace::{Detail, Trace};
 use crate::tests::sim::verdicts::View;
 use crate::types::{RequestId, Term};
 
-/// So many events of one instant are a node that spins.
+/// The most events that may occur without time advancing. More than this indicates a busy loop.
 const EVENTS_PER_INSTANT_MAX: u32 = 20_000;
 
-/// An event of the future.
+/// A scheduled event.
+///
+/// Many variants carry the value that some counter had when the event was scheduled: `number`,
+/// `instance_id`, `generation`, `nap` or `epoch`. If that counter has changed by the time the event
+/// is due, the event is stale and is dropped.
 pub(crate) enum Due {
-    /// A node's wake-up time.
+    /// A node's timer expires.
     Wake { node: usize, number: u64 },
     /// A message arrives.
     Deliver { to: usize, by: Speaker, input: Box<Input> },
-    /// A write ends.
-    Written { node: usize, life: u64 },
-    /// A guard has an appointment.
+    /// A disk write completes.
+    Written { node: usize, instance_id: u64 },
+    /// A timer of a node's hook supervisor expires.
     Guard { node: usize, generation: u64 },
-    /// A daemon hears that its children are gone.
-    Stopped { node: usize, life: u64, term: Term },
-    /// A guard notices that its daemon died.
-    Orphaned { node: usize, life: u64 },
-    /// Somebody starts a daemon.
+    /// A daemon is notified that its child processes of `term` have exited.
+    Stopped { node: usize, instance_id: u64, term: Term },
+    /// A hook supervisor notices that its daemon has died.
+    Orphaned { node: usize, instance_id: u64 },
+    /// A daemon is started.
     Start { node: usize },
-    /// A machine is set up anew.
+    /// A new or reinstalled machine joins the cluster.
     Join { node: usize },
-    /// A session opens.
+    /// A connection between two nodes is established.
     Open { from: usize, to: usize },
-    /// The daemon of a recovered cluster looks for other clusters.
-    Watch { node: usize, life: u64 },
-    /// A nap ends.
+    /// A daemon checks whether its cluster has a rival. This applies to clusters rebuilt with
+    /// `recover`: the original cluster may still be running, or may have been rebuilt a second
+    /// time.
+    Watch { node: usize, instance_id: u64 },
+    /// A paused daemon or a suspended machine resumes.
     Resume { node: usize, nap: u64 },
-    /// The database writes, or a `position` command runs.
+    /// An event of the simulated database: it writes data, or a `position` command runs.
     Data(DataEvent),
-    /// A fault strikes.
+    /// A fault is injected.
     Strike { epoch: u64, strike: Strike },
-    /// A fault is over.
+    /// A fault ends.
     Undo { epoch: u64, undo: Undo },
-    /// The next fault is drawn.
+    /// The next random fault is chosen.
     NextStrike { epoch: u64 },
 }
 
-/// A sentence that did not hold.
+/// A violated invariant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Broken {
-    /// When.
+    /// The simulated time of the violation.
     pub(crate) at: TrueTime,
-    /// The promise.
+    /// The number of the guarantee that the invariant belongs to, such as "P1".
     pub(crate) promise: &'static str,
-    /// The sentence.
+    /// The statement of the invariant.
     pub(crate) sentence: &'static str,
-    /// How.
+    /// A description of how the invariant was violated.
     pub(crate) detail: String,
 }
 
-/// Hears of every fact when it happens, and changes nothing.
+/// A callback that observes every fact (simulated event) as it happens. It cannot affect the run.
 pub(crate) type Listener = Box<dyn FnMut(&Fact<'_>) + Send>;
 
-/// The cluster and its surroundings.
+/// The complete state of one simulated run.
 pub(crate) struct World {
-    /// What was drawn in advance.
+    /// The parameters of the run, which are chosen before it starts.
     pub(crate) plan: Plan,
-    /// True time.
+    /// The simulated time. The clocks of the machines may deviate from it.
     pub(crate) now: TrueTime,
-    /// The machines; a node's index is its rank.
+    /// The machines, in order of preference as master.
     pub(crate) machines: Vec<Machine>,
-    /// The links.
+    /// The network links between the machines.
     pub(crate) network: Network,
-    /// The future.
+    /// The scheduled events.
     pub(crate) queue: Queue<Due>,
-    /// The dice of the moment: a strike brings its own.
+    /// The simulator's main random generator. Each injected fault has its own seed, and a generator
+    /// with that seed replaces this one while the fault is applied.
     pub(crate) draw: Draw,
-    /// The dice that decide which faults strike when.
+    /// The random generator that decides which faults occur, and when.
     pub(crate) storm: Draw,
-    /// Every strike that was not part of another, with its time: a run from these is the same run.
+    /// Every injected fault with its time. Replaying this list reproduces the run. A fault that
+    /// another fault triggers is omitted, because the replay triggers it again.
     pub(crate) struck: Vec<(TrueTime, Strike)>,
-    /// What happened.
+    /// The past events that the oracles need to check their invariants.
     pub(crate) history: History,
-    /// How often.
+    /// How often each kind of event has occurred.
     pub(crate) counters: Counters,
-    /// In words.
+    /// The human-readable log of the run.
     pub(crate) trace: Trace,
-    /// The first broken sentence.
+    /// The first violated invariant. It ends the run.
     pub(crate) broken: Option<Broken>,
-    /// Faults and their ends belong to the epoch they were planned in.
+    /// The current phase of fault injection. Each scheduled fault or repair carries the epoch in
+    /// which it was scheduled, and is dropped if the epoch has changed. Incrementing this therefore
+    /// cancels them all.
     pub(crate) epoch: u64,
-    /// Faults come from a script: none is drawn.
+    /// Whether faults are replayed from a script instead of being chosen at random.
     pub(crate) is_scripted: bool,
-    /// Faults may strike.
+    /// Whether fault injection is currently enabled.
     pub(crate) is_stormy: bool,
-    /// The next winner becomes deaf.
+    /// Whether the next election winner will stop receiving messages.
     pub(crate) deafens_winner: bool,
-    /// A voter that refuses every heartbeat, in a later term of its own making.
+    /// A voter that rejects every heartbeat, and claims a higher term in its replies.
     pub(crate) refuser: Option<usize>,
-    /// The newest answer to the newest question of a test.
+    /// The replies to client requests. Tests look up a reply by its request id.
     pub(crate) answers: Vec<(RequestId, ClientReply)>,
-    /// How often the document was edited.
+    /// The number of edits of cluster.yaml so far.
     pub(crate) edits: u64,
-    /// What whoever edited it saw.
+    /// What the clients that edit cluster.yaml have observed: their requests, and the replies to
+    /// them.
     pub(crate) editing: Editing,
-    /// What operators have, where they found and recover clusters by hand.
+    /// The state of the simulated operators, in runs where they create and recover clusters by
+    /// hand.
     pub(crate) operators: Option<Box<Operators>>,
-    /// The replicated data, where a test has some.
+    /// The simulated replicated database, if the test uses one.
     pub(crate) database: Option<Database>,
-    /// Who writes a transcript, if anybody does.
+    /// The callback that records a transcript of the run, if any.
     pub(crate) listener: Option<Listener>,
-    /// How many questions clients asked.
+    /// The number of client requests so far.
     pub(crate) requests: u64,
-    /// What is missing, if anything.
+    /// The safety rule that is disabled for a mutation test, if any.
     pub(crate) missing: Option<Missing>,
+    /// The number of consecutive events during which time has not advanced.
     spins: u32,
 }
 
 impl World {
-    /// A cluster that was just founded; every daemon starts within the first moments.
+    /// Creates a new cluster. The daemons of its initial members start within the first 200 ms.
     pub(crate) fn new(
         plan: Plan,
         mut draw: Draw,
         missing: Option<Missing>,
         detail: Detail,
     ) -> Self {
+        // The first machines are the initial members of the cluster. The newcomers join it later.
         let founders = plan.size - plan.newcomers;
         let document = configs::document_of(&plan.roles[..founders], plan.settings[0], 0);
-        let document = document.expect("somebody may lead");
+        let document = document.expect("at least one node can be master");
         let history = History::new(&document);
         let editing = Editing::of(&document);
         let now = TrueTime::default();
+
         let machine = |index| {
             let disk = Disk::new(configs::founding(index, &document), plan.disk);
             let mut clocks = fresh_clocks(now, &mut draw);
+            // In a harsh run, every machine's clocks run either fast or slow by the maximum
+            // permitted drift.
             if plan.is_harsh {
                 let rate = draw.pick(&[-DRIFT_EDGE_PPM, DRIFT_EDGE_PPM]);
                 clocks.set_rates(now, rate, rate);
             }
+
             let mut guard = Guard::new(plan.temper, missing);
-            plan.hooks.into_iter().for_each(|hooks| guard.set_hooks(hooks));
+            if let Some(hooks) = plan.hooks {
+                guard.set_hooks(hooks);
+            }
+
             let mut machine = Machine::new(configs::name(index), clocks, disk, guard, draw.fork());
             machine.is_away = index >= founders;
             machine
         };
         let machines: Vec<Machine> = (0..plan.size).map(machine).collect();
+
         let mut world = Self {
             network: Network::new(plan.size, plan.weather, &mut draw).with_nat(&plan.behind_nat),
             storm: draw.fork(),
@@ -191,12 +215,14 @@ impl World {
             missing,
             spins: 0,
         };
+
         for node in 0..world.plan.size {
             let draw = &mut world.machines[node].draw;
             let at = draw.skewed(Duration::ZERO, Duration::from_millis(200));
             let first = if node < founders { Due::Start { node } } else { Due::Join { node } };
             world.queue.put(now.after(at), first);
         }
+
         if world.plan.is_operated {
             world.found_by_hand();
         }
@@ -205,7 +231,8 @@ impl World {
 
     // ---- time ----------------------------------------------------------------------------
 
-    /// Lets the next event happen if it is due by `limit`. Says whether one was.
+    /// Processes the next event if it is due by `limit`. Returns false if no event was due, or if
+    /// an invariant has been violated.
     pub(crate) fn advance(&mut self, limit: TrueTime) -> bool {
         if self.broken.is_some() {
             return false;
@@ -214,32 +241,43 @@ impl World {
             self.now = limit;
             return false;
         };
+
         self.spins = if at == self.now { self.spins + 1 } else { 0 };
         if self.spins > EVENTS_PER_INSTANT_MAX {
             self.fail("P12", "time goes on", "events of one instant never end".to_owned());
         }
+
         self.now = at;
         self.observe(&Fact::TimePassed);
-        self.happen(due);
+        self.handle_due(due);
         self.broken.is_none()
     }
 
-    fn happen(&mut self, due: Due) {
+    /// Processes the event `due`, unless it is stale.
+    fn handle_due(&mut self, due: Due) {
         match due {
             Due::Wake { node, number } => self.wake(node, number),
             Due::Deliver { to, by, input } => self.arrive(to, by, input),
-            Due::Written { node, life } if self.machines[node].life == life => self.written(node),
+            Due::Written { node, instance_id }
+                if self.machines[node].instance_id == instance_id =>
+            {
+                self.written(node)
+            }
             Due::Guard { node, generation }
                 if self.machines[node].guard.generation == generation =>
             {
                 self.look(node);
             }
-            Due::Stopped { node, life, term } if self.machines[node].life == life => {
+            Due::Stopped { node, instance_id, term }
+                if self.machines[node].instance_id == instance_id =>
+            {
                 self.report_hooks(node);
                 self.feed(node, Input::Stopped { term });
                 self.clear_crash(node);
             }
-            Due::Orphaned { node, life } if self.machines[node].life == life => {
+            Due::Orphaned { node, instance_id }
+                if self.machines[node].instance_id == instance_id =>
+            {
                 let machine = &mut self.machines[node];
                 machine.guard.orphan(self.now, &mut machine.draw);
                 self.look(node);
@@ -247,20 +285,24 @@ impl World {
             Due::Data(event) => self.data_event(&event),
             Due::Start { node } => self.start(node),
             Due::Join { node } => self.join(node),
-            Due::Watch { node, life } if self.machines[node].life == life => self.look_around(node),
+            Due::Watch { node, instance_id } if self.machines[node].instance_id == instance_id => {
+                self.run_watch_task(node)
+            }
             Due::Open { from, to } => self.open(from, to),
             Due::Resume { node, nap } if self.machines[node].naps == nap => self.resume(node),
             Due::Strike { epoch, strike } if epoch == self.epoch => self.strike(strike),
             Due::Undo { epoch, undo } if epoch == self.epoch => self.undo(undo),
             Due::NextStrike { epoch } if epoch == self.epoch => self.next_strike(),
-            // What belonged to an earlier life, nap or epoch is void.
+            // The event is stale, so it is dropped. It was scheduled for something that has ended
+            // since: a daemon instance, a pause, a supervisor timer, or a phase of fault injection.
             _ => {}
         }
     }
 
-    // ---- facts ---------------------------------------------------------------------------
+    // ---- checking the invariants ---------------------------------------------------------
 
-    /// Judges a fact, counts it, remembers it.
+    /// Checks `fact`, an observed event, against the invariants, and then adds it to the counters
+    /// and the history.
     pub(crate) fn observe(&mut self, fact: &Fact<'_>) {
         if self.broken.is_some() {
             return;
@@ -268,30 +310,43 @@ impl World {
         if let Some(listener) = self.listener.as_mut() {
             listener(fact);
         }
+
         if let Some(operators) = self.operators.as_mut() {
-            // Each generation has a history of its own; what must hold over all of them is less.
+            // In this run, simulated operators may rebuild the cluster with `recover`. The normal
+            // invariants do not hold across such a rebuild, so check only the weaker ones, which
+            // `lineage` implements.
             match operators.lineage.breach_by(&self.machines, fact) {
                 None => operators.lineage.absorb(&self.machines, fact),
                 Some((promise, sentence, detail)) => self.fail(promise, sentence, detail),
             }
             return;
         }
+
         let view = View { now: self.now, machines: &self.machines, history: &self.history };
         let broken = first_broken(&view, fact);
+
+        // For speed, each invariant check (oracle) normally runs only for the kinds of events
+        // (topics) that it declares. If tracing is on, also run every oracle on this event, and
+        // verify that the result is the same.
         if self.trace.is_wanted() {
             let by_all = first_broken_of_all(&view, fact).map(|(oracle, _)| oracle.sentence);
-            let by_some = broken.as_ref().map(|(oracle, _)| oracle.sentence);
-            assert_eq!(by_some, by_all, "no oracle judges what it does not name: {fact:?}");
+            let by_topic = broken.as_ref().map(|(oracle, _)| oracle.sentence);
+            assert_eq!(
+                by_topic, by_all,
+                "an oracle fails on a topic that it does not list: {fact:?}"
+            );
         }
+
         if let Some((oracle, detail)) = broken {
             self.fail(oracle.promise, oracle.sentence, detail);
             return;
         }
+
         self.counters.observe(&self.history, fact);
         self.history.absorb(self.now, fact);
     }
 
-    /// Ends the run: this sentence did not hold.
+    /// Records that the invariant `sentence` has been violated, which ends the run.
     pub(crate) fn fail(&mut self, promise: &'static str, sentence: &'static str, detail: String) {
         self.trace.note(self.now, format_args!("BROKEN {promise} {sentence}: {detail}"));
         self.broken.get_or_insert(Broken { at: self.now, promise, sentence, detail });
@@ -299,7 +354,8 @@ impl World {
 
     // ---- the daemon's process ------------------------------------------------------------
 
-    /// Something happens to a daemon: now, later if it sleeps, never if it is down.
+    /// Passes `input` to the daemon of `node`. A paused or suspended daemon gets the input when it
+    /// resumes. If the daemon is down, the input is lost.
     pub(crate) fn feed(&mut self, node: usize, input: Input) {
         let machine = &mut self.machines[node];
         if machine.is_awake() {
@@ -309,114 +365,151 @@ impl World {
         }
     }
 
+    /// Runs the protocol code of node `index` on `input`, and reports the resulting facts to the
+    /// oracles.
     pub(crate) fn step(&mut self, index: usize, input: Input) {
         if self.trace.is_wanted() {
-            let words = trace_text::of_input(&input);
-            self.trace.note(self.now, format_args!("{} <- {words}", configs::name(index)));
+            let text = trace_text::of_input(&input);
+            self.trace.note(self.now, format_args!("{} <- {text}", configs::name(index)));
         }
-        let (has, term) = self.machines[index].stands_at();
+
+        let (position, term) = self.machines[index].stands_at();
         if let Input::Received { from, message } = &input {
             let from = configs::index(from);
-            self.observe(&Fact::Heard { node: index, from, has, term, message });
+            self.observe(&Fact::Heard { node: index, from, has: position, term, message });
         }
         if matches!(input, Input::PersistFailed { .. }) {
             self.machines[index].knows_disk_failed = true;
             self.observe(&Fact::DiskFailed);
         }
+
         let Some(effects) = self.machines[index].react(self.now, input) else { return };
-        if let Some(document) = self.machines[index].taken_since(has) {
-            self.observe(&Fact::Accepted { node: index, before: has, document: &document });
+        // If the node has accepted a configuration in this step, report that, and connect to any
+        // new members.
+        if let Some(document) = self.machines[index].taken_since(position) {
+            self.observe(&Fact::Accepted { node: index, before: position, document: &document });
             self.meet(index);
         }
         self.apply(index, effects);
     }
 
-    /// Does what a node asks for, in the order of the fields.
+    /// Carries out the `effects` that `node` has requested, in the order in which `Effects`
+    /// declares its fields.
     fn apply(&mut self, node: usize, effects: Effects) {
         for order in effects.orders {
             self.order(node, order);
         }
+
         if let Some(record) = effects.persist {
             let machine = &mut self.machines[node];
             let latency = machine.disk.submit(record, &mut machine.draw);
             self.await_write(node, latency);
         }
+
         for envelope in effects.mail {
+            // Find the machine that receives the message. A test can clone a machine, so the
+            // recipient's name may lead to the clone instead of the original.
             if let Some(to) = self.reached(node, &envelope.to) {
                 self.post(node, to, envelope.message);
             }
         }
+
         for (request, answer) in effects.answers {
             self.trace.note(self.now, format_args!("{} answers {answer:?}", configs::name(node)));
             self.observe(&Fact::Answered { request, answer: &answer });
             self.editing.answered(request, &answer);
             self.answers.push((request, answer));
         }
+
         for event in effects.events {
             self.trace.note(self.now, format_args!("{} tells {event:?}", configs::name(node)));
             self.observe(&Fact::Told { node, event: &event });
             self.take_aim(node, &event);
         }
         self.serve_replica(node, effects.sample);
+
         if effects.left {
-            self.trace.note(self.now, format_args!("{} leaves", configs::name(node)));
-            self.crash(node);
-            self.set_start_cause(node, StartCause::Restart);
-            let longest = self.plan.longest_promise();
-            let away = self.machines[node].draw.skewed(Duration::from_millis(1), longest);
-            self.queue.put(self.now.after(away), Due::Start { node });
-        } else if self.machines[node].wake.0 != effects.wake {
-            self.machines[node].wake.0 = effects.wake;
+            self.exit_and_restart(node);
+            return;
+        }
+
+        let (requested_wake, _timer_number) = &mut self.machines[node].wake;
+        if *requested_wake != effects.wake {
+            *requested_wake = effects.wake;
             self.set_alarm(node);
         }
     }
 
-    /// Plans the next wake-up of a node by its present clocks.
+    /// Ends the daemon of `node` after its orderly shutdown, and restarts it after a random pause.
+    fn exit_and_restart(&mut self, node: usize) {
+        self.trace.note(self.now, format_args!("{} leaves", configs::name(node)));
+        self.crash(node);
+        self.set_start_cause(node, StartCause::Restart);
+
+        let longest = self.plan.longest_promise();
+        let pause = self.machines[node].draw.skewed(Duration::from_millis(1), longest);
+        self.queue.put(self.now.after(pause), Due::Start { node });
+    }
+
+    /// Schedules the next wake-up of `node` according to its current clocks, and invalidates the
+    /// previous wake-up. The timer fires slightly late, as a real timer does.
     pub(crate) fn set_alarm(&mut self, node: usize) {
         let machine = &mut self.machines[node];
-        machine.wake.1 += 1;
-        let number = machine.wake.1;
-        let due = machine.wake.0.and_then(|wake| machine.clocks.either_reaches(wake));
+        let (requested_wake, timer_number) = &mut machine.wake;
+        *timer_number += 1;
+        let number = *timer_number;
+
+        let due = requested_wake.and_then(|wake| machine.clocks.either_reaches(wake));
         if let Some(at) = due {
             let late = machine.draw.between(Duration::from_nanos(1), self.plan.oversleep);
             self.queue.put(at.max(self.now).after(late), Due::Wake { node, number });
         }
     }
 
+    /// Handles the expiry of the timer with this `number`. It is ignored if a newer timer has
+    /// replaced it.
     fn wake(&mut self, node: usize, number: u64) {
         let machine = &mut self.machines[node];
-        if machine.wake.1 == number && machine.is_awake() {
-            machine.wake.0 = None;
+        let is_awake = machine.is_awake();
+        let (requested_wake, timer_number) = &mut machine.wake;
+        if *timer_number == number && is_awake {
+            *requested_wake = None;
             self.step(node, Input::Tick);
         }
     }
 
     // ---- the disk ------------------------------------------------------------------------
 
+    /// Schedules the completion of a disk write. `latency` is `None` if no write has begun.
     fn await_write(&mut self, node: usize, latency: Option<Duration>) {
         if let Some(latency) = latency {
-            let life = self.machines[node].life;
-            self.queue.put(self.now.after(latency), Due::Written { node, life });
+            let instance_id = self.machines[node].instance_id;
+            self.queue.put(self.now.after(latency), Due::Written { node, instance_id });
         }
     }
 
+    /// Completes the disk write of `node`, and reports the result to its daemon.
     fn written(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         match machine.disk.finish(&mut machine.draw) {
             Some(disk::Ending::Written(before)) => {
                 let sequence = self.record_written(node, &before);
                 self.meet(node);
+
+                // Begin the next write, if one is waiting.
                 let machine = &mut self.machines[node];
                 let latency = machine.disk.begin(&mut machine.draw);
                 self.await_write(node, latency);
                 self.feed(node, Input::Persisted { sequence });
             }
+            // The disk is full. The write is retried after a pause.
             Some(disk::Ending::Refused) => {
                 let latency = machine.disk.begin(&mut machine.draw);
                 self.await_write(node, latency.map(|latency| latency.max(disk::RETRY_AFTER)));
                 self.feed(node, Input::PersistRefused);
             }
             Some(disk::Ending::Failed(before)) => {
+                // A write that reports an error may still have reached the disk.
                 if let Some(before) = before {
                     self.record_written(node, &before);
                 }
@@ -426,6 +519,7 @@ impl World {
         }
     }
 
+    /// Reports a completed write to the oracles, and returns the sequence number of the new record.
     pub(crate) fn record_written(&mut self, node: usize, before: &crate::durable::Durable) -> u64 {
         let after = self.machines[node].disk.record().clone();
         self.keep_marks(node);
@@ -433,17 +527,20 @@ impl World {
         after.sequence
     }
 
-    // ---- aims -------------------------------------------------------------------------------
+    // ---- targeted faults -----------------------------------------------------------------
 
-    /// Where something acts now.
+    /// Returns the node that is acting as master, if any.
     pub(crate) fn acting(&self) -> Option<usize> {
         self.machines.iter().position(|machine| machine.acting().is_some())
     }
 
-    /// Aims at what an event shows.
+    /// Possibly injects or schedules a fault in response to `event`, which `node` has just
+    /// reported.
     fn take_aim(&mut self, node: usize, event: &Event) {
         if self.deafens_winner && matches!(event, Event::Won { .. }) {
             self.deafens_winner = false;
+            // Make the node that has just won the election unable to receive messages for the rest
+            // of the run, but only if the cluster can do without that node.
             if self.can_spare(node) {
                 self.deafen_for_good(node);
             }
@@ -452,7 +549,8 @@ impl World {
     }
 }
 
-/// Clocks of a machine that was just switched on.
+/// Returns the clocks of a machine that has just been switched on, with random initial readings.
+/// The boot clock also counts the time spent in suspend, so it is ahead of the raw clock.
 pub(crate) fn fresh_clocks(now: TrueTime, draw: &mut Draw) -> Clocks {
     let uptime = draw.between(Duration::from_secs(1), Duration::from_secs(100_000));
     let slept = draw.between(Duration::ZERO, Duration::from_secs(1000));

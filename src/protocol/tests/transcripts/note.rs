@@ -1,4 +1,4 @@
-//! One fact of a transcript, and its wording.
+//! The events that a transcript records, and the text with which each event appears in the log.
 
 use crate::durable::Durable;
 use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
@@ -6,32 +6,34 @@ use crate::message::{HeartbeatReply, Message, Release, VoteReply, VoteRequest};
 use crate::tests::sim::history::Fact;
 use crate::types::{NodeId, Term};
 
-/// A fact that outlives the moment. Nodes are named by index.
+/// An owned copy of a `Fact` (a simulated event), kept until the log is written. Nodes are
+/// identified by index.
 pub(super) enum Note {
     /// A record reached the disk.
     Wrote { node: usize, before: Box<Durable>, after: Box<Durable> },
     /// A daemon started.
     Started { node: usize },
-    /// The last of what acted in a term is gone.
+    /// The last program that ran under the lease of `term` has exited.
     Died { term: Term },
-    /// A node told of an event.
+    /// A node reported an event.
     Told { node: usize, event: Event },
-    /// A daemon ordered its guard.
+    /// A daemon sent an order to its hook supervisor.
     Ordered { node: usize, order: ActivityOrder },
-    /// Something began to act.
+    /// A node began to act as master.
     Began { node: usize, term: Term },
-    /// A message left a node.
+    /// A node sent a message.
     Said { from: usize, to: usize, message: Box<Message> },
-    /// Somebody's wish was answered.
+    /// A node replied to a client request.
     Answered { answer: ClientReply },
 }
 
 impl Note {
-    /// The note about a fact, if it belongs into a transcript.
+    /// Returns the note for `fact`, or `None` if transcripts omit this kind of fact.
     pub(super) fn of(fact: &Fact<'_>) -> Option<Self> {
         match *fact {
             Fact::Wrote { node, before, after, .. } => {
-                let [before, after] = [before, after].map(|record| Box::new(record.clone()));
+                let before = Box::new(before.clone());
+                let after = Box::new(after.clone());
                 Some(Self::Wrote { node, before, after })
             }
             Fact::Started { node, .. } => Some(Self::Started { node }),
@@ -47,8 +49,9 @@ impl Note {
         }
     }
 
-    /// Of what happens in one instant, this is read in this order: what came to be, what a node
-    /// makes of it, what it orders, what it says.
+    /// Returns the sort key for notes with the same timestamp. The key puts causes before effects:
+    /// first the changes on a machine, then the node's events, its orders to the hook supervisor,
+    /// its messages, and its replies to clients.
     pub(super) fn place(&self) -> u8 {
         match self {
             Self::Wrote { .. } | Self::Started { .. } | Self::Died { .. } => 0,
@@ -60,14 +63,16 @@ impl Note {
     }
 }
 
-/// What a node says, in words. Nothing for what only repeats that it lives.
+/// Describes `message` for the log. Returns `None` for periodic messages, such as heartbeats.
 pub(super) fn of_message(message: &Message) -> Option<String> {
     Some(match message {
         Message::Beat(_) | Message::Heartbeat(_) | Message::HeartbeatAck(_) => return None,
-        Message::PreVote(asked) => format!("would you vote for me in {}?", of_candidacy(asked)),
-        Message::Vote(asked) => format!("vote for me in {}", of_candidacy(asked)),
-        Message::PreVoteReply(vote_reply) => of_ballot(vote_reply, "I would"),
-        Message::VoteReply(vote_reply) => of_ballot(vote_reply, "you have my vote"),
+        Message::PreVote(request) => {
+            format!("would you vote for me in {}?", describe_vote_request(request))
+        }
+        Message::Vote(request) => format!("vote for me in {}", describe_vote_request(request)),
+        Message::PreVoteReply(vote_reply) => describe_vote_reply(vote_reply, "I would"),
+        Message::VoteReply(vote_reply) => describe_vote_reply(vote_reply, "you have my vote"),
         Message::Append(append) => {
             format!("take document {} of {:?}", append.document.position, append.term)
         }
@@ -95,7 +100,7 @@ pub(super) fn of_message(message: &Message) -> Option<String> {
     })
 }
 
-/// The reason of a refusal, if it is one.
+/// Returns the reason for a refusal, or `None` if the request was granted.
 pub(super) fn of_verdict(verdict: &HeartbeatReply) -> Option<String> {
     match verdict {
         HeartbeatReply::Granted => None,
@@ -103,13 +108,14 @@ pub(super) fn of_verdict(verdict: &HeartbeatReply) -> Option<String> {
     }
 }
 
-fn of_candidacy(asked: &VoteRequest) -> String {
-    let release = asked.release.as_ref();
+fn describe_vote_request(request: &VoteRequest) -> String {
+    let release = request.release.as_ref();
     let release = release.map(|r| format!(", {} gave {:?} up", r.holder, r.term));
-    format!("{:?}, with document {}{}", asked.term, asked.position, release.unwrap_or_default())
+    format!("{:?}, with document {}{}", request.term, request.position, release.unwrap_or_default())
 }
 
-fn of_ballot(vote_reply: &VoteReply, yes: &str) -> String {
+/// Describes the reply to a vote or pre-vote request. `yes` is the wording for a granted request.
+fn describe_vote_reply(vote_reply: &VoteReply, yes: &str) -> String {
     match of_verdict(&vote_reply.verdict) {
         None => format!("yes, {yes} in {:?}", vote_reply.candidacy),
         Some(why) => format!("no, not in {:?}: {why}", vote_reply.candidacy),
@@ -123,7 +129,8 @@ fn of_release(release: &Release) -> String {
     }
 }
 
-/// What a node tells of itself, in words. Nothing for what the lines around it say already.
+/// Describes `event` for the log. Returns `None` if the adjacent log lines already show the same
+/// information.
 pub(super) fn of_event(event: &Event) -> Option<String> {
     Some(match event {
         Event::Standing { term } => format!("wants to be master in {term:?}"),
@@ -142,7 +149,7 @@ pub(super) fn of_event(event: &Event) -> Option<String> {
             election_timing.commit.as_millis()
         ),
         Event::Demoted { term, reason } => format!("ends {term:?}: {reason}"),
-        // The guard said so just before.
+        // The previous log line already reports that the programs have exited.
         Event::StopConfirmed { .. } => return None,
         Event::MasterChanged { to: Some(to), term, reason, .. } => {
             format!("master is {to} in {term:?}: {reason}")
@@ -170,7 +177,8 @@ pub(super) fn of_event(event: &Event) -> Option<String> {
     })
 }
 
-/// What a new record on a disk changes, in words.
+/// Describes what a disk write has changed. Returns `None` if no field that the log shows has
+/// changed.
 pub(super) fn of_write(before: &Durable, after: &Durable) -> Option<String> {
     let mut changes = Vec::new();
     if (before.term, &before.vote) != (after.term, &after.vote) {
@@ -186,10 +194,11 @@ pub(super) fn of_write(before: &Durable, after: &Durable) -> Option<String> {
         let ms = after.promise_high_water.as_millis();
         changes.push(format!("longest promise {ms} ms"));
     }
+
     (!changes.is_empty()).then(|| format!("on disk: {}", changes.join("; ")))
 }
 
-/// What a starting daemon finds on its disk, in words.
+/// Describes the state that a starting daemon loads from its disk.
 pub(super) fn of_start(record: &Durable) -> String {
     let promise = match record.promise_high_water.as_millis() {
         0 => "promised nothing ever".to_owned(),
@@ -204,7 +213,7 @@ fn of_vote(vote: Option<&NodeId>) -> String {
     vote.map_or_else(|| "no vote".to_owned(), |id| format!("vote for {id}"))
 }
 
-/// What somebody who asked is told, in words.
+/// Describes the reply to an operator's request.
 pub(super) fn of_answer(answer: &ClientReply) -> String {
     match answer {
         ClientReply::HandedOver { to, term } => {

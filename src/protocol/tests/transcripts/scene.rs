@@ -1,4 +1,7 @@
-//! Executes the steps of a transcript on a simulated cluster.
+//! Executes the steps of a transcript on a simulated cluster, and records the resulting log lines.
+//!
+//! A transcript is a documented scenario. It consists of blocks, each of which has some steps (see
+//! `script.rs`) and the log lines that these steps produce.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -14,91 +17,109 @@ use crate::timing::Timing;
 use crate::types::Term;
 
 use super::note::{self, Note};
-use super::script::{Hope, Step, name};
-use super::story::{Fate, Story};
+use super::script::{Condition, Step, name};
+use super::story::{BeatId, Fate, Story};
 
-/// What every edit of a transcript asks for; it differs from what clusters are founded with.
+/// The `failback` setting that every `edit` step requests. It differs from the initial setting of
+/// every cluster, so the edit is a real change.
 const EDITED: Failback = Failback::After(Duration::from_secs(60));
 
-/// How long a new cluster is left alone: sessions open, everybody hears everybody.
+/// How long a new cluster runs undisturbed after its first election, so that all nodes connect to
+/// each other.
 const SETTLING: Duration = Duration::from_secs(1);
 
-/// Who wins where all start together.
+/// The index of the node that wins the election if all nodes start together.
 const PREFERRED: usize = 0;
 
-/// A cluster, and who overhears it.
+/// A simulated cluster, and the log of what happens in it.
 pub(super) struct Scene {
     stage: TestCluster,
-    ear: Receiver<Note>,
-    /// Lines so far in this block.
+    /// Receives the events of the simulation.
+    note_receiver: Receiver<Note>,
+    /// The log of the current block of the transcript.
     story: Story,
-    /// When this block began.
+    /// The simulated time at which the current block of steps began.
     began: Duration,
-    /// Who acted in each term.
+    /// The node that acted as master in each term.
     actors: BTreeMap<Term, usize>,
 }
 
 impl Scene {
-    /// A new cluster; its daemons start within the first moments.
+    /// Creates a cluster of `size` voters, whose daemons start as soon as the simulation runs.
     pub(super) fn found(size: usize, failback: Option<Duration>, seed: u64) -> Self {
-        let (mouth, ear) = channel();
+        let (sender, note_receiver) = channel();
         let failback = failback.map_or(Failback::Never, Failback::After);
         let listener = Box::new(move |fact: &Fact<'_>| {
             if let Some(note) = Note::of(fact) {
-                // The ear lives as long as the stage, in the same struct.
-                mouth.send(note).expect("somebody listens");
+                // The send cannot fail, because the receiver lives in the same struct as the
+                // cluster that calls this listener.
+                sender.send(note).expect("the scene still owns the receiver");
             }
         });
-        let stage = TestCluster::overheard(size, failback, seed, listener);
-        let (story, began, actors) = Default::default();
-        Self { stage, ear, story, began, actors }
+
+        let stage = TestCluster::with_listener(size, failback, seed, listener);
+        Self {
+            stage,
+            note_receiver,
+            story: Story::default(),
+            began: Duration::ZERO,
+            actors: BTreeMap::new(),
+        }
     }
 
-    /// The beginning that most pages share: the preferred node leads, and all know it.
+    /// Runs the cluster until the preferred node is master and all nodes know it. Most transcripts
+    /// start from this state.
     pub(super) fn settle(&mut self) {
         self.run(PATIENCE, |scene| scene.stage.acting() == Some(PREFERRED));
+        // Keep running for `SETTLING`, so that all nodes connect to each other. `|_| false` means
+        // that no condition ends the run early.
         self.run(SETTLING, |_| false);
         self.begin();
     }
 
-    /// A new block: its times count from now.
+    /// Begins an empty log for a new block of steps. Its timestamps are relative to the current
+    /// time.
     pub(super) fn begin(&mut self) {
         self.began = self.stage.now();
         self.story = Story::default();
     }
 
-    /// What happened in this block.
+    /// Returns the log lines of the current block.
     pub(super) fn lines(&self) -> Vec<String> {
         self.story.lines(self.time())
     }
 
-    /// Does a step: to the cluster, or by waiting for it and looking at it.
-    pub(super) fn play(&mut self, step: &Step, words: &str) -> Result<(), String> {
+    /// Executes one step, which changes the cluster, lets time pass, or checks an expectation.
+    /// `text` is the step as the transcript spells it, for the log and for error messages.
+    pub(super) fn play(&mut self, step: &Step, text: &str) -> Result<(), String> {
         let stage = &self.stage;
         match *step {
             Step::Run(span) => {
                 self.run(span, |_| false);
                 Ok(())
             }
-            Step::RunUntil(ref hope) => self.run_until(hope, words),
-            Step::Expect(ref hope) => so(self.is_so(hope, 0), words),
-            Step::ExpectOnly { node, span } => self.watch(node, span, words),
-            Step::ExpectTerm { node, term } => so(stage.term(node).0 == term, words),
+            Step::RunUntil(ref condition) => self.run_until(condition, text),
+            // Check the condition against the entire log, skipping 0 entries.
+            Step::Expect(ref condition) => ensure(self.is_met(condition, 0), text),
+            Step::ExpectOnly { node, span } => self.watch(node, span, text),
+            Step::ExpectTerm { node, term } => ensure(stage.term(node).0 == term, text),
             Step::ExpectSameDocument { one, other } => {
-                let [one, other] = [one, other].map(|node| stage.disk(node).accepted);
-                so((one.position, one.hash) == (other.position, other.hash), words)
+                let one = stage.disk(one).accepted;
+                let other = stage.disk(other).accepted;
+                ensure((one.position, one.hash) == (other.position, other.hash), text)
             }
+            // All other steps change the cluster. They are logged as events that belong to no node.
             _ => {
-                self.story.deed(self.time(), "", words);
-                self.strike(step);
-                self.overhear();
+                self.story.log_action(self.time(), "", text);
+                self.change_cluster(step);
+                self.record_notes();
                 Ok(())
             }
         }
     }
 
-    /// Does something to the cluster.
-    fn strike(&mut self, step: &Step) {
+    /// Applies a fault, a repair or an operator's request to the cluster.
+    fn change_cluster(&mut self, step: &Step) {
         let stage = &mut self.stage;
         match *step {
             Step::Cut { one, other } => stage.cut(one, other),
@@ -108,8 +129,11 @@ impl Scene {
             Step::Delay(delay) => stage.set_delay(delay),
             Step::Crash(node) => stage.crash(node),
             Step::Restart(node) => {
+                // If the old daemon is acting as master, leave a note of its term on the machine.
+                // The restarted daemon reads that note.
                 let machine = &mut stage.world.machines[node];
-                machine.recorded = machine.acting().map(|term| (term, machine.life));
+                machine.recorded = machine.acting().map(|term| (term, machine.instance_id));
+
                 stage.crash(node);
                 stage.end_work(node);
                 stage.start(node);
@@ -125,7 +149,8 @@ impl Scene {
             Step::HandOver { from, to } => {
                 stage.client_request(from, ClientRequest::Transfer { to: Some(configs::name(to)) });
             }
-            // The cluster was founded with this scene; the others do nothing to it.
+            // `Found`, the step that creates the cluster, was handled when this scene was created.
+            // The other steps listed here do not change the cluster.
             Step::Found { .. }
             | Step::Run(_)
             | Step::RunUntil(_)
@@ -136,79 +161,95 @@ impl Scene {
         }
     }
 
+    /// Returns the time since the current block of steps began.
     fn time(&self) -> Duration {
         self.stage.now() - self.began
     }
 
-    /// Lets `span` pass, or less if `is_enough` after some event. Says whether it was.
-    fn run(&mut self, span: Duration, is_enough: impl Fn(&Self) -> bool) -> bool {
+    /// Runs the simulation for `span`, or until `is_done` holds. Returns whether `is_done` held.
+    fn run(&mut self, span: Duration, is_done: impl Fn(&Self) -> bool) -> bool {
         let limit = self.stage.now() + span;
-        while !is_enough(self) {
+        while !is_done(self) {
             if !self.stage.advance(limit) {
                 return false;
             }
-            self.overhear();
+            self.record_notes();
         }
+
         true
     }
 
-    fn run_until(&mut self, hope: &Hope, words: &str) -> Result<(), String> {
-        let heard = self.story.len();
-        let came = self.run(PATIENCE, |scene| scene.is_so(hope, heard));
-        if came { Ok(()) } else { Err(format!("never came to be: {words}")) }
+    /// Runs the simulation until `condition` is met. Fails if that takes longer than `PATIENCE`.
+    fn run_until(&mut self, condition: &Condition, text: &str) -> Result<(), String> {
+        // Only log lines that are added from here on can meet the condition.
+        let skipped = self.story.len();
+        let was_met = self.run(PATIENCE, |scene| scene.is_met(condition, skipped));
+        if was_met { Ok(()) } else { Err(format!("never came to be: {text}")) }
     }
 
-    fn watch(&mut self, node: usize, span: Duration, words: &str) -> Result<(), String> {
-        let is_wrong = |scene: &Self| scene.stage.acting() != Some(node);
-        so(!self.run(span, is_wrong), words)
+    /// Runs the simulation for `span`, and fails unless `node` acts as master the whole time.
+    fn watch(&mut self, node: usize, span: Duration, text: &str) -> Result<(), String> {
+        let is_not_master = |scene: &Self| scene.stage.acting() != Some(node);
+        let was_interrupted = self.run(span, is_not_master);
+        ensure(!was_interrupted, text)
     }
 
-    /// Whether it is so; lines before the first `heard` ones do not count.
-    fn is_so(&self, hope: &Hope, heard: usize) -> bool {
-        match hope {
-            Hope::Acts(node) => self.stage.acting() == Some(*node),
-            Hope::SomebodyActs => self.stage.acting().is_some(),
-            Hope::NobodyActs => self.stage.acting().is_none(),
-            Hope::Line { node, words } => self.story.has_line(heard, name(*node), words),
+    /// Returns whether `condition` is met. The first `skipped` log entries are ignored.
+    fn is_met(&self, condition: &Condition, skipped: usize) -> bool {
+        match condition {
+            Condition::Acts(node) => self.stage.acting() == Some(*node),
+            Condition::SomebodyActs => self.stage.acting().is_some(),
+            Condition::NobodyActs => self.stage.acting().is_none(),
+            Condition::Line { node, words } => self.story.has_line(skipped, name(*node), words),
         }
     }
 
-    /// Tells the story what was noted since the last time; it all happened just now.
-    fn overhear(&mut self) {
-        let mut notes: Vec<Note> = self.ear.try_iter().collect();
+    /// Logs the events that have arrived since the last call. They all get the current simulated
+    /// time as their timestamp.
+    fn record_notes(&mut self) {
+        let mut notes: Vec<Note> = self.note_receiver.try_iter().collect();
         notes.sort_by_key(Note::place);
         for note in notes {
-            self.tell(note);
+            self.record_note(note);
         }
     }
 
-    fn tell(&mut self, note: Note) {
+    /// Adds one event to the log.
+    fn record_note(&mut self, note: Note) {
         let at = self.time();
-        let mut deed = |node: usize, words: Option<String>| {
-            if let Some(words) = words {
-                self.story.deed(at, name(node), &words);
-            }
-        };
+
         match note {
-            Note::Wrote { node, before, after } => deed(node, note::of_write(&before, &after)),
-            Note::Started { node } => deed(node, Some(note::of_start(&self.stage.disk(node)))),
+            Note::Wrote { node, before, after } => {
+                if let Some(words) = note::of_write(&before, &after) {
+                    self.story.log_action(at, name(node), &words);
+                }
+            }
+            Note::Started { node } => {
+                self.story.log_action(at, name(node), &note::of_start(&self.stage.disk(node)));
+            }
             Note::Died { term } => {
                 let who = self.actors.get(&term).map_or("", |node| name(*node));
-                self.story.deed(at, who, &format!("all that acted here in {term:?} is dead"));
+                self.story.log_action(at, who, &format!("all that acted here in {term:?} is dead"));
             }
-            Note::Told { node, event } => deed(node, note::of_event(&event)),
-            Note::Ordered { node, order } => self.order(node, order),
+            Note::Told { node, event } => {
+                if let Some(words) = note::of_event(&event) {
+                    self.story.log_action(at, name(node), &words);
+                }
+            }
+            Note::Ordered { node, order } => self.record_order(node, order),
             Note::Began { node, term } => {
-                deed(node, Some(format!("ACTS as master in {term:?}")));
+                self.story.log_action(at, name(node), &format!("ACTS as master in {term:?}"));
                 self.actors.insert(term, node);
             }
-            Note::Said { from, to, message } => self.say(from, to, &message),
-            Note::Answered { answer } => self.story.deed(at, "", &note::of_answer(&answer)),
+            Note::Said { from, to, message } => self.record_message(from, to, &message),
+            Note::Answered { answer } => self.story.log_action(at, "", &note::of_answer(&answer)),
         }
     }
 
-    fn order(&mut self, node: usize, order: ActivityOrder) {
+    /// Logs an order that `node` gives to its supervisor.
+    fn record_order(&mut self, node: usize, order: ActivityOrder) {
         let at = self.time();
+        // `ms` converts a reading of the node's clocks to a timestamp for the log, in milliseconds.
         let ms = |moment| (at + self.stage.until(node, moment)).as_millis();
         let words = match order {
             ActivityOrder::Start { term, until, .. } => {
@@ -217,39 +258,48 @@ impl Scene {
             ActivityOrder::Stop { term, kill } | ActivityOrder::Drain { term, kill, .. } => {
                 format!("orders its guard: stop {term:?} now, kill at {} ms", ms(kill))
             }
+            // A lease extension gets no log line of its own. It is shown on the line of the latest
+            // heartbeats.
             ActivityOrder::Extend { until, .. } => {
                 let until = at + self.stage.until(node, until);
                 return self.story.extend(node, until);
             }
         };
-        self.story.deed(at, name(node), &words);
+
+        self.story.log_action(at, name(node), &words);
     }
 
-    fn say(&mut self, from: usize, to: usize, message: &Message) {
+    /// Logs a message from one node to another, and whether it can arrive.
+    fn record_message(&mut self, from: usize, to: usize, message: &Message) {
         let at = self.time();
-        let fate = match (self.stage.is_up(to), self.stage.is_cut(from, to)) {
-            (false, _) => Fate::Down,
-            (true, true) => Fate::Cut,
-            (true, false) => Fate::Arrives,
+        let fate = if !self.stage.is_up(to) {
+            Fate::Down
+        } else if self.stage.is_cut(from, to) {
+            Fate::Cut
+        } else {
+            Fate::Arrives
         };
+
         match message {
             Message::Heartbeat(beat) => {
-                self.story.heartbeat(at, (from, beat.term, beat.sequence), to, fate);
+                let id = BeatId { master: from, term: beat.term, sequence: beat.sequence };
+                self.story.heartbeat(at, id, to, fate);
             }
             Message::HeartbeatAck(ack) => {
                 let refusal = note::of_verdict(&ack.verdict);
-                self.story.answer((to, ack.term, ack.sequence), from, fate, refusal);
+                let id = BeatId { master: to, term: ack.term, sequence: ack.sequence };
+                self.story.answer(id, from, fate, refusal);
             }
             _ => {
                 if let Some(words) = note::of_message(message) {
-                    self.story.speech(at, from, to, fate, words);
+                    self.story.log_message(at, from, to, fate, words);
                 }
             }
         }
     }
 }
 
-/// An expectation, and what it was called.
-fn so(is_so: bool, words: &str) -> Result<(), String> {
-    if is_so { Ok(()) } else { Err(format!("not so: {words}")) }
+/// Turns an unmet expectation into an error that quotes the `text` of its step.
+fn ensure(is_met: bool, text: &str) -> Result<(), String> {
+    if is_met { Ok(()) } else { Err(format!("not so: {text}")) }
 }

@@ -1,6 +1,9 @@
-//! The machines of one played document: types commands there and reads the output.
+//! Runs the commands of a page of the manual on simulated machines, and compares their output with
+//! the page.
 //!
-//! It also simulates the service manager, copying between machines, and fixed addresses.
+//! Each machine is a directory with a real daemon. The service manager, ssh and scp are simulated.
+//! The paths and addresses that the page shows are translated to the real ones, and back in the
+//! output.
 
 use std::cell::RefCell;
 use std::fs;
@@ -14,13 +17,13 @@ use crate::support::cluster::Cluster;
 use crate::support::command::{QUORATE, make_executable, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
-use crate::support::rejoining::told;
+use crate::support::rejoining::try_status;
 
-/// Quick, and slow enough for a busy machine.
+/// Cluster timing that keeps the tests short, but tolerates a busy machine.
 const TIMING: &str = "{heartbeat: 100ms, dead_after: 1s, stop: 100ms}";
 
-/// Commands that change nothing: where their answer is not the page's yet, they are asked again.
-const ASKING: [&str; 18] = [
+/// The read-only commands. They are retried until their output matches the page.
+const READ_ONLY_COMMANDS: [&str; 18] = [
     "check list",
     "check show",
     "checks",
@@ -41,53 +44,59 @@ const ASKING: [&str; 18] = [
     "status",
 ];
 
-/// The machines of one story.
+/// The simulated machines on which one scenario of the manual runs.
 pub(super) struct Lab {
     pub(super) cluster: Cluster,
-    /// Whose daemons run.
+    /// The names of the machines whose daemons are running.
     pub(super) running: Vec<String>,
-    /// Stands in for a monitored shop and for ntfy.
+    /// A stub HTTP server that replaces both the monitored shop and the ntfy service.
     pub(super) site: Option<StubSite>,
-    /// The newest token that was printed: a person would paste it.
+    /// The join token that was printed last. It is inserted where a reader would paste it.
     token: RefCell<String>,
 }
 
 impl Lab {
+    /// Creates the machines. If `founded` is set, they form a running cluster whose master is
+    /// `names[0]`.
     pub(super) fn of(names: &[&str], founded: bool) -> Self {
         let cluster = if founded {
             Cluster::timed(names.len(), TIMING)
         } else {
             Cluster::unfounded(names.len())
         };
-        let known: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
-        assert_eq!(known, names, "the machines of a story have these names");
+        let actual_names: Vec<String> =
+            cluster.nodes.iter().map(|node| node.name.clone()).collect();
+        assert_eq!(actual_names, names, "the machines of a story have these names");
+
         let mut lab = Self { cluster, running: Vec::new(), site: None, token: RefCell::default() };
         for name in names {
-            lab.equip(name);
+            lab.install_binary(name);
         }
         lab.put_tool("ssh", SSH);
         lab.put_tool("scp", SCP);
+
         if founded {
             names.iter().for_each(|name| lab.start(name));
-            lab.leads(names[0]);
+            lab.make_master(names[0]);
         }
         lab
     }
 
-    /// One more machine on which nothing was done yet.
+    /// Adds a machine on which no node is set up yet.
     pub(super) fn add(&mut self, name: &str) {
         self.cluster.add_unfounded(name);
-        self.equip(name);
+        self.install_binary(name);
     }
 
-    /// Gives a machine the program, where its documents say that it is.
-    fn equip(&self, name: &str) {
+    /// Installs the quorate binary in the `bin` directory of a machine.
+    fn install_binary(&self, name: &str) {
         let bin = self.home(name).join("bin");
         fs::create_dir_all(&bin).unwrap();
         std::os::unix::fs::symlink(QUORATE, bin.join("quorate")).unwrap();
     }
 
-    /// Makes a program that all machines have.
+    /// Installs a script in the `bin` directory that all machines share. `PLACE` in `text` is
+    /// replaced by the directory that contains the machines.
     fn put_tool(&self, name: &str, text: &str) {
         let bin = self.home("bin");
         fs::create_dir_all(&bin).unwrap();
@@ -97,7 +106,8 @@ impl Lab {
         make_executable(&tool);
     }
 
-    /// Writes an executable file on every machine, at the path that the page calls `path`.
+    /// Writes an executable file on every simulated machine. `path` is the path as the manual shows
+    /// it, and is translated for each machine.
     pub(super) fn install(&self, path: &str, text: &str) {
         for node in &self.cluster.nodes {
             let file = PathBuf::from(self.localized(&node.name, path));
@@ -109,7 +119,8 @@ impl Lab {
         }
     }
 
-    /// Where a machine keeps its things; the copy of one has another home under the same name.
+    /// Returns the directory of a simulated machine. It is named after the machine and not after
+    /// its node, because a cloned machine has the same node name as its original.
     pub(super) fn home(&self, machine: &str) -> PathBuf {
         self.cluster.place().join(machine)
     }
@@ -127,15 +138,17 @@ impl Lab {
     }
 
     pub(super) fn stop(&mut self, machine: &str, signal: Signal) {
-        // Whoever has nobody to hand over to, or nothing to say, ends all the same.
         let is_running = self.running.iter().any(|name| name == machine);
         assert!(is_running, "{machine} does not run");
+        // Signal the daemon, and wait for it to exit. It exits even if no other node can take over
+        // as master.
         self.node(machine).end(signal);
         self.running.retain(|name| name != machine);
     }
 
-    /// Types that on a machine; all of the answer has to come.
-    pub(super) fn types(&mut self, machine: &str, line: &str, answer: &[&str]) {
+    /// Runs a command line from the manual on `machine`, and requires its output to contain
+    /// `answer`. Commands that start, stop or signal the daemon are simulated.
+    pub(super) fn run_command(&mut self, machine: &str, line: &str, answer: &[&str]) {
         let words: Vec<&str> = line.split('#').next().unwrap().split_whitespace().collect();
         match words.as_slice() {
             ["quorate", "serve"] | ["systemctl", "start", "quorate"] => self.start(machine),
@@ -154,132 +167,165 @@ impl Lab {
                 self.node(machine).signal(Signal::USR1);
             }
             ["quorate", "join", .., "--start"] => {
-                self.asks(machine, &line.replace(" --start", ""), answer);
+                self.run_until_matching(machine, &line.replace(" --start", ""), answer);
                 self.start(machine);
             }
+            // Skip the command if curl is not installed.
             ["curl", ..] if require(&["curl"]).is_none() => {}
-            _ => self.asks(machine, line, answer),
+            _ => self.run_until_matching(machine, line, answer),
         }
     }
 
-    /// Gives a line to the shell of a machine, again if it only asks and is not answered so yet.
-    fn asks(&mut self, machine: &str, line: &str, answer: &[&str]) {
-        let Err(wrong) = self.shell(machine, line, answer) else { return };
-        assert!(may_repeat(line), "{wrong}");
-        eventually(&wrong, || self.shell(machine, line, answer).ok());
+    /// Runs `line` in a shell on `machine`, and panics if it fails or its output does not match
+    /// `answer`. A read-only command is retried until it matches.
+    fn run_until_matching(&mut self, machine: &str, line: &str, answer: &[&str]) {
+        let Err(mismatch) = self.shell(machine, line, answer) else { return };
+        assert!(may_repeat(line), "{mismatch}");
+        eventually(&mismatch, || self.shell(machine, line, answer).ok());
     }
 
+    /// Runs `line` once in a shell on `machine`. Returns an error if the command fails, or if its
+    /// output lacks a line of `answer`. A join token in the output is saved for later commands.
     fn shell(&self, machine: &str, line: &str, answer: &[&str]) -> Result<(), String> {
-        let places = self.places(machine);
-        let typed = self.localized(machine, line);
-        let home = self.home(machine);
-        let settings = ["CONFIG=node.yaml", "DIR=state", "SOCKET=sock"].map(|place| {
-            let (name, file) = place.split_once('=').expect("it was just written");
-            format!("QUORATE_{name}={}", home.join(file).display())
-        });
-        let tools = self.home("bin");
-        let path = format!(
-            "PATH={}:{}:/usr/sbin:/usr/bin:/sbin:/bin",
-            home.join("bin").display(),
-            tools.display()
-        );
-        // What shows things until somebody has seen enough.
-        let is_endless = ["--follow", "--watch"].iter().any(|flag| line.contains(flag));
-        let typed = if is_endless { format!("timeout 0.3 {typed}\ntest $? = 124") } else { typed };
-        let token = self.token.borrow().clone();
-        let typed = typed.replace("qj1_…", &token);
-        // What a person pastes is what this shell reads.
-        let script = format!("cd {} && exec 2>&1 <<.\n{token}\n.\n{typed}", home.display());
-        let [config, state, socket] = &settings;
-        // A daemon that should not have started would stay for ever.
-        let words = ["timeout", "60", "env", "EDITOR=true", &path, config, state, socket];
+        let [path, config, state, socket] = &self.environment(machine);
+        let script = self.script(machine, line);
+        // `timeout` kills the command if it unexpectedly starts a daemon, which would never exit.
+        let words = ["timeout", "60", "env", "EDITOR=true", path, config, state, socket];
         let outcome = run(&[], words.into_iter().chain(["sh", "-c", &script]));
-        let said = places
-            .iter()
-            .fold(outcome.stdout, |said, (shown, real)| said.replace(real.as_str(), shown));
-        if let Some(token) = said.split_whitespace().find(|word| word.starts_with("qj1_")) {
+
+        let output = as_on_page(&self.places(machine), outcome.stdout);
+        if let Some(token) = output.split_whitespace().find(|word| word.starts_with("qj1_")) {
             token.clone_into(&mut self.token.borrow_mut());
         }
-        let wrong = match missing(&said, answer) {
+
+        let mismatch = match missing(&output, answer) {
             Some(line) => format!("it does not say `{line}`"),
             None if outcome.code == 0 => return Ok(()),
             None => format!("it ends with {}", outcome.code),
         };
-        Err(format!("on {machine}: {line}\n{wrong}, but:\n{said}{}", outcome.stderr))
+        Err(format!("on {machine}: {line}\n{mismatch}, but:\n{output}{}", outcome.stderr))
     }
 
-    /// `text` with the real paths and addresses of `machine` in place of those of the page.
+    /// Returns the variables that put the programs of `machine` first in `PATH`, and point quorate
+    /// at that machine's files.
+    fn environment(&self, machine: &str) -> [String; 4] {
+        let home = self.home(machine);
+        let shared_tools = self.home("bin");
+        let path = format!(
+            "PATH={}:{}:/usr/sbin:/usr/bin:/sbin:/bin",
+            home.join("bin").display(),
+            shared_tools.display()
+        );
+        let file = |name: &str, file: &str| format!("QUORATE_{name}={}", home.join(file).display());
+
+        [path, file("CONFIG", "node.yaml"), file("DIR", "state"), file("SOCKET", "sock")]
+    }
+
+    /// Returns the shell script that runs the page's command `line` on `machine`.
+    fn script(&self, machine: &str, line: &str) -> String {
+        // The page abbreviates the join token. Substitute the real one.
+        let token = self.token.borrow().clone();
+        let typed = self.localized(machine, line).replace("qj1_…", &token);
+
+        // Commands with these flags run until they are interrupted, so stop them after 0.3 s.
+        // `timeout` then exits with 124.
+        let is_endless = ["--follow", "--watch"].iter().any(|flag| line.contains(flag));
+        let command =
+            if is_endless { format!("timeout 0.3 {typed}\ntest $? = 124") } else { typed };
+
+        // Some commands read the token from standard input, where a user would paste it. The
+        // here-document supplies it there.
+        format!("cd {} && exec 2>&1 <<.\n{token}\n.\n{command}", self.home(machine).display())
+    }
+
+    /// Replaces the paths and addresses of the manual in `text` by the real ones of `machine`.
     fn localized(&self, machine: &str, text: &str) -> String {
         let places = self.places(machine);
         places.iter().fold(text.to_owned(), |text, (shown, real)| text.replace(shown, real))
     }
 
-    /// What a page calls otherwise than it is here.
+    /// Returns the paths and addresses that differ between the manual and `machine`. Each pair
+    /// holds the text in the manual, and then the real value.
     fn places(&self, machine: &str) -> Vec<(String, String)> {
         let home = self.home(machine).display().to_string();
         let mut places = Vec::new();
+
         for (number, node) in (1..).zip(&self.cluster.nodes) {
             places.push((format!("10.0.0.{number}:9901"), node.address.clone()));
             if node.home.as_path() == Path::new(&home) {
                 places.push(("127.0.0.1:9902".to_owned(), node.http.clone()));
             }
         }
+
         if let Some(StubSite { address, .. }) = &self.site {
             for host in ["shop.example.net", "ntfy.sh"] {
                 places.push((format!("https://{host}"), format!("http://{address}")));
             }
         }
-        let of = |shown: &str, real: &str| (shown.to_owned(), format!("{home}/{real}"));
-        places.push(of("/usr/local/bin/quorate", "bin/quorate"));
-        places.push(of("/etc/quorate/node.yaml", "node.yaml"));
-        places.push(of("/srv/worker", "worker"));
-        places.push(of("/var/lib/quorate", "state"));
-        places.push(of("/run/quorate/quorate.sock", "sock"));
+
+        let in_home = |shown: &str, real: &str| (shown.to_owned(), format!("{home}/{real}"));
+        places.push(in_home("/usr/local/bin/quorate", "bin/quorate"));
+        places.push(in_home("/etc/quorate/node.yaml", "node.yaml"));
+        places.push(in_home("/srv/worker", "worker"));
+        places.push(in_home("/var/lib/quorate", "state"));
+        places.push(in_home("/run/quorate/quorate.sock", "sock"));
         places
     }
 
-    /// Waits until the log of a machine has these lines, in any order.
+    /// Waits until the log of `machine` contains all of `lines`, in any order.
     pub(super) fn logged(&mut self, machine: &str, lines: &[&str]) {
         let places = self.places(machine);
         let node = self.node(machine);
+
         eventually(&format!("the log of {machine} has {lines:?}"), || {
-            let log = places.iter().fold(node.log(), |log, (shown, real)| log.replace(real, shown));
-            // The time, the level and the name of the node stand before what is said.
-            let said = log.lines().map(|line| line.splitn(4, ' ').last().unwrap_or_default());
-            let said: Vec<&str> =
-                said.map(|line| line.trim_start_matches(machine).trim()).collect();
-            let said = said.join("\n");
-            lines.iter().all(|line| missing(&said, &[line]).is_none()).then_some(())
+            let log = as_on_page(&places, node.log());
+
+            // Strip the time, the level and the node name that precede each message.
+            let messages = log.lines().map(|line| line.splitn(4, ' ').last().unwrap_or_default());
+            let messages: Vec<&str> =
+                messages.map(|line| line.trim_start_matches(machine).trim()).collect();
+            let messages = messages.join("\n");
+
+            lines.iter().all(|line| missing(&messages, &[line]).is_none()).then_some(())
         });
     }
 
-    /// Makes a node master, if it is not.
-    pub(super) fn leads(&mut self, machine: &str) {
+    /// Transfers mastership to `machine` if necessary, and waits until it is master.
+    pub(super) fn make_master(&mut self, machine: &str) {
         eventually(&format!("{machine} is master"), || {
-            let report = told(self.node(machine))?;
+            let report = try_status(self.node(machine))?;
             if report.role.as_str() == "follower" && report.master.is_some() {
-                // Refused as long as it is not ready: then the next look asks again.
+                // The transfer is rejected while the node is not ready. The next poll tries again.
                 self.node(machine).ask(&["transfer", machine]);
             }
             (report.role.as_str() == "master").then_some(())
         });
     }
 
-    pub(super) fn has_master(&mut self) {
-        eventually("somebody is master", || {
-            let up = self.cluster.nodes.iter().filter_map(told);
+    /// Waits until some node is master.
+    pub(super) fn await_master(&mut self) {
+        eventually("some node is master", || {
+            let up = self.cluster.nodes.iter().filter_map(try_status);
             up.into_iter().any(|report| report.role.as_str() == "master").then_some(())
         });
     }
 }
 
-/// Whether the line only asks.
-pub(super) fn may_repeat(line: &str) -> bool {
-    let is_asking = |rest: &str| ASKING.iter().any(|command| rest.starts_with(command));
-    line.starts_with("quorate ") && line.split("quorate ").skip(1).all(is_asking)
+/// Replaces the real paths and addresses in `text` by those that the manual shows. This is the
+/// inverse of `Lab::localized`. `places` comes from `Lab::places`.
+fn as_on_page(places: &[(String, String)], text: String) -> String {
+    places.iter().fold(text, |text, (shown, real)| text.replace(real.as_str(), shown))
 }
 
-/// A program that runs another one on a machine, as ssh(1) does.
+/// Returns whether `line` is safe to retry: it starts with `quorate`, and all its quorate commands
+/// are read-only.
+pub(super) fn may_repeat(line: &str) -> bool {
+    let is_read_only =
+        |rest: &str| READ_ONLY_COMMANDS.iter().any(|command| rest.starts_with(command));
+    line.starts_with("quorate ") && line.split("quorate ").skip(1).all(is_read_only)
+}
+
+/// A replacement for ssh(1) that runs a command in the directory of a simulated machine.
 const SSH: &str = r#"#!/bin/sh
 home=PLACE/$1
 shift
@@ -289,7 +335,7 @@ export QUORATE_CONFIG="$home/node.yaml" QUORATE_DIR="$home/state" QUORATE_SOCKET
 exec sh -c "$*"
 "#;
 
-/// A program that copies a file from or to a machine, as scp(1) does.
+/// A replacement for scp(1) that copies a file from or to a simulated machine.
 const SCP: &str = r#"#!/bin/sh
 place() {
     case $1 in
@@ -301,56 +347,57 @@ place() {
 exec cp "$(place "$1")" "$(place "$2")"
 "#;
 
-/// The first line of `wanted` that is not among the lines of `said` after those before it.
-pub(super) fn missing<'a>(said: &str, wanted: &[&'a str]) -> Option<&'a str> {
-    let mut rest = said.lines().map(spaced);
+/// Searches `output` for the lines of `wanted` in order, and returns the first line that is not
+/// found.
+///
+/// Differences in whitespace are ignored, and `…` in a wanted line matches any text.
+pub(super) fn missing<'a>(output: &str, wanted: &[&'a str]) -> Option<&'a str> {
+    // `rest` is consumed as the wanted lines are found, so they must occur in `output` in the same
+    // order.
+    let mut rest = output.lines().map(normalize_spaces);
     let shown = wanted.iter().filter(|line| !["", "…"].contains(&line.trim()));
     shown.copied().find(|wanted| {
-        let wanted = spaced(wanted);
+        let wanted = normalize_spaces(wanted);
         !rest.any(|line| is_like(&line, &wanted))
     })
 }
 
-fn spaced(line: &str) -> String {
+fn normalize_spaces(line: &str) -> String {
     line.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Whether the line is the wanted one, in which … stands for anything.
+/// Returns whether `line` matches the pattern `wanted`, in which `…` stands for any text.
 fn is_like(line: &str, wanted: &str) -> bool {
-    let (first, others) = match wanted.split_once('…') {
-        None => return line == wanted,
-        Some(parts) => parts,
-    };
-    let Some(mut rest) = line.strip_prefix(first) else { return false };
-    let mut others = others.split('…').peekable();
-    while let Some(part) = others.next() {
-        if others.peek().is_none() {
-            return rest.ends_with(part);
-        }
-        match rest.split_once(part) {
-            Some((_, after)) => rest = after,
-            None => return false,
-        }
+    let Some((prefix, after_prefix)) = wanted.split_once('…') else { return line == wanted };
+    let Some(mut rest) = line.strip_prefix(prefix) else { return false };
+
+    // The last part of the pattern must end the line. The parts before it must occur in order.
+    let mut parts: Vec<&str> = after_prefix.split('…').collect();
+    let suffix = parts.pop().unwrap_or_default();
+    for part in parts {
+        let Some((_, after)) = rest.split_once(part) else { return false };
+        rest = after;
     }
-    true
+
+    rest.ends_with(suffix)
 }
 
 #[test]
-fn an_answer_is_what_the_page_shows_in_its_order() {
-    let said = "one  two 3 ms\nthree\nfour\n";
-    assert_eq!(missing(said, &["one two … ms", "…", "", "four"]), None);
-    assert_eq!(missing(said, &["four", "three"]), Some("three"));
-    assert_eq!(missing(said, &["one two"]), Some("one two"));
+fn output_matches_if_it_has_the_expected_lines_in_order() {
+    let output = "one  two 3 ms\nthree\nfour\n";
+    assert_eq!(missing(output, &["one two … ms", "…", "", "four"]), None);
+    assert_eq!(missing(output, &["four", "three"]), Some("three"));
+    assert_eq!(missing(output, &["one two"]), Some("one two"));
     assert!(is_like("a b c", "a … c") && is_like("a b", "a …") && !is_like("a b", "b …"));
     assert!(!is_like("a b c", "a … b") && is_like("a x b y", "… x … y"));
 }
 
 #[test]
-fn a_page_that_is_wrong_is_noticed() {
+fn a_failing_command_or_unexpected_output_is_detected() {
     let lab = Lab::of(&["alpha"], false);
-    let wrong = |line: &str, answer: &[&str]| lab.shell("alpha", line, answer).is_err();
-    assert!(!wrong("quorate version", &["quorate …"]) && !wrong("echo a # b", &["a"]));
-    assert!(wrong("quorate leader", &[]), "it has no such command");
-    assert!(wrong("quorate status", &[]), "no daemon runs");
-    assert!(wrong("quorate version", &["nothing of the kind"]), "it says something else");
+    let fails = |line: &str, answer: &[&str]| lab.shell("alpha", line, answer).is_err();
+    assert!(!fails("quorate version", &["quorate …"]) && !fails("echo a # b", &["a"]));
+    assert!(fails("quorate leader", &[]), "there is no such command");
+    assert!(fails("quorate status", &[]), "no daemon runs");
+    assert!(fails("quorate version", &["nothing of the kind"]), "the output differs");
 }

@@ -1,19 +1,23 @@
-//! Plays documents: runs the commands of a page on the machines that it names, in a cluster of real
-//! daemons, and compares the output. Hidden lines set up the cluster:
+//! Tests the manual: runs the commands of each page on a cluster of real daemons, and compares
+//! their output with the page. This is called *playing* the page.
 //!
-//! | hidden line | what happens |
+//! A *story*, or scenario, is a part of a page that runs on one set of machines. HTML comments in
+//! the page control it:
+//!
+//! | directive | effect |
 //! |---|---|
-//! | `<!-- lab: cluster alpha bravo -->` | a story begins, on these nodes, which run and have a master |
-//! | `<!-- lab: machines alpha bravo -->` | the same, on machines where nothing was done yet |
-//! | `<!-- lab: on alpha -->` | what follows is typed there; "On `alpha`" in the text says the same |
-//! | `<!-- lab: sh alpha: COMMAND -->` | that is done there, and the page does not show it |
-//! | `<!-- lab: file PATH -->` | the next block becomes that executable file on every machine |
-//! | `<!-- lab: … -->` | something happens to a node, or has to be so: see `scenes` |
-//! | `<!-- lab: end -->` | the story is over |
-//! | `<!-- not played: why -->` | the next block is typed nowhere |
+//! | `<!-- lab: cluster alpha bravo -->` | begins a story on a running cluster of these nodes |
+//! | `<!-- lab: machines alpha bravo -->` | begins a story on machines where no node is set up yet |
+//! | `<!-- lab: on alpha -->` | selects the machine for the next commands, as "On `alpha`" in the text does |
+//! | `<!-- lab: sh alpha: COMMAND -->` | runs a command that the reader does not see |
+//! | `<!-- lab: file PATH -->` | installs the next code block as an executable file on every machine |
+//! | `<!-- lab: … -->` | injects a fault or verifies a condition: see `directives` |
+//! | `<!-- lab: end -->` | ends the story |
+//! | `<!-- not played: why -->` | skips the next code block |
 //!
-//! Within a story a block of `sh`, or one with prompts such as `alpha# `, is typed, and a block of
-//! `log` has to be in the log of that machine. Never a command that is not on the page.
+//! Within a story, the test runs every `sh` block and every block with prompts such as `alpha# `.
+//! The lines of a `log` block must appear in the log of the selected machine. Every command that is
+//! tested comes from the page itself.
 
 mod lab;
 mod directives;
@@ -27,15 +31,16 @@ use crate::lab::support::network::require;
 use crate::support::pages;
 use crate::support::shell::calls;
 
-/// Plays every story of the document at that path.
+/// Runs all scenarios in the page of the manual at `path`.
 fn play_page(path: &str) {
     play(&pages::page(path).text);
 }
 
-/// Plays the stories in `text`.
+/// Runs all scenarios in the Markdown `text`, and panics if the results differ from the text.
 fn play(text: &str) {
     let mut lab = None;
     let mut played = 0;
+
     for step in steps(text) {
         match step {
             Step::Begin { names, founded } => lab = Some(Lab::of(&names, founded)),
@@ -43,7 +48,7 @@ fn play(text: &str) {
             Step::Idle(..) => {}
             Step::Scene(words) => lab.as_mut().expect("a story has begun").scene(&words),
             Step::Hidden(machine, line) => {
-                lab.as_mut().expect("a story has begun").types(machine, line, &[]);
+                lab.as_mut().expect("a story has begun").run_command(machine, line, &[]);
             }
             Step::File(path, lines) => {
                 lab.as_ref().expect("a story has begun").install(path, &lines.join("\n"));
@@ -51,7 +56,7 @@ fn play(text: &str) {
             Step::Type(machine, typed) => {
                 played += 1;
                 let lab = lab.as_mut().expect("a story has begun");
-                lab.types(machine, &typed.text(), &typed.answer);
+                lab.run_command(machine, &typed.text(), &typed.answer);
             }
             Step::Log(machine, lines) => {
                 played += 1;
@@ -59,18 +64,20 @@ fn play(text: &str) {
             }
         }
     }
-    assert!(played > 0, "nothing of it was played");
+
+    assert!(played > 0, "the text has no command or log to test");
 }
 
-/// The sections of a document whose titles begin so.
+/// Returns the concatenated sections of the page at `path` whose headings start with one of
+/// `titles`.
 fn sections(path: &str, titles: &[&str]) -> String {
     let text = pages::page(path).text;
     let all: Vec<&str> = text.split("\n## ").collect();
-    let of = |title: &&str| {
+    let find_section = |title: &&str| {
         let found = all.iter().find(|section| section.starts_with(*title));
         *found.unwrap_or_else(|| panic!("{path} has no section {title}"))
     };
-    titles.iter().map(of).collect()
+    titles.iter().map(find_section).collect()
 }
 
 const DISASTER: &str = "contrib/doc/disaster.md";
@@ -78,26 +85,26 @@ const LEADER_ELECTION: &str = "contrib/doc/leader-election.md";
 
 /// F63, F64, F65, F72
 #[test]
-fn the_page_brings_back_one_lost_damaged_rolled_back_or_cloned_disk() {
+fn the_disaster_guide_restores_a_lost_damaged_rolled_back_or_cloned_disk() {
     let all = ["One disk", "A state file", "A virtual machine", "A machine was cloned"];
     play(&sections(DISASTER, &all));
 }
 
 /// F75
 #[test]
-fn the_page_goes_on_after_the_majority_is_lost() {
+fn the_disaster_guide_recovers_from_the_loss_of_the_majority() {
     play(&sections(DISASTER, &["The majority is lost"]));
 }
 
 /// R61, F75
 #[test]
-fn the_page_goes_on_from_a_backup_alone_and_from_one_half() {
+fn the_disaster_guide_recovers_from_a_backup_and_from_one_half_of_the_cluster() {
     play(&sections(DISASTER, &["All is lost", "Two halves"]));
 }
 
 /// F76
 #[test]
-fn the_page_ends_a_recovery_that_was_wrong() {
+fn the_disaster_guide_resolves_a_mistaken_recovery() {
     play(&sections(DISASTER, &["Somebody recovered"]));
 }
 
@@ -148,7 +155,8 @@ fn the_commands_of_upgrade_work() {
     play_page("contrib/doc/upgrade.md");
 }
 
-/// The pages that are played, each by a test above or in `tutorial`; of one, by its sections.
+/// The pages whose commands are run by a test in this file or in `tutorial`. The sections of
+/// disaster.md are divided among several tests.
 const PLAYED: [&str; 11] = [
     "contrib/doc/cluster-reference.md",
     "contrib/doc/disaster.md",
@@ -164,12 +172,15 @@ const PLAYED: [&str; 11] = [
 ];
 
 #[test]
-fn every_page_with_a_story_is_played() {
+fn every_page_with_a_lab_scenario_has_a_test() {
     let pages = pages::all().into_iter();
     let is_played = |step: &Step<'_>| !matches!(step, Step::Idle(..));
-    let told = pages.filter(|page| steps(&page.text).iter().any(is_played));
-    let told: Vec<String> = told.map(|page| page.path).collect();
-    assert_eq!(told, PLAYED);
+    let with_stories = pages.filter(|page| steps(&page.text).iter().any(is_played));
+    let with_stories: Vec<String> = with_stories.map(|page| page.path).collect();
+    assert_eq!(with_stories, PLAYED);
+
+    // The tests above each run one section of disaster.md. Together, these sections must contain
+    // all steps of that page.
     let disaster = pages::page(DISASTER).text;
     let titles = ["One disk", "A state file", "A virtual machine", "A machine was cloned"];
     let titles = [&titles[..], &["The majority is lost", "All is lost"]].concat();
@@ -178,7 +189,7 @@ fn every_page_with_a_story_is_played() {
 }
 
 #[test]
-fn every_block_with_a_command_is_played_or_says_why_not() {
+fn every_code_block_with_a_command_is_tested_or_marked_as_not_played() {
     let mut idle = Vec::new();
     for page in pages::all() {
         for step in steps(&page.text) {
@@ -188,5 +199,10 @@ fn every_block_with_a_command_is_played_or_says_why_not() {
             }
         }
     }
-    assert!(idle.is_empty(), "neither in a story nor excused:\n{}", idle.join("\n"));
+
+    assert!(
+        idle.is_empty(),
+        "neither in a lab scenario nor marked `not played`:\n{}",
+        idle.join("\n")
+    );
 }

@@ -1,5 +1,7 @@
-//! The recipe for Docker Compose of services.md, with real Docker on machines with systemd.
-//! tests/tools/lab/compose does the work, and has more faults.
+//! Tests the Docker Compose recipe of services.md with real Docker, on machines with systemd.
+//!
+//! The script tests/tools/lab/compose runs the scenarios. It can inject more faults than are used
+//! here.
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
@@ -10,6 +12,7 @@ fn a_former_master_stops_its_containers_whatever_has_become_of_the_compose_file(
     if require(&["mmdebstrap", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none() {
         return;
     }
+
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/compose");
     let faults = ["renamed_service", "typo", "anonymous_volume", "reboot"];
     let printed = run(&[], [script, QUORATE].into_iter().chain(faults)).printed();

@@ -1,4 +1,5 @@
-//! The pair of DNS servers of dns.md, on machines with systemd. tests/tools/lab/dns does the work.
+//! Tests the pair of DNS servers from dns.md on machines with systemd. The script
+//! tests/tools/lab/dns runs the scenarios.
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
@@ -9,6 +10,7 @@ fn nodes_that_use_their_own_floating_name_server_resolve_names_after_each_fault(
     if require(&["dnsmasq", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none() {
         return;
     }
+
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/dns");
     let printed = run(&[], [script, QUORATE]).printed();
     assert!(printed.contains("ok: 4 faults"), "{printed}");

@@ -1,6 +1,7 @@
-//! A container whose process 1 is a real init, made by tests/tools/lab/init.
+//! Test machines: containers whose process 1 is a real init system. The script tests/tools/lab/init
+//! creates them.
 //!
-//! Where none can be made, the tests are skipped with one visible line.
+//! If this host cannot create such a container, the test is skipped with a one-line notice.
 
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Read};
@@ -16,33 +17,35 @@ use crate::support::skipping::skip;
 
 pub(crate) const INITS: [&str; 3] = ["openrc", "runit", "systemd"];
 
-/// What the script ends with where such a machine cannot be made.
+/// The exit code of tests/tools/lab/init if this host cannot create the container.
 const UNAVAILABLE: i32 = 69;
 
-/// Runs, and dies when it is asked to.
+/// Shell code for a service that runs until it receives SIGTERM.
 pub(crate) const WILLING: &str = "while :; do sleep 1; done";
-/// Runs, and does not end when it is asked to.
+/// Shell code for a service that ignores SIGTERM.
 pub(crate) const STUBBORN: &str = "trap : TERM; while :; do sleep 1; done";
 
-/// A machine with an init.
+/// A running container with its own init system. Dropping the value shuts the container down.
 pub(crate) struct Machine {
     pub(crate) init: &'static str,
     child: Child,
-    /// Closed when this process ends, however it ends; then the machine ends too.
+    /// The standard input of the script that runs the container. The container stops when this pipe
+    /// is closed, so it cannot outlive the test process.
     input: Option<ChildStdin>,
-    /// What starts a program inside.
+    /// The command prefix that runs a program inside the container.
     pub(crate) prefix: Vec<String>,
-    /// Where its files are seen from outside.
+    /// The path on the host under which the container's root directory is visible.
     root: PathBuf,
 }
 
 impl Machine {
-    /// A machine with that init, in the network of what `prefix` starts.
+    /// Boots a machine with the init system `init`. `prefix` is a command prefix that selects the
+    /// network namespace. Returns `None` if the test must be skipped.
     pub(crate) fn of(init: &'static str, prefix: &[String]) -> Option<Self> {
         Self::sharing(init, prefix, &[])
     }
 
-    /// The same; it shares these folders with this machine.
+    /// Like `of`, but also shares the directories `folders` between the host and the container.
     pub(crate) fn sharing(
         init: &'static str,
         prefix: &[String],
@@ -50,46 +53,52 @@ impl Machine {
     ) -> Option<Self> {
         require(&["ip"])?;
         await_room();
+
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/init");
         let mut line = prefix.to_vec();
         line.extend([script, init].map(str::to_owned));
         line.extend(folders.iter().map(|folder| folder.display().to_string()));
         let mut child = held(&line).unwrap();
         let input = child.stdin.take();
-        let mut said = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut said).unwrap();
-        let Ok(first) = said.trim().parse::<u32>() else {
+
+        // When the container is ready, the script prints the process id that the container's init
+        // system has on the host.
+        let mut first_line = String::new();
+        BufReader::new(child.stdout.take().unwrap()).read_line(&mut first_line).unwrap();
+        let Ok(init_pid) = first_line.trim().parse::<u32>() else {
             let mut why = String::new();
             child.stderr.take().unwrap().read_to_string(&mut why).unwrap();
             assert_eq!(child.wait().unwrap().code(), Some(UNAVAILABLE), "{init} failed: {why}");
             skip(&format!("no machine with {init} can be made here ({})", why.trim()));
             return None;
         };
-        let enter = ["nsenter".to_owned(), "--all".to_owned(), format!("--target={first}")];
-        let root = format!("/proc/{first}/root").into();
+
+        let enter = ["nsenter".to_owned(), "--all".to_owned(), format!("--target={init_pid}")];
+        let root = format!("/proc/{init_pid}/root").into();
         let machine = Self { init, child, input, prefix: enter.into(), root };
         machine.install("etc/quorate/hooks/service", &shipped("service"));
         machine.install("usr/local/bin/quorate", Path::new(crate::support::command::QUORATE));
         Some(machine)
     }
 
-    /// The same in a network of its own.
+    /// Boots a machine with the init system `init` in its own network namespace.
     pub(crate) fn alone(init: &'static str) -> Option<Self> {
         Self::of(init, &["unshare".to_owned(), "--net".to_owned()])
     }
 
+    /// Returns the host's path for a file in the machine. `name` has no leading slash.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }
 
-    /// Copies a program into it.
+    /// Copies the program `from` on the host to the path `name` in the machine.
     pub(crate) fn install(&self, name: &str, from: &Path) {
         self.write(name, "");
         copy_program(from, self.file(name));
         fs::set_permissions(self.file(name), Permissions::from_mode(0o755)).unwrap();
     }
 
-    /// Writes a file that can be executed, which only some have to be.
+    /// Writes a file in the machine. For simplicity, every file is made executable.
     pub(crate) fn write(&self, name: &str, text: &str) {
         let path = self.file(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -97,49 +106,52 @@ impl Machine {
         make_executable(&path);
     }
 
-    /// Runs a program inside, to its end.
+    /// Runs a command in the machine, and waits for it to exit. `words` is split at whitespace.
     pub(crate) fn run(&self, words: &str) -> Outcome {
         run(&self.prefix, words.split_whitespace())
     }
 
-    /// The same, with a program that has to work; gives what it printed.
+    /// Runs a command in the machine, and returns its output. Panics if the command fails.
     pub(crate) fn must(&self, words: &str) -> String {
         must(&self.prefix, words)
     }
 
-    /// Runs the hook `service` with these words.
+    /// Runs the shipped hook `service` with the arguments `words`.
     pub(crate) fn hook(&self, words: &str) -> Outcome {
         self.run(&format!("/etc/quorate/hooks/service {words}"))
     }
 
-    /// Has the init start or stop a service, as its operator would.
+    /// Runs the init system's command for `order`, such as `start` or `stop`, on the service
+    /// `name`.
     pub(crate) fn order(&self, order: &str, name: &str) -> String {
         match self.init {
             "openrc" => self.must(&format!("rc-service {name} {order}")),
             "runit" => self.must(&format!("sv -w 60 {order} {name}")),
+            // The remaining init system is systemd.
             _ => self.must(&format!("systemctl {order} {name}")),
         }
     }
 
-    /// Gives the init a service: a program of that name, a shell that does what `deeds` say.
-    /// Stopping it well takes up to 30 s.
-    pub(crate) fn define(&self, name: &str, deeds: &str) {
+    /// Defines the service `name` in the init system. The service runs the shell code `script` in a
+    /// copy of `/bin/sh` that is also called `name`. A graceful stop may take up to 30 s.
+    pub(crate) fn define(&self, name: &str, script: &str) {
         let program = format!("usr/local/bin/{name}");
         self.install(&program, Path::new("/bin/sh"));
+
         match self.init {
             "openrc" => {
-                let how = format!("command_background=yes\npidfile=/run/{name}.pid");
-                self.define_for_openrc(name, &format!("{how}\n{}", command(name, deeds)));
+                let settings = format!("command_background=yes\npidfile=/run/{name}.pid");
+                self.define_for_openrc(name, &format!("{settings}\n{}", command(name, script)));
             }
             "runit" => {
-                let text = format!("#!/bin/sh\nexec /{program} -c '{deeds}'\n");
+                let text = format!("#!/bin/sh\nexec /{program} -c '{script}'\n");
                 self.write(&format!("etc/sv/{name}/run"), &text);
                 self.write(&format!("etc/sv/{name}/down"), "");
                 self.attend(name);
             }
             _ => {
                 let text = format!(
-                    "[Service]\nExecStart=/{program} -c '{deeds}'\nRestart=always\n\
+                    "[Service]\nExecStart=/{program} -c '{script}'\nRestart=always\n\
                      TimeoutStopSec=30\n"
                 );
                 self.write(&format!("etc/systemd/system/{name}.service"), &text);
@@ -147,62 +159,74 @@ impl Machine {
         }
     }
 
-    /// Gives OpenRC a service, in its own words.
+    /// Defines an OpenRC service whose init script has the body `text`.
     pub(crate) fn define_for_openrc(&self, name: &str, text: &str) {
         let text = format!("#!/sbin/openrc-run\nretry=TERM/30/KILL/5\n{text}\n");
         self.write(&format!("etc/init.d/{name}"), &text);
-        // It takes no note of what changed in the second in which it looked.
+        // Force an update of OpenRC's dependency cache. OpenRC misses changes that are made within
+        // the same second as its last update.
         self.must("rc-update -u");
     }
 
-    /// Has runit look after a service that is there.
+    /// Enables an existing runit service, and waits until runit supervises it.
     pub(crate) fn attend(&self, name: &str) {
         self.must(&format!("ln -s /etc/sv/{name} /etc/service/{name}"));
-        eventually("runit looks after it", || self.run(&format!("sv status {name}")).code == 0);
+        eventually("runit supervises the service", || {
+            self.run(&format!("sv status {name}")).code == 0
+        });
     }
 
-    /// How many processes of that program there are. The shell forks for each `sleep`, and its child
-    /// has the same command line until it executes that, so children do not count.
+    /// Returns the number of running instances of the program `name`.
+    ///
+    /// Children of an instance are not counted. The test programs are shell loops that fork for
+    /// each `sleep`, and between fork and exec the child looks like a second instance.
     pub(crate) fn count(&self, name: &str) -> usize {
         let found = self.run(&format!("pgrep -f ^/usr/local/bin/{name}"));
+        // `pgrep` exits with 1 if nothing matches, and with 2 or more on an error.
         assert!(found.code < 2, "{}", found.stderr);
+
         let all: Vec<_> = found.stdout.lines().collect();
-        let is_first = |process: &&&str| {
+        let is_top_level = |process: &&&str| {
             let status = fs::read_to_string(self.file("proc").join(process).join("status"));
-            // A process that has ended meanwhile has no status.
+            // Skip a process whose parent is also in the list, because it is a child of an
+            // instance. Also skip a process that has exited since `pgrep` ran, and therefore has no
+            // status file.
             status.is_ok_and(|text| {
                 let parent = text.lines().find_map(|line| line.strip_prefix("PPid:"));
-                !all.contains(&parent.expect("every status has it").trim())
+                !all.contains(&parent.expect("the status has a PPid line").trim())
             })
         };
-        all.iter().filter(is_first).count()
+        all.iter().filter(is_top_level).count()
     }
 
-    /// The same after a start, which an init reports before its child has executed the program.
+    /// Waits until the program `name` runs, and returns the number of its instances. An init system
+    /// can report a successful start before its child has executed the program.
     pub(crate) fn count_started(&self, name: &str) -> usize {
         eventually(&format!("{name} runs under {}", self.init), || self.count(name) > 0);
         self.count(name)
     }
 
-    /// Kills all processes whose line is like that, and waits until they are buried.
+    /// Kills all processes whose command line matches `pattern`, and waits until they are reaped.
     pub(crate) fn kill(&self, pattern: &str) {
         let found = self.must(&format!("pgrep -f {pattern}"));
         let processes: Vec<_> = found.split_whitespace().collect();
         self.must(&format!("kill -KILL {}", processes.join(" ")));
         let is_there = |process: &&str| self.file("proc").join(process).exists();
-        eventually("they are dead", || !processes.iter().any(is_there));
+        eventually("the killed processes are gone", || !processes.iter().any(is_there));
     }
 }
 
-/// What to run, in the words of OpenRC.
-pub(crate) fn command(name: &str, deeds: &str) -> String {
-    format!("command=/usr/local/bin/{name}\ncommand_args=\"-c '{deeds}'\"")
+/// Returns the lines of an OpenRC init script that run the shell code `script` as the program
+/// `name`.
+pub(crate) fn command(name: &str, script: &str) -> String {
+    format!("command=/usr/local/bin/{name}\ncommand_args=\"-c '{script}'\"")
 }
 
 impl Drop for Machine {
     fn drop(&mut self) {
         drop(self.input.take());
-        // It takes its control group away, and only then ends.
+        // Wait for the script that runs the container, because it removes the container's control
+        // group before it exits.
         let _code = self.child.wait();
     }
 }
@@ -210,8 +234,9 @@ impl Drop for Machine {
 #[test]
 fn a_machine_that_fails_to_boot_fails_its_test_and_is_not_skipped() {
     let Some(_working) = Machine::alone("runit") else { return };
-    let apart = ["unshare", "--net"].map(str::to_owned);
-    let boot = || Machine::sharing("runit", &apart, &[Path::new("/no/such/folder")]).is_some();
+    let own_network = ["unshare", "--net"].map(str::to_owned);
+    let boot =
+        || Machine::sharing("runit", &own_network, &[Path::new("/no/such/folder")]).is_some();
     let failure = std::panic::catch_unwind(boot).unwrap_err();
     assert!(failure.downcast_ref::<String>().unwrap().contains("runit failed: mount"));
 }

@@ -1,17 +1,21 @@
-//! The recipe of contrib/postgres, typed from its page on three machines with systemd.
-//! tests/tools/lab/postgres does the work, and has many more faults.
+//! Tests the recipe in contrib/postgres by running the commands of its page on three machines with
+//! systemd.
+//!
+//! The script tests/tools/lab/postgres runs the scenarios. It can inject many more faults than are
+//! used here.
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
 use crate::support::command::{QUORATE, run};
 
 #[test]
-fn postgresql_keeps_every_commit_through_a_crowded_transfer_a_lost_primary_and_mistakes() {
+fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mistakes() {
     if require(&["pg_createcluster", "pgbouncer", "python3", "nft"]).is_none()
         || Machine::alone("systemd").is_none()
     {
         return;
     }
+
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/postgres");
     let faults = [
         "full_connections",

@@ -1,5 +1,7 @@
-//! The recipe of contrib/redis, typed from its page on machines with systemd.
-//! tests/tools/lab/redis does the work, and has more faults.
+//! Tests the recipe in contrib/redis by running the commands of its page on machines with systemd.
+//!
+//! The script tests/tools/lab/redis runs the scenarios. It can inject more faults than are used
+//! here.
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
@@ -11,6 +13,7 @@ fn redis_keeps_its_keys_when_a_server_returns_empty_or_outdated_or_refuses_write
     {
         return;
     }
+
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/redis");
     let faults = ["restarted_replica", "empty_primary", "outdated_copy", "failed_snapshot"];
     let printed = run(&[], [script, QUORATE, "two"].into_iter().chain(faults)).printed();

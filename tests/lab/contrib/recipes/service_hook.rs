@@ -1,4 +1,17 @@
-//! The hook `service` with stand-ins for the programs of three inits, which record their arguments.
+//! Tests the hook `service` against fakes of `systemctl`, `sv` and `rc-service` that record their
+//! arguments.
+//!
+//! Files in the bench's directory control the fakes:
+//!
+//! | file | meaning |
+//! |---|---|
+//! | `state` | the current state of the service |
+//! | `starts` | the state that the service has after a start |
+//! | `stubborn` | if it exists, a stop has no effect |
+//! | `immortal` | if it exists, a kill has no effect |
+//!
+//! The hook's own arguments are `SERVICE [within MILLISECONDS] [by INIT]`. The daemon appends the
+//! event, the node's role and the cluster's name.
 
 use std::fs;
 
@@ -36,25 +49,26 @@ case $*,$(cat state) in
 *stop,*) [ -e stubborn ] || echo inactive > state ;;
 esac"#;
 
+/// For each init system: its name, its control program, and the shell code that fakes that program.
 const INITS: [(&str, &str, &str); 3] = [
     ("systemd", "systemctl", SYSTEMCTL),
     ("runit", "sv", SV),
     ("openrc", "rc-service", RC_SERVICE),
 ];
 
-/// What the hook and the stand-ins need.
+/// The host's programs that the hook and the fakes need.
 const PROGRAMS: [&str; 5] = ["basename", "cat", "grep", "readlink", "sleep"];
 
-/// An init whose one service is in that state.
-fn init(program: &str, body: &str, state: &str) -> Option<Bench> {
+/// Returns a bench with a fake init system whose only service is in `state`.
+fn fake_init(program: &str, body: &str, state: &str) -> Option<Bench> {
     let bench = Bench::with(&PROGRAMS)?;
     bench.fake(program, body);
     fs::write(bench.file("starts"), "active\n").unwrap();
-    become_of(&bench, state);
+    set_state(&bench, state);
     Some(bench)
 }
 
-fn become_of(bench: &Bench, state: &str) {
+fn set_state(bench: &Bench, state: &str) {
     fs::write(bench.file("state"), format!("{state}\n")).unwrap();
 }
 
@@ -65,38 +79,48 @@ fn state(bench: &Bench) -> String {
 #[test]
 fn a_service_runs_on_the_master_and_is_stopped_everywhere_else() {
     for (name, program, body) in INITS {
-        let Some(bench) = init(program, body, "inactive") else { return };
+        let Some(bench) = fake_init(program, body, "inactive") else { return };
         follows_the_role(name, &bench);
-        let bench = init(program, body, "inactive").and_then(Bench::read_by_busybox);
-        bench.iter().for_each(|bench| follows_the_role(name, bench));
+
+        // Repeat the test with busybox's shell, if it is installed.
+        if let Some(bench) = fake_init(program, body, "inactive").and_then(Bench::read_by_busybox) {
+            follows_the_role(name, &bench);
+        }
     }
 }
 
+/// Asserts that the hook starts the service for the event `master`, and stops it for any other
+/// event. Each event is sent twice, because repeating it must be harmless. `name` is the init
+/// system.
 fn follows_the_role(name: &str, bench: &Bench) {
-    let told = |event: &str| {
+    let state_after = |event: &str| {
         let words = format!("shop by {name} {event} {event} cluster");
         let outcome = bench.run("service", &words);
         assert_eq!(outcome.code, 0, "{words}: {}", outcome.stderr);
         state(bench)
     };
-    assert_eq!(told("master"), "active", "{name}");
-    assert_eq!(told("master"), "active", "{name}");
+
+    assert_eq!(state_after("master"), "active", "{name}");
+    assert_eq!(state_after("master"), "active", "{name}");
+
     for event in ["backup", "no_quorum", "what-nobody-knows"] {
-        become_of(bench, "active");
-        assert_eq!(told(event), "inactive", "{name} {event}");
-        assert_eq!(told(event), "inactive", "{name} {event}");
+        set_state(bench, "active");
+        assert_eq!(state_after(event), "inactive", "{name} {event}");
+        assert_eq!(state_after(event), "inactive", "{name} {event}");
     }
+
     let calls = bench.calls();
     assert!(!calls.iter().any(|call| call.contains("kill")), "{name}: {calls:?}");
 }
 
 #[test]
-fn a_service_that_was_stopped_by_hand_is_noticed_and_not_touched() {
+fn the_check_reports_a_manually_stopped_service_and_does_not_start_it() {
     for (name, program, body) in INITS {
-        let Some(bench) = init(program, body, "active") else { return };
+        let Some(bench) = fake_init(program, body, "active") else { return };
         let words = format!("shop by {name} check master cluster");
         assert_eq!(bench.run("service", &words).code, 0, "{name}");
-        become_of(&bench, "inactive");
+
+        set_state(&bench, "inactive");
         bench.run("service", &words).refused(1, &["shop should run and is: stopped"]);
         assert_eq!(state(&bench), "inactive", "{name}");
     }
@@ -104,37 +128,44 @@ fn a_service_that_was_stopped_by_hand_is_noticed_and_not_touched() {
 
 /// F89
 #[test]
-fn a_service_that_does_not_stop_in_its_time_is_killed() {
+fn a_service_that_does_not_stop_within_the_timeout_is_killed() {
+    // Test only systemd and runit. OpenRC's `rc-service` has no kill command, so there would be no
+    // such call to look for.
     for (name, program, body) in &INITS[..2] {
-        let Some(bench) = init(program, body, "active") else { return };
+        let Some(bench) = fake_init(program, body, "active") else { return };
         fs::write(bench.file("stubborn"), "").unwrap();
+
         let words = format!("shop within 50 by {name} backup backup cluster");
         assert_eq!(bench.run("service", &words).code, 0, "{name}");
         let calls = bench.calls();
-        let asked = calls.iter().position(|call| call.contains("stop") || call.contains("down"));
+        let stop_requested =
+            calls.iter().position(|call| call.contains("stop") || call.contains("down"));
         let killed = calls.iter().position(|call| call.contains("kill"));
-        assert!(asked.is_some() && asked < killed, "{name}: {calls:?}");
+        assert!(stop_requested.is_some() && stop_requested < killed, "{name}: {calls:?}");
     }
 }
 
 #[test]
-fn a_service_that_cannot_be_stopped_is_a_failure() {
+fn the_hook_fails_if_the_service_cannot_be_stopped() {
     for (name, program, body) in INITS {
-        let Some(bench) = init(program, body, "active") else { return };
+        let Some(bench) = fake_init(program, body, "active") else { return };
         fs::write(bench.file("stubborn"), "").unwrap();
         fs::write(bench.file("immortal"), "").unwrap();
+
         let words = format!("shop within 50 by {name} backup backup cluster");
         bench.run("service", &words).refused(1, &["shop still runs"]);
     }
 }
 
 #[test]
-fn a_service_that_does_not_start_or_of_which_nothing_is_known_is_a_failure() {
+fn the_hook_fails_if_the_service_does_not_start_or_its_state_is_unknown() {
     for (name, program, body) in INITS {
-        let Some(bench) = init(program, body, "inactive") else { return };
+        let Some(bench) = fake_init(program, body, "inactive") else { return };
         fs::write(bench.file("starts"), "odd\n").unwrap();
         let words = format!("shop within 50 by {name} master master cluster");
         bench.run("service", &words).refused(1, &["shop was started and is now: changing"]);
+
+        // If the control program fails, the hook cannot confirm that the service has stopped.
         bench.fake(program, "exit 1");
         let words = format!("shop within 50 by {name} backup backup cluster");
         bench.run("service", &words).refused(1, &["shop still runs"]);
@@ -142,17 +173,17 @@ fn a_service_that_does_not_start_or_of_which_nothing_is_known_is_a_failure() {
 }
 
 #[test]
-fn what_crashed_under_openrc_is_started_all_the_same() {
-    let Some(bench) = init("rc-service", RC_SERVICE, "failed") else { return };
+fn a_crashed_openrc_service_is_reset_and_started() {
+    let Some(bench) = fake_init("rc-service", RC_SERVICE, "failed") else { return };
     assert_eq!(bench.run("service", "shop by openrc master master cluster").code, 0);
     assert!(bench.calls().contains(&"rc-service shop zap".to_owned()));
     assert_eq!(state(&bench), "active");
 }
 
 #[test]
-fn what_its_init_would_start_again_is_asked_to_stop_too() {
+fn runit_gets_a_stop_request_even_for_a_service_that_is_currently_down() {
     for state_before in ["failed", "inactive"] {
-        let Some(bench) = init("sv", SV, state_before) else { return };
+        let Some(bench) = fake_init("sv", SV, state_before) else { return };
         assert_eq!(bench.run("service", "shop by runit backup backup cluster").code, 0);
         assert!(bench.calls().contains(&"sv down shop".to_owned()), "{state_before}");
         assert_eq!(state(&bench), "inactive");
@@ -160,39 +191,45 @@ fn what_its_init_would_start_again_is_asked_to_stop_too() {
 }
 
 #[test]
-fn what_crashed_under_openrc_is_forgotten_on_a_backup() {
-    let Some(bench) = init("rc-service", RC_SERVICE, "failed") else { return };
+fn a_crashed_openrc_service_is_stopped_and_then_reset_on_a_backup_node() {
+    let Some(bench) = fake_init("rc-service", RC_SERVICE, "failed") else { return };
     fs::write(bench.file("stubborn"), "").unwrap();
+
     let words = "shop within 60000 by openrc backup backup cluster";
     assert_eq!(bench.run("service", words).code, 0);
     let calls = bench.calls();
-    let asked = calls.iter().position(|call| call == "rc-service shop stop");
+    let stop_requested = calls.iter().position(|call| call == "rc-service shop stop");
     let zapped = calls.iter().position(|call| call == "rc-service shop zap");
-    assert!(asked.is_some() && asked < zapped, "{calls:?}");
+    assert!(stop_requested.is_some() && stop_requested < zapped, "{calls:?}");
 }
 
 #[test]
-fn the_init_that_runs_here_is_found_by_its_mark() {
+fn the_running_init_system_is_detected_by_its_directory_in_run() {
     let Some(holder) = Holder::try_new(&["--mount"]) else { return };
     let Some(mut bench) = Bench::with(&PROGRAMS) else { return };
     bench.prefix.clone_from(&holder.prefix);
     must(&holder.prefix, "mount -t tmpfs none /run");
+
     for (name, program, body) in INITS {
-        let mark = if name == "systemd" { "systemd/system" } else { name };
+        let run_directory = if name == "systemd" { "systemd/system" } else { name };
         bench.fake(program, body);
         fs::write(bench.file("state"), "inactive\n").unwrap();
-        must(&holder.prefix, &format!("mkdir -p /run/{mark}"));
+        must(&holder.prefix, &format!("mkdir -p /run/{run_directory}"));
+
         assert_eq!(bench.run("service", "shop backup backup cluster").code, 0, "{name}");
         let calls = bench.calls();
         let program = format!("{program} ");
         assert!(calls.iter().all(|call| call.starts_with(&program)), "{name}: {calls:?}");
         assert!(!calls.is_empty(), "{name}");
-        must(&holder.prefix, &format!("rm -r /run/{}", mark.split('/').next().unwrap()));
+
+        // The hook detects the init system by its directory in /run. Remove that directory, so that
+        // the next round does not detect this init system again.
+        must(&holder.prefix, &format!("rm -r /run/{}", run_directory.split('/').next().unwrap()));
     }
 }
 
 #[test]
-fn words_that_make_no_sense_touch_no_service() {
+fn the_service_hook_rejects_invalid_arguments() {
     for (words, why) in [
         ("", "no name"),
         ("--now", "no name"),

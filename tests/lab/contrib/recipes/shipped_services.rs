@@ -1,5 +1,5 @@
-//! quorate as a service of three inits, by the shipped service files, with the hook `service`.
-//! Each init starts, stops and restarts its own daemon.
+//! Tests quorate with the shipped service files under OpenRC, runit and systemd. Each init system
+//! starts, stops and restarts its own daemon, and the hook `service` runs a service on the master.
 
 use std::fs;
 use std::path::Path;
@@ -16,98 +16,120 @@ use crate::support::master_poller::Watch;
 
 const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];
 
-/// What a node is given to do.
+/// The lines that are appended to each node.yaml: a log of masterships, and hooks that run the
+/// service `shop` on the master.
 const HOOKS: &str = "acting_log: /var/lib/quorate/acting.log\nhooks:
   master: [/etc/quorate/hooks/service, shop]
   backup: [/etc/quorate/hooks/service, shop, within, \"2000\"]
   no_quorum: [/etc/quorate/hooks/service, shop, within, \"2000\"]\n";
 
-/// Three nodes, one under each init, with a service of that init.
+/// A cluster of three nodes, one under each init system. Every machine defines the service `shop`.
 struct InitCluster {
+    /// The machine of each node, in the order of `NAMES` and `INITS`.
     machines: Vec<Machine>,
+    /// Polls the status of the nodes, and records whether two of them were master at once.
     watch: Watch,
     _network: Network,
 }
 
 impl InitCluster {
+    /// Boots the machines and starts their daemons. Returns `None` if the test must be skipped.
     fn new() -> Option<Self> {
         let network = Network::of(NAMES.len())?;
-        let with = INITS.into_iter().zip(network.prefixes());
-        let machines: Vec<_> = with.map_while(|(init, net)| Machine::of(init, &net)).collect();
+        let inits = INITS.into_iter().zip(network.prefixes());
+        let machines: Vec<_> =
+            inits.map_while(|(init, prefix)| Machine::of(init, &prefix)).collect();
         if machines.len() < INITS.len() {
             return None;
         }
-        found(&machines, &network.addresses());
+
+        create_cluster(&machines, &network.addresses());
         for (machine, init) in machines.iter().zip(INITS) {
             machine.define("shop", WILLING);
-            serve(machine, init);
+            install_and_start(machine, init);
         }
+
         let sockets = machines.iter().map(|machine| machine.file("run/quorate/quorate.sock"));
         let watch = Watch::over(NAMES.map(str::to_owned).into_iter().zip(sockets));
         Some(Self { machines, watch, _network: network })
     }
 
-    /// Where the service runs: never on two. One that had it before another was seen with it, and
-    /// has it still, had it at the same time.
+    /// Returns the index of the machine that runs the service. Panics if two machines run it at
+    /// once.
+    ///
+    /// The machines are inspected one after the other, so a service that has just moved can be seen
+    /// on two of them. In that case the first machine is inspected again, and the function panics
+    /// only if the service still runs there.
     fn holder(&self) -> Option<usize> {
-        let has_it = |index: &usize| self.machines[*index].count("shop") > 0;
-        let mut found = (0..NAMES.len()).filter(has_it);
-        let (first, second) = (found.next()?, found.next());
-        if let Some(second) = second {
-            assert!(!has_it(&first), "it runs on {} and {}", NAMES[first], NAMES[second]);
-        }
-        second.or(Some(first))
+        let runs_service = |index: &usize| self.machines[*index].count("shop") > 0;
+        let mut holders = (0..NAMES.len()).filter(runs_service);
+
+        let first = holders.next()?;
+        let Some(second) = holders.next() else { return Some(first) };
+        assert!(
+            !runs_service(&first),
+            "the service runs on {} and {}",
+            NAMES[first],
+            NAMES[second]
+        );
+        Some(second)
     }
 
-    /// Hands mastership over to that node, once it may have it.
-    fn moves_to(&self, index: usize) {
+    /// Transfers mastership to the node `index`, retrying until the node is eligible. Then waits
+    /// until the service runs there.
+    fn move_service_to(&self, index: usize) {
         let transfer = format!("quorate transfer {}", NAMES[index]);
-        eventually("mastership is where it shall be", || {
+        eventually("the target node is master, or the transfer is accepted", || {
             self.holder().is_some_and(|holder| {
                 holder == index || self.machines[holder].run(&transfer).code == 0
             })
         });
-        self.runs_on(&[index]);
+        self.await_service_on(&[index]);
     }
 
-    /// Waits until the service runs on a master of `those`, looking all the time.
-    fn runs_on(&self, those: &[usize]) {
-        eventually("the service runs there", || {
-            self.holder().is_some_and(|holder| those.contains(&holder))
+    /// Waits until the service runs on one of `candidates`, and that node is master. Every poll
+    /// also verifies that the service does not run twice.
+    fn await_service_on(&self, candidates: &[usize]) {
+        eventually("the service runs on an expected node", || {
+            self.holder().is_some_and(|holder| candidates.contains(&holder))
         });
-        let holder = self.holder().expect("nothing fails now");
-        self.watch.until("the node where it runs is master", |view| {
+        let holder = self.holder().expect("the service keeps running");
+        self.watch.until("the node that runs the service is master", |view| {
             acting(view, NAMES[holder]).map(|_| ())
         });
     }
 }
 
-/// Makes one cluster of the machines.
-fn found(machines: &[Machine], addresses: &[String]) {
-    let mut text = String::new();
+/// Sets up a node on each machine, and creates a cluster from these nodes.
+fn create_cluster(machines: &[Machine], addresses: &[String]) {
+    // The first `quorate init` prints a whole cluster.yaml that ends with the list of nodes. Each
+    // further one prints an entry to append to that list.
+    let mut cluster_yaml = String::new();
     for ((machine, name), address) in machines.iter().zip(NAMES).zip(addresses) {
         machine.install("usr/local/bin/quorate", Path::new(QUORATE));
         let init = format!("quorate init --name {name} --advertise {address}");
-        if text.is_empty() {
-            let choices = format!("timing: {}\nnodes:\n", hooked_cluster::TIMING);
-            let whole = machine.must(&format!("{init} --cluster shop"));
-            text = whole.replace("nodes:\n", &choices);
+        if cluster_yaml.is_empty() {
+            let timing = format!("timing: {}\nnodes:\n", hooked_cluster::TIMING);
+            let printed = machine.must(&format!("{init} --cluster shop"));
+            cluster_yaml = printed.replace("nodes:\n", &timing);
         } else {
-            text.push_str(&machine.must(&init));
+            cluster_yaml.push_str(&machine.must(&init));
         }
+
         let path = machine.file("etc/quorate/node.yaml");
-        let node = fs::read_to_string(&path).unwrap();
-        fs::write(&path, node + HOOKS).unwrap();
+        let node_yaml = fs::read_to_string(&path).unwrap();
+        fs::write(&path, node_yaml + HOOKS).unwrap();
     }
+
     for machine in machines {
-        machine.write("etc/quorate/cluster.yaml", &text);
+        machine.write("etc/quorate/cluster.yaml", &cluster_yaml);
         machine.must("quorate init --from /etc/quorate/cluster.yaml");
     }
 }
 
-/// Gives the init its daemon by the files that the program has for it, and has it started: then it
-/// answers, whether or not there is a majority.
-fn serve(machine: &Machine, init: &str) {
+/// Installs quorate's service files for `init`, and starts the daemon. The daemon must respond as
+/// soon as the start has returned, even without a majority.
+fn install_and_start(machine: &Machine, init: &str) {
     machine.must(&format!("quorate service {init} --root /"));
     match init {
         "openrc" => {
@@ -118,19 +140,21 @@ fn serve(machine: &Machine, init: &str) {
         "runit" => machine.attend("quorate"),
         _ => drop(machine.must("systemctl enable quorate")),
     }
+
     machine.order("start", "quorate");
     machine.must("quorate status");
 }
 
-/// Has the init tell its daemon to read node.yaml again, and sees that it does.
-fn reloads(machine: &Machine, init: &str) {
+/// Reloads the daemon through its init system, and waits until the daemon logs the reload.
+fn reload(machine: &Machine, init: &str) {
     machine.order("reload", "quorate");
-    // systemd has no journal here, and is asked by a test of its own.
+    // The systemd machine has no journal to read. `sd_notify.rs` tests reloading under systemd.
     let log = match init {
         "openrc" => "var/log/quorate.log",
         "runit" => "var/log/quorate/current",
         _ => return,
     };
+
     let log = machine.file(log);
     eventually("node.yaml is read again", || {
         whole_lines(&log).is_ok_and(|log| log.contains("node.yaml reloaded"))
@@ -139,27 +163,38 @@ fn reloads(machine: &Machine, init: &str) {
 
 #[test]
 fn a_service_follows_its_master_through_machines_with_three_real_inits() {
-    let Some(mut scene) = InitCluster::new() else { return };
+    let Some(mut cluster) = InitCluster::new() else { return };
     for index in 0..NAMES.len() {
-        let machine = &scene.machines[index];
+        let machine = &cluster.machines[index];
         let others: Vec<_> = (0..NAMES.len()).filter(|other| *other != index).collect();
-        scene.moves_to(index);
-        reloads(machine, INITS[index]);
+
+        // Reload the master's daemon.
+        cluster.move_service_to(index);
+        reload(machine, INITS[index]);
+
+        // Kill the master's daemon. Its service must stop, and the init system must restart the
+        // daemon.
         machine.kill("^(/usr/local/bin/)?quorate.serve");
-        eventually("what it ran as master is undone", || scene.holder() != Some(index));
-        scene
-            .watch
-            .until("its init has started it again", |view| view[NAMES[index]].as_ref().map(|_| ()));
-        scene.moves_to(index);
+        eventually("the killed master's service has stopped", || cluster.holder() != Some(index));
+        cluster.watch.until("the init system has restarted the daemon", |view| {
+            view[NAMES[index]].as_ref().map(|_| ())
+        });
+
+        // Stop the master's daemon through the init system. Its service must have stopped when that
+        // command returns.
+        cluster.move_service_to(index);
         machine.order("stop", "quorate");
         assert_eq!(machine.count("shop"), 0, "{}", INITS[index]);
-        scene.runs_on(&others);
+        cluster.await_service_on(&others);
         machine.order("start", "quorate");
     }
-    let wrong = scene.watch.end();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+
+    // Neither the polled status reports nor the nodes' logs may show two masters at once.
+    let violations = cluster.watch.end();
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+
     let logs: Vec<_> =
-        scene.machines.iter().map(|it| it.file("var/lib/quorate/acting.log")).collect();
+        cluster.machines.iter().map(|it| it.file("var/lib/quorate/acting.log")).collect();
     let logs: Vec<_> = logs.iter().map(std::path::PathBuf::as_path).collect();
     if let Some(verdict) = check(&logs) {
         assert_eq!(verdict.code, 0, "{}", verdict.words);
@@ -167,28 +202,39 @@ fn a_service_follows_its_master_through_machines_with_three_real_inits() {
 }
 
 #[test]
-fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped() {
+fn a_restart_under_openrc_starts_dependents_but_not_services_that_quorate_stopped() {
     let Some(machine) = Machine::alone("openrc") else { return };
     machine.must("quorate init-files openrc --root / --binary /opt/master");
+
+    // A fake of the quorate binary. When it is started as `serve` or `service-runner`, it creates
+    // /run/serve or /run/service-runner. When it is terminated, it stops the service `shop`.
     let stand_in = "#!/bin/sh\ncase $1 in serv*) ;; *) exit ;; esac\n\
         trap 'env -i /sbin/rc-service shop stop; exit' INT TERM\n: >/run/$1\n\
         while :; do sleep 0.1; done\n";
     machine.write("opt/master", stand_in);
     machine.define("shop", WILLING);
-    for (name, mark) in [("quorate", "run/serve"), ("quorate-services", "run/service-runner")] {
+
+    for (name, started_file) in
+        [("quorate", "run/serve"), ("quorate-services", "run/service-runner")]
+    {
+        // The service `dependent` needs the service `name`, and creates /run/again whenever it
+        // starts.
         let dependent = format!("depend() {{ need {name}; }}\nstart() {{ : >/run/again; }}");
         machine.define_for_openrc("dependent", &dependent);
         machine.order("start", "dependent");
         machine.order("start", "shop");
-        eventually("the stand-in runs", || machine.file(mark).exists());
+        eventually("the stand-in runs", || machine.file(started_file).exists());
         machine.must("rm /run/again");
+
         machine.order("restart", name);
-        eventually("the restart is over", || machine.run("pgrep -f openrc-run").code == 1);
+        // `pgrep` exits with 1 if no process matches.
+        eventually("the restart has finished", || machine.run("pgrep -f openrc-run").code == 1);
         assert_eq!(
             (machine.count("shop"), machine.file("run/again").exists()),
             (0, true),
             "{name}"
         );
+
         machine.order("stop", name);
     }
 }
@@ -197,10 +243,15 @@ fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped
 fn openrc_stops_the_runner_before_the_units() {
     let Some(machine) = Machine::alone("openrc") else { return };
     machine.must("quorate init-files openrc --root /");
+    // The service `local` asks to start after all other services, including quorate's service
+    // runner, `quorate-services`.
     machine.define_for_openrc("local", "depend() { after *; }");
     machine.define("shop", WILLING);
     machine.must("rc-update add local default");
     machine.order("start", "shop");
+
+    // `iafter` prints the services that OpenRC starts before `quorate-services`, and therefore
+    // stops after it. They must include `shop`, but not `local`, which is configured to start last.
     let earlier = machine.must("rc-service quorate-services iafter");
     let earlier: Vec<_> = earlier.split_whitespace().collect();
     assert!(earlier.contains(&"shop") && !earlier.contains(&"local"), "{earlier:?}");

@@ -1,22 +1,29 @@
-//! What a unit costs and inherits under real inits, while nothing happens and when it changes.
+//! Tests the side effects of managing a unit under a real init system: the processes that quorate
+//! starts to watch the unit, and the OOM score that the unit inherits.
 
 use super::eventually;
 use super::inits::Machine;
 use crate::support::skipping::{NO_OOM_SCORE, skip};
 
-/// A program that starts no process once it runs.
+/// Shell code for a service that starts no further process once it is running. The trailing `:`
+/// keeps the shell from replacing itself with `sleep`.
 const QUIET: &str = "sleep 100000; :";
-/// Prints how many processes the machine starts within 18 s, beside the two of this script. That is
-/// longer than the interval of every examination.
+/// A script that prints how many processes the machine starts within 18 s. That is longer than the
+/// interval of any periodic check of a unit.
+///
+/// Process ids are assigned sequentially, so the script takes the difference between a new id at
+/// the end and one at the start. It subtracts 2 for the processes that it starts itself.
 const COUNT_PROCESSES: &str = "#!/bin/sh\nfirst=$(sh -c 'echo $$')\nsleep 18\n\
                                echo $(($(sh -c 'echo $$') - first - 2))\n";
 
-/// A machine that is a cluster by itself, and whose service `shop` runs the unit `app`.
+/// Returns a single-node cluster whose service `shop` runs the unit `app`. `define` must create
+/// that unit.
 fn machine_with_unit(init: &'static str, define: impl FnOnce(&Machine)) -> Option<Machine> {
     let machine = Machine::alone(init)?;
     machine.must("ip link set lo up");
     machine.must(&format!("quorate init-files {init} --root /"));
     define(&machine);
+
     machine.must("quorate init --name alpha --advertise 127.0.0.1:9901 --cluster shop --start");
     machine.must("quorate service add shop run.unit=app");
     await_running(&machine);
@@ -30,18 +37,22 @@ fn await_running(machine: &Machine) {
     });
 }
 
+/// Waits for a period of 18 s in which the machine starts no process. The script `COUNT_PROCESSES`
+/// measures one such period per attempt.
 fn await_quiet(machine: &Machine) {
     machine.write("count", COUNT_PROCESSES);
     eventually("no process is started", || machine.must("/count").trim() == "0");
 }
 
 #[test]
-fn a_running_unit_costs_no_process_and_its_end_is_still_noticed() {
+fn watching_a_running_unit_starts_no_process_and_still_detects_its_exit() {
     for init in ["openrc", "runit"] {
         let Some(machine) = machine_with_unit(init, |it| it.define("app", QUIET)) else { return };
         await_quiet(&machine);
 
-        // OpenRC has not noticed a crash, and runit would repair one by itself.
+        // Bring the unit down in a way that the init system does not repair, so that quorate has
+        // to. Under OpenRC a kill suffices, because OpenRC does not notice a crash. runit would
+        // restart a killed unit, so there the unit is stopped instead.
         if init == "openrc" {
             machine.kill("^/usr/local/bin/app");
         } else {
@@ -52,12 +63,17 @@ fn a_running_unit_costs_no_process_and_its_end_is_still_noticed() {
 }
 
 #[test]
-fn the_own_status_function_of_a_unit_is_asked_although_no_file_of_openrc_changes() {
+fn a_custom_status_function_is_polled_although_no_openrc_state_file_changes() {
+    /// Shell code that overrides OpenRC's `status` function for the unit `app`. Each call appends
+    /// one byte to /run/asked. While /run/sick exists, the function returns 32, which means
+    /// "crashed". Starting the unit removes /run/sick.
     const FUNCTIONS: &str = r#"if [ "$RC_SVCNAME" = app ]; then
         status() { echo >>/run/asked; [ ! -e /run/sick ] || return 32; default_status; }
         start_pre() { rm -f /run/sick; }
     fi"#;
 
+    // `FUNCTIONS` defines a custom `status` function. OpenRC accepts that in the unit's init script
+    // and in its global configuration, so test both.
     for file in ["etc/init.d/app", "etc/rc.conf"] {
         let define = |machine: &Machine| {
             machine.define("app", QUIET);
@@ -65,9 +81,10 @@ fn the_own_status_function_of_a_unit_is_asked_although_no_file_of_openrc_changes
             machine.write(file, &format!("{code}\n{FUNCTIONS}\n"));
         };
         let Some(machine) = machine_with_unit("openrc", define) else { return };
-        let questions = || std::fs::metadata(machine.file("run/asked")).unwrap().len();
-        let earlier = questions();
-        eventually("the unit is asked again and again", || questions() >= earlier + 4);
+
+        let status_calls = || std::fs::metadata(machine.file("run/asked")).unwrap().len();
+        let earlier = status_calls();
+        eventually("the status function is called repeatedly", || status_calls() >= earlier + 4);
 
         machine.write("run/sick", "");
         eventually("the unit is restarted", || !machine.file("run/sick").exists());
@@ -78,6 +95,8 @@ fn the_own_status_function_of_a_unit_is_asked_although_no_file_of_openrc_changes
 #[test]
 fn the_oom_killer_takes_the_daemon_and_the_runner_last_and_their_unit_as_usual() {
     let Some(machine) = machine_with_unit("openrc", |it| it.define("app", QUIET)) else { return };
+
+    // Skip the test if this host does not allow lowering an OOM score.
     machine.write("lower", "#!/bin/sh\necho -900 >/proc/self/oom_score_adj\n");
     if machine.run("/lower").code != 0 {
         return skip(NO_OOM_SCORE);

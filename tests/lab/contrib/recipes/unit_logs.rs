@@ -1,11 +1,14 @@
-//! A program that fails under a real systemd: the status has the cause, and only its node has the log.
+//! Tests programs that fail under a real systemd. The status must show the cause, but not the
+//! program's log, which stays on the node.
 
 use super::eventually;
 use super::inits::Machine;
 
+/// The message that the failing test program prints to its standard error.
 const COMPLAINT: &str = "bad option at line 1";
 
-/// The lab's systemd has no units of its own, and discards all output.
+/// Starts journald and sends the units' output to it. The test machine's systemd has no stock
+/// units, and discards all output by default.
 fn start_journal(machine: &Machine) {
     let journal = "[Service]\nType=notify\nExecStart=/usr/lib/systemd/systemd-journald\n";
     machine.write("etc/systemd/system/systemd-journald.service", journal);
@@ -19,30 +22,37 @@ fn start_journal(machine: &Machine) {
 }
 
 #[test]
-fn the_command_that_the_status_advises_shows_the_complaint_of_a_unit_or_a_program() {
+fn the_command_that_status_suggests_shows_the_error_output_of_a_unit_or_program() {
     let Some(machine) = Machine::alone("systemd") else { return };
     start_journal(&machine);
     machine.must("ip link set lo up");
-    let line = machine.must("quorate init --name alpha --advertise 127.0.0.1:9901 --cluster shop");
-    machine.write("etc/quorate/cluster.yaml", &line);
+    let cluster_yaml =
+        machine.must("quorate init --name alpha --advertise 127.0.0.1:9901 --cluster shop");
+    machine.write("etc/quorate/cluster.yaml", &cluster_yaml);
     machine.must("quorate init --from /etc/quorate/cluster.yaml");
     machine.must("quorate init-files systemd --root /");
+
+    // Define two services that fail: `dns` runs a unit, and `web` runs a command.
     machine.write("usr/local/bin/app", &format!("#!/bin/sh\necho $1: {COMPLAINT} >&2\nexit 1\n"));
     let unit = "[Service]\nExecStartPre=/usr/local/bin/app dns\nExecStart=/bin/sleep 1000\n";
     machine.write("etc/systemd/system/app.service", unit);
     machine.write("etc/quorate/services/dns.yaml", "run: {unit: app}\n");
     machine.write("etc/quorate/services/web.yaml", "run: {command: [/usr/local/bin/app, web]}\n");
     machine.must("systemctl start quorate quorate-services");
+
     for (name, why) in
         [("dns", "unit app did not start"), ("web", "/usr/local/bin/app exited with code 1")]
     {
         let cause = format!("\n{name} failed on alpha: {why}\n");
-        let test = format!("quorate service test {name}");
+        let suggested_command = format!("quorate service test {name}");
         eventually(&cause, || {
             let status = machine.run("quorate status").stdout;
-            status.contains(&cause) && status.contains(&test)
+            status.contains(&cause) && status.contains(&suggested_command)
         });
-        eventually(&test, || machine.run(&test).stdout.contains(&format!("{name}: {COMPLAINT}")));
+        eventually(&suggested_command, || {
+            machine.run(&suggested_command).stdout.contains(&format!("{name}: {COMPLAINT}"))
+        });
     }
+
     assert!(!machine.run("quorate status --json").stdout.contains(COMPLAINT));
 }

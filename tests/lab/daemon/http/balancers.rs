@@ -1,5 +1,8 @@
-//! HAProxy, configured as contrib/doc/load-balancers.md says, in front of services that outlive the
-//! daemons; and what the tests of all balancers share.
+//! Tests of HAProxy, and helpers that the tests of all load balancers share.
+//!
+//! HAProxy is configured as in contrib/doc/load-balancers.md. Its backends are stub services that
+//! keep running when a daemon dies. HAProxy finds the master either by HTTP health checks or by
+//! agent checks, in which it connects to a TCP port of each daemon and reads `up` or `down`.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -9,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use super::{Reply, connect, door, founded_with, read_to_end};
+use super::{Reply, connect, founded_with, http_address, read_to_end};
 use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
 use crate::support::command::Running;
 use crate::support::polling::eventually;
@@ -17,10 +20,12 @@ use crate::support::skipping::skip;
 use crate::support::stub_server::{StubServer, response};
 use crate::support::time_scale::PATIENCE;
 
+/// The pages of the manual in which `recipe` searches for example configurations.
 const DOCUMENTS: [&str; 3] =
     ["contrib/doc/load-balancers.md", "contrib/doc/http.md", "contrib/doc/web.md"];
 
-/// A program of the system; none, and a visible line, where it is not installed.
+/// Returns the path of the installed program `name`. If the program is missing, reports the test as
+/// skipped and returns `None`.
 pub(super) fn found(name: &str) -> Option<PathBuf> {
     let folders = ["/usr/local/sbin", "/usr/sbin", "/usr/bin"].iter();
     let program = folders.map(|folder| Path::new(folder).join(name)).find(|path| path.exists());
@@ -30,72 +35,85 @@ pub(super) fn found(name: &str) -> Option<PathBuf> {
     program
 }
 
-/// The recipe between these marks of the document, without the words around it.
+/// Returns the example configuration `name` from the manual, which is the content of the code block
+/// that follows the marker `<!-- name -->`.
 pub(super) fn recipe(name: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let text = DOCUMENTS.map(|path| fs::read_to_string(root.join(path)).unwrap()).concat();
+
     let begin = format!("<!-- {name} -->\n```");
     let (_, rest) = text.split_once(&begin).unwrap_or_else(|| panic!("no {begin:?}"));
+    // Skip the rest of the line that opens the code block.
     let (_, rest) = rest.split_once('\n').unwrap();
     let (recipe, _) = rest.split_once("\n```").unwrap();
     format!("{recipe}\n")
 }
 
-/// Starts a balancer that reads that configuration; what it says goes to a file beside it.
+/// Writes `configuration` to a file and runs the command `line`, with `FILE` replaced by that
+/// file's path. Returns the process and the path of its log.
 pub(super) fn start(cluster: &Cluster, line: &[&str], configuration: &str) -> (Running, PathBuf) {
     let path = cluster.place().join("balancer.conf");
     fs::write(&path, configuration).unwrap();
     let log = cluster.place().join("balancer.log");
-    let words = line.iter().map(|word| word.replace("FILE", path.to_str().unwrap()));
-    (Running::start(&[], words, File::create(&log).unwrap()), log)
+    let arguments = line.iter().map(|word| word.replace("FILE", path.to_str().unwrap()));
+    (Running::start(&[], arguments, File::create(&log).unwrap()), log)
 }
 
-/// Who answers through the balancer, if somebody does. nginx takes a caller that ends its side for
-/// one that has left.
+/// Sends a request to the balancer at `address`, and returns the name of the node whose service
+/// replied with status 200.
+///
+/// The connection is not half-closed after the request, because nginx would treat that as a client
+/// that has disconnected.
 pub(super) fn served_by(address: &str) -> Option<String> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let request = format!("GET /primary HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).ok()?;
+
     let reply = Reply::of(&read_to_end(stream))?;
     let node = reply.head.lines().find_map(|line| {
         let (name, value) = line.split_once(": ")?;
         name.eq_ignore_ascii_case("x-quorate-node").then(|| value.to_owned())
     });
-    node.filter(|_| reply.status == 200)
+    if reply.status == 200 { node } else { None }
 }
 
-/// Through the balancers at `doors` the master is reached, and the next one when it is gone.
-pub(super) fn follow_a_failover(cluster: &mut Cluster, doors: &[String], log: &Path) {
-    let (first, _) = cluster.settles();
-    let reached = |master: &str| {
-        for door in doors {
-            eventually(&format!("{door} leads to {master}: {}", log.display()), || {
-                (served_by(door)? == master).then_some(())
+/// Asserts that the balancers at the addresses `fronts` route to the current master: at first,
+/// after the master crashes, and after a transfer back to the restarted node.
+pub(super) fn follow_a_failover(cluster: &mut Cluster, fronts: &[String], log: &Path) {
+    let (first, _) = cluster.await_settled();
+    let await_routing_to = |master: &str| {
+        for front in fronts {
+            eventually(&format!("{front} leads to {master}: {}", log.display()), || {
+                (served_by(front)? == master).then_some(())
             });
         }
     };
-    reached(&first);
+    await_routing_to(&first);
+
     let others: Vec<&str> =
         ["alpha", "bravo", "charlie"].into_iter().filter(|name| *name != first).collect();
     cluster.crash(&first);
-    let next = cluster.until("another acts", |view| {
-        let acts = |name: &&&str| crate::support::cluster::acting(view, name).is_some();
-        others.iter().find(acts).map(|name| (*name).to_owned())
+    let next = cluster.until("another node is master", |view| {
+        let mut candidates = others.iter().copied();
+        let master = candidates.find(|name| crate::support::cluster::acting(view, name).is_some());
+        master.map(str::to_owned)
     });
-    reached(&next);
+    await_routing_to(&next);
+
     cluster.node(&first).start();
-    cluster.settles();
-    // A planned one, back.
+    cluster.await_settled();
+
+    // Move mastership back with a planned transfer.
     let node = cluster.node(&next);
-    eventually("it is ready to lead again", || {
+    eventually("the restarted node accepts the transfer", || {
         (node.ask(&["transfer", &first]).code == 0).then_some(())
     });
-    cluster.settles_on(&first, &others);
-    reached(&first);
+    cluster.await_settled_on(&first, &others);
+    await_routing_to(&first);
 }
 
-/// Hands mastership to that node, as soon as it may have it.
+/// Transfers mastership to the node `to`, and retries until the transfer succeeds.
 pub(super) fn moved(cluster: &Cluster, to: &str) {
     eventually(&format!("{to} takes over"), || {
         (cluster.nodes[0].ask(&["transfer", to]).code == 0).then_some(())
@@ -103,63 +121,79 @@ pub(super) fn moved(cluster: &Cluster, to: &str) {
 }
 
 #[test]
-fn the_agent_says_up_on_the_master_and_down_with_the_reason_elsewhere() {
+fn the_agent_replies_up_on_the_master_and_down_with_a_reason_on_other_nodes() {
     let mut cluster = with_agents(agent_port(&unused_address()));
     cluster.start();
-    let (master, _) = cluster.settles();
-    let agent = |cluster: &Cluster, name: &str| read_to_end(connect(&agent(cluster, name)));
-    assert_eq!(agent(&cluster, &master), "up\n");
+    let (master, _) = cluster.await_settled();
+    let agent_reply =
+        |cluster: &Cluster, name: &str| read_to_end(connect(&agent_address(cluster, name)));
+
+    assert_eq!(agent_reply(&cluster, &master), "up\n");
     let follower = cluster.nodes.iter().find(|node| node.name != master).unwrap().name.clone();
-    assert_eq!(agent(&cluster, &follower), format!("down #it follows {master}\n"));
+    assert_eq!(agent_reply(&cluster, &follower), format!("down #it follows {master}\n"));
+
     cluster.node(&master).ask(&["transfer", &follower]).printed();
-    eventually("it is up", || (agent(&cluster, &follower) == "up\n").then_some(()));
-    assert!(agent(&cluster, &master).starts_with("down #"));
-    // What stands still says nothing, and does not say yes when it goes on.
+    eventually("the new master replies up", || {
+        (agent_reply(&cluster, &follower) == "up\n").then_some(())
+    });
+    assert!(agent_reply(&cluster, &master).starts_with("down #"));
+
+    // A connection that was opened to a master must not get the answer `up` once that node has been
+    // replaced. The transfer above has made `follower` the master. Freeze it, connect to its agent
+    // port, wait for another master, and then let it resume.
     cluster.node(&follower).signal(Signal::STOP);
-    let mut call = connect(&self::agent(&cluster, &follower));
-    cluster.until("another acts", |view| {
+    let mut pending = connect(&agent_address(&cluster, &follower));
+    cluster.until("another node is master", |view| {
         view.values()
             .flatten()
-            .find(|one| one.role.as_str() == "master" && one.node != follower)
+            .find(|report| report.role.as_str() == "master" && report.node != follower)
             .map(|_| ())
     });
+
     cluster.node(&follower).signal(Signal::CONT);
     let mut text = String::new();
-    call.read_to_string(&mut text).unwrap();
+    pending.read_to_string(&mut text).unwrap();
     assert!(text.starts_with("down #"), "{text}");
 }
 
-/// A port that no other test has its agents at.
+/// Returns the port on which a node answers HAProxy's agent checks: the port in `address` plus
+/// 7000. Each test has its own port in `address`, so the results do not collide between tests.
 fn agent_port(address: &str) -> u16 {
-    address.rsplit_once(':').unwrap().1.parse::<u16>().unwrap() + 7_000
+    let (_, port) = address.rsplit_once(':').unwrap();
+    port.parse::<u16>().unwrap() + 7_000
 }
 
-/// Three nodes with agents at that port, each of its own address.
+/// Creates a three-node cluster in which each node answers agent checks on `port` of its own IP
+/// address.
 fn with_agents(port: u16) -> Cluster {
     founded_with(3, |_| format!("agent: \"HOST:{port}\"\n"))
 }
 
-/// Where the node answers an agent-check.
-fn agent(cluster: &Cluster, name: &str) -> String {
+/// Returns the address at which the node `name` answers HAProxy's agent checks.
+fn agent_address(cluster: &Cluster, name: &str) -> String {
     let node = cluster.nodes.iter().find(|node| node.name == name).unwrap();
+    // `node.more` holds the extra lines of node.yaml. `with_agents` has set it to the single line
+    // `agent: "ADDRESS"`.
     node.more.trim().trim_start_matches("agent: ").trim_matches('"').to_owned()
 }
 
-/// A program that serves at `address` and says whose it is, whatever becomes of its node's daemon.
+/// Starts a stub service at `address` whose responses name the node `name`. The service keeps
+/// running if that node's daemon dies.
 pub(super) fn serve(name: &str, address: &str) {
     let answer = answer_of(name);
     StubServer::http_on(TcpListener::bind(address).unwrap(), move |_| answer.clone()).detach();
 }
 
-/// The response of the service beside that node.
+/// Returns the HTTP response of the stub service that belongs to the node `name`.
 pub(super) fn answer_of(name: &str) -> String {
     response(200, &format!("X-Quorate-Node: {name}\r\nConnection: close\r\n"), "")
 }
 
-/// HAProxy with the recipe, in front of a service beside each node.
+/// HAProxy with the configuration from the manual, in front of one stub service per node.
 struct HaProxy {
     cluster: Cluster,
-    /// Where it listens: by checks, and by agents.
+    /// The two frontend addresses. The first routes by HTTP health checks, the second by agent
+    /// checks.
     fronts: Vec<String>,
     running: Running,
     log: PathBuf,
@@ -170,31 +204,40 @@ impl HaProxy {
         let haproxy = found("haproxy")?;
         let fronts = loopback_addresses(2);
         let services = loopback_addresses(3);
-        let port = agent_port(&fronts[0]);
-        let mut cluster = with_agents(port);
+        let port_of_agents = agent_port(&fronts[0]);
+        let mut cluster = with_agents(port_of_agents);
         cluster.start();
+
+        // Replace the manual's example addresses by those of this cluster.
         let mut text = recipe("haproxy") + &recipe("haproxy-agent");
         for (index, name) in ["alpha", "bravo", "charlie"].iter().enumerate() {
-            let http = door(&cluster, name);
-            let (host, port) = http.rsplit_once(':').unwrap();
-            let shown = format!("10.0.0.{}", index + 1);
+            let http = http_address(&cluster, name);
+            let (host, http_port) = http.rsplit_once(':').unwrap();
+            let example_host = format!("10.0.0.{}", index + 1);
             serve(name, &services[index]);
-            text = text.replace(&format!("{shown}:5432"), &services[index]).replace(&shown, host);
-            text = text.replace("port 9902", &format!("port {port}"));
+            text = text
+                .replace(&format!("{example_host}:5432"), &services[index])
+                .replace(&example_host, host);
+            text = text.replace("port 9902", &format!("port {http_port}"));
         }
-        text = text.replace("agent-port 9903", &format!("agent-port {port}"));
+
+        text = text.replace("agent-port 9903", &format!("agent-port {port_of_agents}"));
+        // The stub services speak HTTP, and frequent checks keep the test short.
         text = text.replace("mode tcp", "mode http").replace("inter 1s", "inter 100ms");
         text = text.replace("bind :5432", &format!("bind {}", fronts[0]));
         text = text.replace("bind :5433", &format!("bind {}", fronts[1]));
+
         let admin = cluster.place().join("admin");
         text += &format!("\nglobal\n    stats socket {} level admin\n", admin.display());
         let (running, log) =
             start(&cluster, &[haproxy.to_str().unwrap(), "-db", "-f", "FILE"], &text);
-        eventually("HAProxy can be asked", || UnixStream::connect(&admin).ok());
+        eventually("the admin socket of HAProxy accepts connections", || {
+            UnixStream::connect(&admin).ok()
+        });
         Some(Self { cluster, fronts, running, log })
     }
 
-    /// Answers a command on its administration socket.
+    /// Sends `command` to HAProxy's admin socket, and returns the reply.
     fn ask(&self, command: &str) -> String {
         let mut stream = UnixStream::connect(self.cluster.place().join("admin")).unwrap();
         writeln!(stream, "{command}").unwrap();
@@ -203,12 +246,14 @@ impl HaProxy {
         answer
     }
 
-    /// The state of a server of the backend `agents`, as its statistics show it.
+    /// Returns the `status` column of HAProxy's statistics for the server `name` in the backend
+    /// `agents`.
     fn state(&self, name: &str) -> String {
+        const STATUS_COLUMN: usize = 17;
         let statistics = self.ask("show stat");
         let start = format!("agents,{name},");
         let line = statistics.lines().find(|line| line.starts_with(&start)).unwrap();
-        line.split(',').nth(17).unwrap().to_owned()
+        line.split(',').nth(STATUS_COLUMN).unwrap().to_owned()
     }
 
     fn stop(mut self) {
@@ -225,23 +270,31 @@ fn haproxy_follows_a_failover_by_checks_and_by_agents() {
 }
 
 #[test]
-fn maintenance_that_was_set_in_haproxy_stays_until_it_is_ended_there() {
+fn agent_replies_do_not_end_a_maintenance_that_was_set_in_haproxy() {
     let Some(haproxy) = HaProxy::start() else { return };
-    let (master, _) = haproxy.cluster.settles();
-    let is = |name: &str, state: &str| {
+    let (master, _) = haproxy.cluster.await_settled();
+    let await_state = |name: &str, state: &str| {
         eventually(&format!("{name} is {state}"), || (haproxy.state(name) == state).then_some(()));
     };
-    is(&master, "UP");
+    await_state(&master, "UP");
+
     haproxy.ask(&format!("set server agents/{master} state maint"));
-    is(&master, "MAINT");
-    // Both agents change their answer meanwhile, and HAProxy asks both as often.
+    await_state(&master, "MAINT");
+
+    // The node `master` has been put into HAProxy's state `MAINT`, which no agent reply may end.
+    // Move mastership away from that node and back, so that its reply changes to `down` and then to
+    // `up`.
+    //
+    // The state of the other node shows when HAProxy has seen each change, because it polls both
+    // nodes at the same rate.
     let other = if master == "alpha" { "bravo" } else { "alpha" };
     moved(&haproxy.cluster, other);
-    is(other, "UP");
+    await_state(other, "UP");
     moved(&haproxy.cluster, &master);
-    eventually("the other one is down", || haproxy.state(other).starts_with("DOWN").then_some(()));
+    eventually("the other node is down", || haproxy.state(other).starts_with("DOWN").then_some(()));
     assert_eq!(haproxy.state(&master), "MAINT");
+
     haproxy.ask(&format!("set server agents/{master} state ready"));
-    is(&master, "UP");
+    await_state(&master, "UP");
     haproxy.stop();
 }

@@ -3,158 +3,202 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One sample: its name, its labels as they are written, its value.
+/// One sample line of the exposition.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Sample {
     pub(super) name: String,
+    /// The unparsed text between the braces. It is empty if the sample has no labels.
     pub(super) labels: String,
     pub(super) value: f64,
 }
 
-/// One family.
+/// A metric family: the samples that follow one pair of `# HELP` and `# TYPE` lines.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Family {
+    /// The metric type, such as `counter` or `gauge`.
     pub(super) kind: String,
     pub(super) samples: Vec<Sample>,
 }
 
-/// All families of a text.
+/// Parses `text`, and returns its metric families by name.
 ///
 /// # Errors
-/// The first line that is wrong, and why.
+/// Returns a message that describes the first invalid line or inconsistent histogram.
 pub(super) fn read(text: &str) -> Result<BTreeMap<String, Family>, String> {
     let mut families: BTreeMap<String, Family> = BTreeMap::new();
-    let mut current: Option<String> = None;
-    let mut series = BTreeSet::new();
+    let mut current_family: Option<String> = None;
+    // The name and labels of each sample so far, to detect duplicates.
+    let mut seen_series = BTreeSet::new();
+
     let text = text.strip_suffix('\n').ok_or("no newline at the end")?;
     let mut lines = text.split('\n');
     while let Some(line) = lines.next() {
-        let wrong = |why: &str| Err(format!("{why}: {line:?}"));
+        let reject = |why: &str| Err(format!("{why}: {line:?}"));
+
+        // A `# HELP` line and the `# TYPE` line after it begin a new family.
         if let Some(rest) = line.strip_prefix("# HELP ") {
-            let Some((name, help)) = rest.split_once(' ') else { return wrong("no help") };
+            let Some((name, help)) = rest.split_once(' ') else { return reject("no help") };
             let kind = lines.next().and_then(|next| next.strip_prefix(&format!("# TYPE {name} ")));
-            let Some(kind) = kind else { return wrong("no type follows") };
+            let Some(kind) = kind else { return reject("no type follows") };
             if !["counter", "gauge", "histogram", "summary"].contains(&kind) || help.is_empty() {
-                return wrong("no such type, or no help");
+                return reject("no such type, or no help");
             }
+
             let family = Family { kind: kind.to_owned(), samples: Vec::new() };
             if !is_name(name) || families.insert(name.to_owned(), family).is_some() {
-                return wrong("no name, or told twice");
+                return reject("no name, or told twice");
             }
-            current = Some(name.to_owned());
+            current_family = Some(name.to_owned());
             continue;
         }
-        let Some(family) = &current else { return wrong("before any family") };
-        let sample = sample(line)?;
-        let kind = families[family].kind.clone();
-        let part = sample.name.strip_prefix(family.as_str()).unwrap_or("another family");
-        let is_part = match kind.as_str() {
-            "histogram" => ["_bucket", "_sum", "_count"].contains(&part),
-            "summary" => ["_sum", "_count"].contains(&part),
-            _ => part.is_empty(),
-        };
-        if !is_part || (kind == "counter") != (family.ends_with("_total") && part.is_empty()) {
-            return wrong("not of this family, or of another type than its name says");
+
+        // Every other line must be a sample of the current family.
+        let Some(family_name) = &current_family else { return reject("before any family") };
+        let family = families.get_mut(family_name).expect("the current family was inserted");
+        let sample = parse_sample(line)?;
+
+        if !fits_family(&sample.name, family_name, &family.kind) {
+            return reject("not of this family, or of another type than its name says");
         }
-        if !series.insert((sample.name.clone(), sample.labels.clone())) {
-            return wrong("told twice");
+        if !seen_series.insert((sample.name.clone(), sample.labels.clone())) {
+            return reject("told twice");
         }
-        if kind != "gauge" && (sample.value < 0.0 || sample.value.is_nan()) {
-            return wrong("below zero");
+        if family.kind != "gauge" && (sample.value < 0.0 || sample.value.is_nan()) {
+            return reject("below zero");
         }
-        families.get_mut(family).expect("it is there").samples.push(sample);
+
+        family.samples.push(sample);
     }
+
     for (name, family) in families.iter().filter(|(_, family)| family.kind == "histogram") {
         check_histogram(name, family)?;
     }
     Ok(families)
 }
 
-fn sample(line: &str) -> Result<Sample, String> {
-    let wrong = |why: &str| format!("{why}: {line:?}");
-    let end = line.find(['{', ' ']).ok_or_else(|| wrong("no value"))?;
+/// Returns whether a sample named `sample_name` is valid in the family `family_name`, whose metric
+/// type is `kind`.
+///
+/// A sample has the name of its family, plus a suffix in a histogram or summary. The name of a
+/// counter must end in `_total`, and the name of a gauge must not.
+fn fits_family(sample_name: &str, family_name: &str, kind: &str) -> bool {
+    let Some(suffix) = sample_name.strip_prefix(family_name) else { return false };
+    match kind {
+        "histogram" => ["_bucket", "_sum", "_count"].contains(&suffix),
+        "summary" => ["_sum", "_count"].contains(&suffix),
+        "counter" => suffix.is_empty() && family_name.ends_with("_total"),
+        _ => suffix.is_empty() && !family_name.ends_with("_total"),
+    }
+}
+
+/// Parses a line of the form `name value` or `name{labels} value`.
+fn parse_sample(line: &str) -> Result<Sample, String> {
+    let error = |why: &str| format!("{why}: {line:?}");
+    let end = line.find(['{', ' ']).ok_or_else(|| error("no value"))?;
     let (name, rest) = line.split_at(end);
     let (labels, value) = match rest.strip_prefix('{') {
         Some(rest) => {
-            let end = labels_end(rest).ok_or_else(|| wrong("labels without an end"))?;
+            let end = labels_end(rest).ok_or_else(|| error("labels without an end"))?;
             let (labels, rest) = rest.split_at(end);
-            (labels, rest.strip_prefix("} ").ok_or_else(|| wrong("no space"))?)
+            (labels, rest.strip_prefix("} ").ok_or_else(|| error("no space"))?)
         }
+        // There are no labels. Skip the space after the name.
         None => ("", &rest[1..]),
     };
+
     let number = match value {
         "NaN" => f64::NAN,
         "+Inf" => f64::INFINITY,
         _ if value.bytes().all(|byte| byte.is_ascii_digit() || b".-".contains(&byte)) => {
-            value.parse().map_err(|_| wrong("no number"))?
+            value.parse().map_err(|_| error("no number"))?
         }
-        _ => return Err(wrong("no number")),
+        _ => return Err(error("no number")),
     };
+
     if !is_name(name) {
-        return Err(wrong("no name"));
+        return Err(error("no name"));
     }
     Ok(Sample { name: name.to_owned(), labels: labels.to_owned(), value: number })
 }
 
-/// Where the labels end: `a="b",c="d"`, with `\\`, `\"` and `\n` as the only escapes.
+/// Returns the offset of the `}` that ends the label list at the start of `text`, or `None` if the
+/// list is malformed. A list has the form `a="b",c="d"`. The only valid escapes in a value are
+/// `\\`, `\"` and `\n`.
 fn labels_end(text: &str) -> Option<usize> {
-    let mut at = 0;
+    let mut offset = 0;
     loop {
-        let name = text[at..].find("=\"")?;
-        if !is_name(&text[at..at + name]) {
+        // Skip the label's name and the `="` after it.
+        let name_length = text[offset..].find("=\"")?;
+        if !is_name(&text[offset..offset + name_length]) {
             return None;
         }
-        at += name + 2;
+        offset += name_length + 2;
+
+        // Skip the quoted value.
         loop {
-            let found = at + text[at..].find(['"', '\\', '\n'])?;
-            at = found + 1;
+            let found = offset + text[offset..].find(['"', '\\', '\n'])?;
+            offset = found + 1;
             match text.as_bytes()[found] {
                 b'"' => break,
-                b'\\' if [b'\\', b'"', b'n'].contains(text.as_bytes().get(at)?) => at += 1,
+                b'\\' if [b'\\', b'"', b'n'].contains(text.as_bytes().get(offset)?) => offset += 1,
                 _ => return None,
             }
         }
-        match text.as_bytes().get(at)? {
-            b',' => at += 1,
-            b'}' => return Some(at),
+
+        match text.as_bytes().get(offset)? {
+            b',' => offset += 1,
+            b'}' => return Some(offset),
             _ => return None,
         }
     }
 }
 
+/// Returns whether `name` is a valid metric or label name. Only lower-case snake case is accepted.
 fn is_name(name: &str) -> bool {
-    let begins = name.starts_with(|c: char| c.is_ascii_lowercase());
-    begins && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
+    let starts_with_letter = name.starts_with(|c: char| c.is_ascii_lowercase());
+    starts_with_letter
+        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
 }
 
-/// Steps rise, counts too, and the last step has all of them.
+/// Checks that a histogram is consistent. Its bucket bounds must increase, its bucket counts must
+/// not decrease, and its last bucket must be `+Inf` and equal `_count`.
 fn check_histogram(name: &str, family: &Family) -> Result<(), String> {
-    let of = |part: &str| -> Vec<&Sample> {
-        family.samples.iter().filter(|sample| sample.name == format!("{name}{part}")).collect()
+    let with_suffix = |suffix: &str| -> Vec<&Sample> {
+        family.samples.iter().filter(|sample| sample.name == format!("{name}{suffix}")).collect()
     };
-    let (buckets, counts) = (of("_bucket"), of("_count"));
-    let step = |sample: &Sample| -> f64 {
+    let buckets = with_suffix("_bucket");
+    let counts = with_suffix("_count");
+
+    // An invalid bound becomes NaN, which fails every comparison below.
+    let upper_bound = |sample: &Sample| -> f64 {
         let bound = sample.labels.trim_start_matches("le=\"").trim_end_matches('"');
         if bound == "+Inf" { f64::INFINITY } else { bound.parse().unwrap_or(f64::NAN) }
     };
-    let rises = buckets
+
+    let is_ascending = buckets
         .windows(2)
-        .all(|pair| step(pair[0]) < step(pair[1]) && pair[0].value <= pair[1].value);
-    let is_whole = counts.len() == 1
-        && of("_sum").len() == 1
-        && buckets
-            .last()
-            .is_some_and(|last| step(last) == f64::INFINITY && last.value == counts[0].value);
-    if rises && is_whole { Ok(()) } else { Err(format!("{name} is no histogram: {family:?}")) }
+        .all(|pair| upper_bound(pair[0]) < upper_bound(pair[1]) && pair[0].value <= pair[1].value);
+    let has_one_count_and_sum = counts.len() == 1 && with_suffix("_sum").len() == 1;
+    let covers_everything =
+        |bucket: &Sample| upper_bound(bucket) == f64::INFINITY && bucket.value == counts[0].value;
+    let is_complete =
+        has_one_count_and_sum && buckets.last().is_some_and(|last| covers_everything(last));
+
+    if is_ascending && is_complete {
+        Ok(())
+    } else {
+        Err(format!("{name} is no histogram: {family:?}"))
+    }
 }
 
 #[test]
-fn what_is_no_exposition_is_refused() {
-    let sound =
+fn the_parser_rejects_malformed_input() {
+    let valid =
         "# HELP a_total b\n# TYPE a_total counter\na_total{x=\"\\\\\\\"\\n}\",y=\"\"} 1.5\n";
-    assert_eq!(read(sound).unwrap()["a_total"].samples[0].labels, "x=\"\\\\\\\"\\n}\",y=\"\"");
+    assert_eq!(read(valid).unwrap()["a_total"].samples[0].labels, "x=\"\\\\\\\"\\n}\",y=\"\"");
+
     let gauge = "# HELP a b\n# TYPE a gauge\n";
-    for wrong in [
+    for malformed in [
         "a 1\n",
         "# HELP a b\na 1\n",
         "# HELP a \n# TYPE a gauge\na 1\n",
@@ -173,6 +217,6 @@ fn what_is_no_exposition_is_refused() {
          h_count 1\n",
         "# HELP h b\n# TYPE h histogram\nh_bucket{le=\"1\"} 1\nh_sum 1\nh_count 1\n",
     ] {
-        assert!(read(wrong).is_err(), "{wrong}");
+        assert!(read(malformed).is_err(), "{malformed}");
     }
 }

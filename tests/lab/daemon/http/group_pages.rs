@@ -1,6 +1,6 @@
-//! The public pages of groups.
+//! Tests of the public status pages that each show one group of checks.
 
-use super::{founded, get, shows, start_monitoring};
+use super::{await_json_value, founded, get, start_monitoring};
 use crate::support::polling::eventually;
 
 const CHECKS: &str = "checks:
@@ -11,60 +11,83 @@ const CHECKS: &str = "checks:
 pages:
   - {name: bolt, group: bolt-sites, title: bolt-title}
 public: {title: ours-title, text: ours-text}";
+/// The three public pages, as pairs of a fictitious customer and the path of that customer's page.
+/// Every check name, group, title and note on a page begins with the customer's name.
 const OWNERS: [(&str, &str); 3] =
     [("acme", "/public/acme"), ("bolt", "/public/bolt"), ("ours", "/public")];
 
 #[test]
-fn no_page_names_anything_of_another_page() {
+fn a_public_page_reveals_nothing_that_belongs_to_another_page() {
     let mut cluster = founded(1);
     start_monitoring(&mut cluster, CHECKS);
-    let (node, door) = (&cluster.nodes[0], &cluster.nodes[0].http);
+    let node = &cluster.nodes[0];
+    let http = &node.http;
     node.ask(&["page", "add", "acme", "group=acme-sites", "title=acme-title"]).printed();
     node.ask(&["note", "ours-general"]).printed();
+
+    // Give each page an incident and a note.
     for (owner, page) in OWNERS {
-        let (check, json) = (format!("{owner}-shop"), format!("{page}/status.json"));
-        assert_eq!(get(door, &format!("/beat/{check}/fail")).status, 200);
+        let check = format!("{owner}-shop");
+        let json = format!("{page}/status.json");
+        assert_eq!(get(http, &format!("/beat/{check}/fail")).status, 200);
         node.ask(&["note", &format!("{owner}-note"), "--check", &check]).printed();
-        shows(door, &json, "/incidents/0/check", &check);
-        shows(door, &json, "/notes/0/text", &format!("{owner}-note"));
+        await_json_value(http, &json, "/incidents/0/check", &check);
+        await_json_value(http, &json, "/notes/0/text", &format!("{owner}-note"));
     }
+
+    // Each page mentions only the customer to whom it belongs (`owner`). No page mentions the
+    // private check `internal`.
     for (owner, page) in OWNERS {
         for other in ["acme", "bolt", "ours", "internal"] {
             for file in ["", "/", "/status.json", "/feed.atom", "/feed.json"] {
-                let body = get(door, &format!("{page}{file}")).body;
+                let body = get(http, &format!("{page}{file}")).body;
                 assert_eq!(body.contains(&format!("{other}-")), other == owner, "{page}: {body}");
                 assert!(!body.contains("internal"), "{body}");
             }
-            let badge = get(door, &format!("{page}/badge/state/{other}-shop.svg"));
+            let badge = get(http, &format!("{page}/badge/state/{other}-shop.svg"));
             assert_eq!(badge.status, if other == owner { 200 } else { 404 });
         }
     }
+
     for path in ["acme/bolt/", "acme/../bolt/", "acme/%2e%2e/status.json", "nobody/"] {
-        assert_eq!(get(door, &format!("/public/{path}")).status, 404, "{path}");
+        assert_eq!(get(http, &format!("/public/{path}")).status, 404, "{path}");
     }
 
-    assert_ne!(node.ask(&["page", "remove", "bolt"]).code, 0, "the main page would show it");
+    assert_ne!(
+        node.ask(&["page", "remove", "bolt"]).code,
+        0,
+        "the removal would put bolt-shop on the main page"
+    );
     node.ask(&["page", "remove", "acme"]).printed();
-    eventually("it is gone", || (get(door, "/public/acme/").status == 404).then_some(()));
-    assert!(!get(door, "/public/status.json").body.contains("acme"));
+    eventually("the removed page is gone", || {
+        (get(http, "/public/acme/").status == 404).then_some(())
+    });
+    assert!(!get(http, "/public/status.json").body.contains("acme"));
 }
 
 #[test]
-fn a_page_needs_no_check_and_outlasts_its_last_one() {
+fn a_page_exists_before_its_first_check_and_after_its_last_one_is_removed() {
     let mut cluster = founded(1);
     cluster.start();
-    cluster.settles();
-    let (node, door) = (&cluster.nodes[0], &cluster.nodes[0].http);
+    cluster.await_settled();
+    let node = &cluster.nodes[0];
+    let http = &node.http;
+
+    // A page is served at `/public/NAME`, so its name must not clash with the other paths there.
+    // Exit code 65 means that the edit is invalid.
     for name in ["badge", "a/b", "feed.atom"] {
         assert_eq!(node.ask(&["page", "add", name, "group=Acme"]).code, 65, "{name}");
     }
+
     node.ask(&["page", "add", "acme", "group=Acme"]).printed();
-    shows(door, "/public/acme/status.json", "/state", "unknown");
+    await_json_value(http, "/public/acme/status.json", "/state", "unknown");
+
     node.ask(&["check", "add", "job", "beat=1h", "group=Acme"]).printed();
-    shows(door, "/public/acme/status.json", "/checks/0/name", "job");
-    assert_eq!(get(door, "/public/").status, 404);
+    await_json_value(http, "/public/acme/status.json", "/checks/0/name", "job");
+    assert_eq!(get(http, "/public/").status, 404);
+
     node.ask(&["check", "remove", "job"]).printed();
     node.ask(&["page", "set", "acme", "name=2026", "title=New"]).printed();
-    let status = shows(door, "/public/2026/status.json", "/title", "New");
+    let status = await_json_value(http, "/public/2026/status.json", "/title", "New");
     assert_eq!(status["checks"], serde_json::json!([]));
 }

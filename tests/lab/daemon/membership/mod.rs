@@ -1,4 +1,4 @@
-//! Nodes that join, leave, move and change their keys.
+//! Tests of nodes that join, leave, change their address or change their key.
 
 pub(crate) mod address_change;
 pub(crate) mod revocations;

@@ -1,5 +1,5 @@
-//! Forged packets in the name of a member's machine: TCP resets, and ICMP messages that it is
-//! unreachable.
+//! Tests with packets that appear to come from a member's machine: forged TCP resets, and ICMP
+//! messages that report the machine as unreachable.
 
 use crate::lab::support::network::{Network, require};
 use crate::support::cluster::{Cluster, report};
@@ -7,8 +7,9 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::run;
 use crate::support::polling::eventually;
 
-/// Run at a member's machine: throws that many resets at the other side of its sessions with the
-/// address given, by numbers drawn at random, as somebody would who does not see what they say.
+/// A Python script that runs on a member's machine and forges TCP resets for that machine's
+/// connections. Its arguments are the peer's IP address and the number of resets to send there. The
+/// sequence numbers are random, like those of an attacker who cannot observe the traffic.
 const RESETS: &str = r#"
 import random, socket, struct, sys
 there, count = sys.argv[1], int(sys.argv[2])
@@ -41,27 +42,30 @@ for number in range(count):
 print("%d resets for %d sessions" % (count, len(sessions)))
 "#;
 
-/// Three daemons on machines of their own; gives the master's place and term, too.
-fn apart() -> Option<(Network, Cluster, usize, u64)> {
+/// Starts three daemons on separate machines. Returns the network, the cluster, the master's index
+/// and its term.
+fn start_on_separate_machines() -> Option<(Network, Cluster, usize, u64)> {
     let network = Network::of(3)?;
     let cluster = ClusterBuilder::at(&network.addresses()).prefixes(&network.prefixes()).start();
-    let (master, term) = cluster.settles();
-    let place = cluster.nodes.iter().position(|node| node.name == master).unwrap();
-    Some((network, cluster, place, term))
+    let (master, term) = cluster.await_settled();
+    let master_index = cluster.nodes.iter().position(|node| node.name == master).unwrap();
+    Some((network, cluster, master_index, term))
 }
 
 /// H30
 #[test]
-fn resets_by_somebody_who_does_not_see_the_sessions_end_none_of_them() {
+fn tcp_resets_with_guessed_sequence_numbers_close_no_connection() {
     let Some(()) = require(&["python3"]) else { return };
-    let Some((network, cluster, master, term)) = apart() else { return };
+    let Some((network, cluster, master, term)) = start_on_separate_machines() else { return };
+
     let follower = (master + 1) % 3;
-    let there = network.addresses()[master].split(':').next().unwrap().to_owned();
-    let line = ["python3", "-c", RESETS, &there, "20000"];
-    let thrown = run(&network.prefixes()[follower], line);
-    assert_eq!(thrown.code, 0, "{}", thrown.stderr);
+    let master_ip = network.addresses()[master].split(':').next().unwrap().to_owned();
+    let line = ["python3", "-c", RESETS, &master_ip, "20000"];
+    let outcome = run(&network.prefixes()[follower], line);
+    assert_eq!(outcome.code, 0, "{}", outcome.stderr);
+
     let name = cluster.nodes[master].name.clone();
-    assert_eq!(cluster.settles(), (name, term));
+    assert_eq!(cluster.await_settled(), (name, term));
     for node in &cluster.nodes {
         let log = node.log();
         assert!(!log.contains("lost the connection"), "{log}");
@@ -70,23 +74,28 @@ fn resets_by_somebody_who_does_not_see_the_sessions_end_none_of_them() {
 
 /// H30
 #[test]
-fn a_machine_that_is_said_not_to_be_there_is_called_less_and_less_often_and_found_again() {
-    let Some((network, cluster, master, term)) = apart() else { return };
+fn a_node_backs_off_from_a_peer_that_icmp_reports_unreachable_and_later_reconnects() {
+    let Some((network, cluster, master, term)) = start_on_separate_machines() else { return };
     let caller = (master + 1) % 3;
     let names: Vec<_> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
+
     network.deny(caller, master);
-    eventually("it says that nobody is there", || {
-        let words = format!("cannot reach {}: ", names[master]);
-        cluster.nodes[caller].log().contains(&words).then_some(())
+    eventually("the caller logs that the master is unreachable", || {
+        let message = format!("cannot reach {}: ", names[master]);
+        cluster.nodes[caller].log().contains(&message).then_some(())
     });
+
+    // The node `caller` must keep trying to connect to the master, but not in a tight loop: at
+    // least once and fewer than 40 times in 5 s.
     let before = network.denied_calls(master);
-    cluster.outlives(&names[caller], 5_000);
+    cluster.let_run_for(&names[caller], 5_000);
     let calls = network.denied_calls(master) - before;
-    assert!((1..40).contains(&calls), "{calls} calls in five seconds");
+    assert!((1..40).contains(&calls), "{calls} connection attempts in five seconds");
+
     network.heal();
-    cluster.until("it is heard again", |view| {
+    cluster.until("the master reaches the caller again", |view| {
         let peers = &report(view, &names[master])?.peers;
         peers.iter().find(|peer| peer.id == names[caller]).filter(|peer| peer.heard).map(|_| ())
     });
-    assert_eq!(cluster.settles(), (names[master].clone(), term));
+    assert_eq!(cluster.await_settled(), (names[master].clone(), term));
 }

@@ -1,4 +1,4 @@
-//! Connections between nodes.
+//! Tests of the network connections between nodes.
 
 pub(crate) mod addresses;
 pub(crate) mod forged_packets;

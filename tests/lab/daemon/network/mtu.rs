@@ -1,4 +1,5 @@
-//! Links that drop large packets (a wrong MTU): heartbeats pass, documents do not.
+//! Tests of links that drop large packets, as happens with a wrong MTU. Heartbeats get through, but
+//! a large edit of cluster.yaml does not.
 
 use std::fs;
 
@@ -7,64 +8,79 @@ use quorate_config::wire::codec::hash_of;
 use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::support::cluster::report;
 
-/// What passes: a heartbeat and its answer, and no page of a document.
+/// The largest packet that a restricted link delivers. A heartbeat and its reply fit, but the
+/// packets of a large cluster.yaml do not.
 const PACKET_BYTES: u32 = 1_000;
 
-/// Asks alpha for a document that such a link lets nobody have; gives the document too.
-fn edited(led: &mut NamespaceCluster) -> (String, i32) {
-    let before = led.cluster.node("alpha").ask(&["show"]).printed();
-    let file = led.cluster.place().join("large.yaml");
-    // No two lines are alike, so that the patch is large too.
+/// Applies an edit on alpha that is too large for a restricted link. Returns the new text of
+/// cluster.yaml and the exit code of `quorate apply`.
+fn apply_large_edit(scene: &mut NamespaceCluster) -> (String, i32) {
+    let before = scene.cluster.node("alpha").ask(&["show"]).printed();
+    let file = scene.cluster.place().join("large.yaml");
+
+    // Make every line different, so that the edit is large even when it is sent as a patch.
     let lines = (0..300_u32).map(|number| format!("# {}\n", hash_of(&number.to_be_bytes())));
     let text = before + &lines.collect::<String>();
     fs::write(&file, &text).unwrap();
-    let words = ["apply", file.to_str().unwrap(), "--wait", "3s"];
-    let code = led.cluster.node("alpha").ask(&words).code;
+
+    let arguments = ["apply", file.to_str().unwrap(), "--wait", "3s"];
+    let code = scene.cluster.node("alpha").ask(&arguments).code;
     (text, code)
 }
 
-fn all_have(led: &mut NamespaceCluster, text: &str) {
-    led.cluster.until("all have the document's revision", |view| {
+/// Waits until all nodes have the same revision of cluster.yaml, and asserts that it equals `text`.
+fn all_have(scene: &mut NamespaceCluster, text: &str) {
+    scene.cluster.until("all have the document's revision", |view| {
         let revision = |name| Some(report(view, name)?.revision);
-        let [alpha, bravo, charlie] = ["alpha", "bravo", "charlie"].map(revision);
+        let alpha = revision("alpha");
+        let bravo = revision("bravo");
+        let charlie = revision("charlie");
         (alpha.is_some() && alpha == bravo && bravo == charlie).then_some(())
     });
+
     for name in ["alpha", "bravo", "charlie"] {
-        assert_eq!(led.cluster.node(name).ask(&["show"]).printed(), text);
+        assert_eq!(scene.cluster.node(name).ask(&["show"]).printed(), text);
     }
 }
 
 /// F22
 #[test]
-fn a_follower_whose_link_lets_no_document_through_costs_neither_the_edit_nor_the_master() {
-    let Some(mut led) = NamespaceCluster::of(3) else { return };
-    led.network.narrow(0, 1, PACKET_BYTES);
-    led.stays_with_alpha();
-    let (text, code) = edited(&mut led);
-    assert_eq!(code, 0, "charlie can take it");
-    led.acts_on("alpha", led.term);
-    // Bravo gets it from charlie.
-    all_have(&mut led, &text);
-    led.network.heal();
-    led.stays_with_alpha();
+fn a_low_mtu_link_to_one_follower_neither_blocks_an_edit_nor_causes_a_failover() {
+    let Some(mut scene) = NamespaceCluster::of(3) else { return };
+    scene.network.narrow(0, 1, PACKET_BYTES);
+    scene.assert_alpha_stays_master();
+
+    let (text, code) = apply_large_edit(&mut scene);
+    assert_eq!(code, 0, "alpha and charlie should commit the edit");
+    scene.assert_stays_master("alpha", scene.term);
+
+    // bravo cannot receive the edit from alpha, but gets it from charlie.
+    all_have(&mut scene, &text);
+
+    scene.network.heal();
+    scene.assert_alpha_stays_master();
 }
 
 /// F22
 #[test]
-fn a_master_whose_links_let_no_document_through_gives_way_and_its_edit_is_told_as_unknown() {
-    let Some(mut led) = NamespaceCluster::of(3) else { return };
+fn a_master_with_only_low_mtu_links_is_replaced_and_the_outcome_of_its_edit_is_unknown() {
+    let Some(mut scene) = NamespaceCluster::of(3) else { return };
     for other in [1, 2] {
-        led.network.narrow(0, other, PACKET_BYTES);
+        scene.network.narrow(0, other, PACKET_BYTES);
     }
-    led.stays_with_alpha();
-    let (text, code) = edited(&mut led);
-    assert_eq!(code, 75, "nobody can take it");
-    let (heir, term) = led.is_succeeded_by(&["bravo", "charlie"]);
-    led.acts_on(&heir, term);
-    led.network.heal();
-    let file = led.cluster.place().join("large.yaml");
-    let words = ["apply", file.to_str().unwrap(), "--wait", "30s"];
-    led.cluster.node("alpha").ask(&words).printed();
-    all_have(&mut led, &text);
-    assert_eq!(led.cluster.settles().0, heir);
+    scene.assert_alpha_stays_master();
+
+    let (text, code) = apply_large_edit(&mut scene);
+    // `quorate apply` exits with code 75 if it cannot tell whether the edit was committed.
+    assert_eq!(code, 75, "no follower should receive the edit");
+    let (successor, term) = scene.await_successor(&["bravo", "charlie"]);
+    scene.assert_stays_master(&successor, term);
+
+    scene.network.heal();
+    let file = scene.cluster.place().join("large.yaml");
+    let arguments = ["apply", file.to_str().unwrap(), "--wait", "30s"];
+    scene.cluster.node("alpha").ask(&arguments).printed();
+    all_have(&mut scene, &text);
+    let (master, _) = scene.cluster.await_settled();
+    assert_eq!(master, successor);
 }

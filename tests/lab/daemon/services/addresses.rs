@@ -1,5 +1,10 @@
-//! The addresses of services, on three machines of a test network and a fourth that uses them. The
-//! kernel and that neighbour are asked, not the daemons.
+//! Tests of the addresses of services, on a test network with three nodes and one client.
+//!
+//! To see where an address is, the tests inspect the kernel's address list and the client's
+//! neighbour table instead of trusting the daemons.
+//!
+//! `take_steps(index, …)` returns the log of the service steps that have run, in which `A` is the
+//! node `index`. Exit code 107 means that a command is refused without `--force`.
 
 use std::fs::File;
 
@@ -14,35 +19,47 @@ use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
 const ADDRESSES: [&str; 2] = ["10.99.0.100", "fd00:99::100"];
+/// A service definition with both `ADDRESSES`.
 const BOTH: &str = "address: [10.99.0.100, \"fd00:99::100\"]\n";
+/// The index of the machine that runs no daemon and only uses the addresses.
 const CLIENT: usize = 3;
 
+/// Three nodes with the service `web`, and a client machine on the same network.
 struct AddressCluster {
     services: ServiceCluster,
     network: Network,
-    /// `ip monitor` on each node.
+    /// One `ip monitor` process per node, which logs every address change with a timestamp.
     monitors: Vec<Running>,
 }
 
 impl AddressCluster {
-    /// Also returns the node that has the addresses.
+    /// Starts the cluster with `text` as the definition of the service `web`. Returns the cluster
+    /// and the index of the node that has the addresses.
     fn start(text: &str) -> Option<(Self, usize)> {
         let network = Network::of(4)?;
         let machines = network.prefixes();
+        // Skip the test inside a user namespace. There, the root directory does not appear to
+        // belong to root (uid 0), so the daemon would not trust the paths of programs.
         if must(&machines[0], "stat -c %u /") != "0\n" {
             skip("a daemon in a user's namespace may not trust what belongs to root");
             return None;
         }
+
         for (index, machine) in machines.iter().enumerate() {
             must(machine, &format!("ip address add fd00:99::{}/64 dev wire nodad", index + 1));
         }
-        // A neighbour entry that has failed is not revived by an announcement.
+
+        // Delay the client's IPv6 neighbour probes by ten minutes (600000 ms). If the client probed
+        // during a failover, while no node has the address, its neighbour entry would be marked as
+        // failed. Linux would then ignore the new master's announcement.
         must(&machines[CLIENT], "ip ntable change name ndisc_cache dev wire delay_probe 600000");
+
         let cluster = ClusterBuilder::at(&network.addresses()[..3])
             .prefixes(&machines[..3])
             .timing(TIMING)
             .found();
         let mut services = ServiceCluster::of(cluster);
+
         let monitor = |index: usize| {
             let log = File::create(services.file(&format!("monitor-{index}"))).unwrap();
             Running::start(
@@ -52,10 +69,13 @@ impl AddressCluster {
             )
         };
         let monitors = (0..3).map(monitor).collect();
+
         let holder = services.start(text);
         Some((Self { services, network, monitors }, holder))
     }
 
+    /// Runs the command `line` on machine `index`, asserts that it succeeds, and returns its
+    /// output.
     fn run(&self, index: usize, line: &str) -> String {
         must(&self.network.prefixes()[index], line)
     }
@@ -64,55 +84,76 @@ impl AddressCluster {
         !self.run(index, &format!("ip -o address show to {address}")).is_empty()
     }
 
-    fn await_holder(&self, not: usize) -> usize {
+    /// Returns the MAC address of machine `index` on the test network.
+    fn mac_address(&self, index: usize) -> String {
+        let link = self.run(index, "ip -o link show dev wire");
+        let mut from_label = link.split_whitespace().skip_while(|word| *word != "link/ether");
+        from_label.nth(1).unwrap().to_owned()
+    }
+
+    /// Waits until a node other than `except` has both addresses, and returns its index.
+    fn await_holder(&self, except: usize) -> usize {
         let has_both =
-            |index: &usize| *index != not && ADDRESSES.iter().all(|it| self.has(*index, it));
+            |index: &usize| *index != except && ADDRESSES.iter().all(|it| self.has(*index, it));
         eventually("another node has the addresses", || (0..3).find(has_both))
     }
 
+    /// Pings both addresses from the client, and panics unless they reply.
     fn ping(&self) {
-        ADDRESSES.iter().for_each(|it| drop(self.run(CLIENT, &format!("ping -q -c 1 -W 60 {it}"))));
-    }
-
-    /// Waits until the client, which sends nothing, has learned where the addresses are.
-    fn await_announcement(&self, index: usize) {
-        let link = self.run(index, "ip -o link show dev wire");
-        let hardware =
-            link.split_whitespace().skip_while(|word| *word != "link/ether").nth(1).unwrap();
         for address in ADDRESSES {
-            let is_known =
-                || self.run(CLIENT, &format!("ip neigh show to {address}")).contains(hardware);
-            eventually("the client learns of it", || is_known().then_some(()));
+            self.run(CLIENT, &format!("ping -q -c 1 -W 60 {address}"));
         }
     }
 
-    /// Waits until the causes that need action are `count` findings with that code.
+    /// Waits until the client's neighbour table maps both addresses to node `index`. The client
+    /// sends nothing meanwhile, so only an announcement can update the table.
+    fn await_announcement(&self, index: usize) {
+        let hardware = self.mac_address(index);
+
+        for address in ADDRESSES {
+            let is_known =
+                || self.run(CLIENT, &format!("ip neigh show to {address}")).contains(&hardware);
+            eventually("the client maps the address to its holder", || is_known().then_some(()));
+        }
+    }
+
+    /// Waits until the status of node `index` has exactly `count` findings that need action and are
+    /// not merely the consequence of another finding. All of them must have the code `code`.
+    /// Returns their messages.
     fn await_causes(&self, index: usize, code: &str, count: usize) -> Vec<String> {
         eventually(code, || {
             let mut found = self.services.status(index)?.findings;
             found.retain(|it| it.cause.is_none() && it.needs_action());
-            let is_so = found.len() == count && found.iter().all(|it| it.code.as_str() == code);
-            is_so.then(|| found.into_iter().map(|it| it.message).collect())
+            let is_expected =
+                found.len() == count && found.iter().all(|it| it.code.as_str() == code);
+            is_expected.then(|| found.into_iter().map(|it| it.message).collect())
         })
     }
 
-    /// By the times at which the kernels have reported their changes.
+    /// Asserts that two nodes never had the same address at once, by merging the timestamped `ip
+    /// monitor` logs. `holder` is the node that has the addresses at the end.
     fn assert_never_on_two(mut self, holder: usize) {
         let read =
             |index: usize| whole_lines(self.services.file(&format!("monitor-{index}"))).unwrap();
         eventually("the monitor has caught up", || {
             ADDRESSES.iter().all(|it| read(holder).contains(it)).then_some(())
         });
+
+        // Stop the monitors. Each line starts with its timestamp, so sorting the lines orders them
+        // by time.
         self.monitors.clear();
         let logs = [0, 1, 2].map(read);
         let mut events: Vec<_> =
             (0..3).flat_map(|index| logs[index].lines().map(move |line| (line, index))).collect();
         events.sort_unstable();
+
+        // Replay the additions and deletions of each address.
         for address in ADDRESSES {
-            let mut has = [false; 3];
+            let mut has_address = [false; 3];
             for (line, index) in events.iter().filter(|(line, _)| line.contains(address)) {
-                has[*index] = !line.contains("Deleted");
-                assert!(has.iter().filter(|it| **it).count() < 2, "{address}: {events:#?}");
+                has_address[*index] = !line.contains("Deleted");
+                let holders = has_address.iter().filter(|has| **has).count();
+                assert!(holders < 2, "{address}: {events:#?}");
             }
         }
     }
@@ -124,6 +165,8 @@ fn addresses_move_with_mastership_and_are_announced() {
     let shown = scene.run(old, "ip -o address show to fd00:99::100");
     assert!(["nodad", "deprecated", "dynamic"].iter().all(|flag| shown.contains(flag)), "{shown}");
     scene.ping();
+
+    // The new master forwards packets, so its IPv6 announcement must have the router flag.
     let new = (old + 1) % 3;
     scene.run(new, "sysctl -qw net.ipv6.conf.all.forwarding=1");
     scene.services.cluster.hand_to(scene.services.name(new));
@@ -150,16 +193,18 @@ fn an_isolated_master_removes_its_addresses_in_time() {
 }
 
 #[test]
-fn a_deleted_address_comes_back_and_a_changed_one_goes() {
+fn a_deleted_address_is_restored_and_a_replaced_address_is_removed() {
     let Some((scene, holder)) = AddressCluster::start("address: 10.99.0.100\nlifetime: false\n")
     else {
         return;
     };
     assert!(scene.run(holder, "ip -o address show to 10.99.0.100").contains("valid_lft forever"));
+
     scene.run(holder, "ip address del 10.99.0.100/32 dev wire");
-    eventually("it is back", || scene.has(holder, "10.99.0.100").then_some(()));
+    eventually("the address is restored", || scene.has(holder, "10.99.0.100").then_some(()));
+
     scene.services.node(holder).ask(&["service", "set", "web", "address=10.99.0.101"]).printed();
-    eventually("the new one is there", || scene.has(holder, "10.99.0.101").then_some(()));
+    eventually("the new address is added", || scene.has(holder, "10.99.0.101").then_some(()));
     assert!(!scene.has(holder, "10.99.0.100"));
 }
 
@@ -169,25 +214,30 @@ fn an_address_that_is_added_again_restarts_no_step() {
     let text = "address: 10.99.0.100\nrun: {command: [STEP, a, stay]}\n";
     let Some((scene, holder)) = AddressCluster::start(text) else { return };
     assert_eq!(scene.services.take_steps(holder, 1).len(), 1);
+
     scene.run(holder, "ip address del 10.99.0.100/32 dev wire");
     let node = scene.services.node(holder);
-    eventually("it is back", || node.log().contains("was missing").then_some(()));
+    eventually("the address is restored", || node.log().contains("was missing").then_some(()));
+
     node.ask(&["service", "stop", "web"]).printed();
     assert_eq!(scene.services.take_steps(holder, 1), ["A a term"]);
 }
 
 #[test]
-fn a_node_without_a_carrier_is_unfit_until_that_returns() {
+fn a_node_is_unfit_while_its_interface_has_no_carrier() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
     let other = (holder + 1) % 3;
+
+    // Give a follower the interface `lan`. It has no carrier until its peer `switch` is up.
     scene.run(other, "ip link add lan up type veth peer name switch");
     scene.services.node(other).ask(&["service", "set", "web", "interface=lan"]).printed();
     let objections = || scene.services.status(other).unwrap().objections;
-    eventually("it is unfit", || {
+    eventually("the node is unfit", || {
         (objections() == ["services: web: lan has no carrier"]).then_some(())
     });
+
     scene.run(other, "ip link set switch up");
-    eventually("it is fit", || objections().is_empty().then_some(()));
+    eventually("the node is fit", || objections().is_empty().then_some(()));
 }
 
 #[test]
@@ -195,20 +245,23 @@ fn the_address_of_a_node_a_gateway_or_a_neighbour_is_refused_and_never_removed()
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
     scene.run(holder, "ip route add 192.0.2.0/24 via 10.99.0.4");
     scene.run(holder, "ip address add 10.99.0.77/24 dev wire");
+
     let node = scene.services.node(holder);
-    for (address, why) in [
+    for (last_octet, why) in [
         ("2", "the node"),
         ("4", "a gateway"),
         ("77", "quorate did not add it"),
         ("255", "broadcast"),
         ("100", "belongs to the service web"),
     ] {
-        let outcome = node.ask(&["service", "add", "bad", &format!("address=10.99.0.{address}")]);
+        let outcome =
+            node.ask(&["service", "add", "bad", &format!("address=10.99.0.{last_octet}")]);
         assert!(outcome.code == 107 && outcome.stdout.contains(why), "{}", outcome.stdout);
     }
+
+    // Two of these three addresses are in use on the client.
     scene.run(CLIENT, "ip address add 10.99.0.78/24 dev wire");
-    let link = scene.run(CLIENT, "ip -o link show dev wire");
-    let hardware = link.split_whitespace().skip_while(|it| *it != "link/ether").nth(1).unwrap();
+    let hardware = scene.mac_address(CLIENT);
     let three = ["address=10.99.0.78", "address=fd00:99::4", "address=10.99.0.79"];
     let taken = node.ask(&[&["service", "add", "bad"][..], &three].concat());
     let errors: Vec<_> = taken.stdout.lines().filter(|it| it.starts_with("error")).collect();
@@ -216,8 +269,14 @@ fn the_address_of_a_node_a_gateway_or_a_neighbour_is_refused_and_never_removed()
     for (error, ip) in errors.iter().zip(["10.99.0.78", "fd00:99::4"]) {
         assert!(error.contains(&format!("{ip} is in use by another machine ({hardware} on wire)")));
     }
-    // The master's addresses are no conflict.
+
+    // On a follower, `service test` does not report the master's own service addresses as a
+    // conflict.
     scene.services.node((holder + 1) % 3).ask(&["service", "test", "web"]).printed();
+
+    // Removing a service must not remove an address that belongs to the machine itself, here
+    // 10.99.0.77. A service with that address is invalid, so adding it takes `--force`, which saves
+    // the file and still reports the error.
     node.ask(&["service", "add", "bad", "address=10.99.0.77", "--force"])
         .refused(75, &["bad.yaml:1"]);
     node.ask(&["service", "remove", "bad"]).printed();
@@ -225,28 +284,36 @@ fn the_address_of_a_node_a_gateway_or_a_neighbour_is_refused_and_never_removed()
 }
 
 #[test]
-fn an_address_stays_where_it_is_when_its_file_gets_a_wrong_one() {
+fn an_address_stays_in_place_when_the_service_file_gets_an_invalid_one() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
-    let (services, other) = (&scene.services, (holder + 1) % 3);
-    for (wrong, why) in [("10.98.0.100", "no interface is in"), ("10.99.0.100 dev wrie", "wrie")] {
-        let words = ["service", "set", "web", "address=", &format!("address={wrong}"), "--force"];
-        services.node(holder).ask(&words).refused(75, &["web.yaml:1: ", why]);
+    let services = &scene.services;
+    let other = (holder + 1) % 3;
+    for (invalid, why) in [("10.98.0.100", "no interface is in"), ("10.99.0.100 dev wrie", "wrie")]
+    {
+        let arguments =
+            ["service", "set", "web", "address=", &format!("address={invalid}"), "--force"];
+        services.node(holder).ask(&arguments).refused(75, &["web.yaml:1: ", why]);
         assert!(ADDRESSES.iter().all(|it| scene.has(holder, it)));
     }
+
     services.node(other).ask(&["service", "set", "web", "address=[10.99.0.101]"]).printed();
-    let report = services.until(other, "it differs", |it| it.nodes.iter().any(|it| it.differs));
+    let report = services
+        .until(other, "a node's definition differs", |it| it.nodes.iter().any(|it| it.differs));
     assert_eq!(report.addresses, ADDRESSES, "the addresses that are in use are shown");
 }
 
 #[test]
-fn a_client_that_waits_is_reset_when_the_address_moves() {
+fn an_idle_client_connection_is_reset_when_the_address_moves() {
     let Some(python) = python() else { return };
     let Some((scene, old)) = AddressCluster::start(BOTH) else { return };
+
+    // Runs the Python program `code` on machine `index`, and waits until it has logged `ready` to
+    // the file `name`.
     let start = |index: usize, name: &str, code: &str| {
-        let words = python.iter().map(String::as_str).chain(["-c", code]);
+        let arguments = python.iter().map(String::as_str).chain(["-c", code]);
         let running = Running::start(
             &scene.network.prefixes()[index],
-            words,
+            arguments,
             File::create(scene.services.file(name)).unwrap(),
         );
         eventually(name, || {
@@ -254,11 +321,14 @@ fn a_client_that_waits_is_reset_when_the_address_moves() {
         });
         running
     };
-    let serve = "import socket, sys\ns = socket.create_server(('', 80))\nprint('ready', \
+
+    let server_code = "import socket, sys\ns = socket.create_server(('', 80))\nprint('ready', \
         file=sys.stderr)\ns.accept()[0].recv(1)";
-    let wait = "import socket, sys\ns = socket.create_connection(('10.99.0.100', \
+    let client_code = "import socket, sys\ns = socket.create_connection(('10.99.0.100', \
         80))\nprint('ready', file=sys.stderr)\ns.recv(1)";
-    let (_server, mut client) = (start(old, "server", serve), start(CLIENT, "client", wait));
+    let _server = start(old, "server", server_code);
+    let mut client = start(CLIENT, "client", client_code);
+
     scene.services.cluster.hand_to(scene.services.name((old + 1) % 3));
     client.wait();
     assert!(whole_lines(scene.services.file("client")).unwrap().contains("ConnectionResetError"));
@@ -266,10 +336,12 @@ fn a_client_that_waits_is_reset_when_the_address_moves() {
 
 /// R266
 #[test]
-fn another_machine_that_answers_for_an_address_is_found() {
+fn another_machine_that_answers_for_a_service_address_is_detected() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
-    let link = scene.run(CLIENT, "ip -o link show dev wire");
-    let hardware = link.split_whitespace().skip_while(|it| *it != "link/ether").nth(1).unwrap();
+    let hardware = scene.mac_address(CLIENT);
+
+    // Give the client each of the service's addresses in turn. The conflict is reported until the
+    // address is removed.
     for (address, flag) in ADDRESSES.into_iter().zip(["", "nodad"]) {
         scene.run(CLIENT, &format!("ip address add {address} dev wire {flag}"));
         let messages = scene.await_causes(holder, "address-taken", 2);
@@ -284,53 +356,67 @@ fn another_machine_that_answers_for_an_address_is_found() {
 
 /// R266
 #[test]
-fn a_follower_that_gets_no_answer_for_an_address_is_found() {
+fn a_follower_that_gets_no_arp_reply_for_a_service_address_is_detected() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
     let follower = (holder + 1) % 3;
-    let own = format!("10.99.0.{}", follower + 1);
+    let follower_ip = format!("10.99.0.{}", follower + 1);
+
+    // Make the master drop this follower's ARP requests for the service address.
     scene.run(holder, "nft add table arp apart");
     scene.run(holder, "nft add chain arp apart in { type filter hook input priority 0 ; }");
-    let rule = format!("arp saddr ip {own} arp daddr ip {} drop", ADDRESSES[0]);
+    let rule = format!("arp saddr ip {follower_ip} arp daddr ip {} drop", ADDRESSES[0]);
     scene.run(holder, &format!("nft add rule arp apart in {rule}"));
+
     let messages = scene.await_causes(holder, "address-unanswered", 1);
     assert!(messages[0].contains(&format!("but {} gets no", scene.services.name(follower))));
+
     scene.run(holder, "nft delete table arp apart");
     await_all_is_well(scene.services.node(holder));
 }
 
 #[test]
-fn a_new_address_that_no_check_watches_gets_a_command_that_adds_one() {
+fn adding_an_unmonitored_address_suggests_a_command_that_adds_a_check() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
     let node = scene.services.node(holder);
+
     let add = || node.ask(&["service", "add", "mail", "address=10.99.0.101"]).stderr;
     let advice = add();
-    let command = advice.lines().find_map(|it| it.split_once("run: quorate ")).expect(&advice).1;
+    let (_, command) =
+        advice.lines().find_map(|line| line.split_once("run: quorate ")).expect(&advice);
     assert_eq!(command, "check add mail-address ping=10.99.0.101");
+
     node.ask(&Vec::from_iter(command.split(' '))).printed();
     assert!(!add().contains("check add"));
 }
 
 #[test]
-fn of_two_interfaces_in_one_network_the_one_with_the_best_route_gets_addresses_and_routes() {
+fn of_two_interfaces_in_a_subnet_the_one_with_the_best_route_gets_the_addresses() {
     let text = format!("{BOTH}route: 192.0.2.0/24 via 10.99.0.101\n");
     let Some((scene, holder)) = AddressCluster::start(&text) else { return };
+
     let await_on = |name: &str| {
         let shown = ADDRESSES.map(|it| format!("ip -o address show dev {name} to {it}"));
         let route = format!("ip route show 192.0.2.0/24 dev {name}");
-        eventually(&format!("all is on {name}"), || {
+        eventually(&format!("the addresses and the route are on {name}"), || {
             shown.iter().chain([&route]).all(|it| !scene.run(holder, it).is_empty()).then_some(())
         });
     };
-    // The other nodes are outside of these networks, and stay reachable.
+
+    // Adds or deletes routes for two small subnets. They contain the service's addresses but not
+    // those of the other nodes, so the cluster's own traffic is not affected.
     let route = |verb: &str, rest: &str| {
         for network in ["10.99.0.96/28", "fd00:99::100/120"] {
             scene.run(holder, &format!("ip route {verb} {network} {rest}"));
         }
     };
+
+    // Add a second interface, `radio`, in the same subnets as `wire`.
     scene.run(holder, "ip link add radio up type veth peer name air");
     scene.run(holder, "ip link set air up");
     scene.run(holder, "ip address add 10.99.0.50/24 dev radio metric 600");
     scene.run(holder, "ip address add fd00:99::50/64 dev radio metric 600 nodad");
+
+    // The addresses follow the route with the lowest metric.
     route("add", "dev radio metric 20");
     await_on("radio");
     route("add", "dev wire metric 10");
@@ -342,7 +428,7 @@ fn of_two_interfaces_in_one_network_the_one_with_the_best_route_gets_addresses_a
 }
 
 #[test]
-fn a_health_probe_that_may_ask_the_address_of_its_service_draws_a_warning() {
+fn a_health_probe_that_may_depend_on_the_service_address_causes_a_warning() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
     let node = scene.services.node(holder);
     for (probe, is_warned) in [
@@ -356,6 +442,9 @@ fn a_health_probe_that_may_ask_the_address_of_its_service_draws_a_warning() {
         for line in [add.as_str(), "service test web", "doctor"] {
             let outcome = node.ask(&line.split(' ').collect::<Vec<_>>());
             let printed = outcome.stdout + &outcome.stderr;
+            // A health check that depends on the service's address always tests the master, because
+            // only the master has that address. If it fails, it fails on all nodes, so quorate
+            // warns that they would "fail together".
             assert_eq!(printed.contains("together"), is_warned, "{probe}: {line}: {printed}");
         }
     }

@@ -1,4 +1,5 @@
-//! Findings about services, as the other nodes and the contacts learn of them.
+//! Tests that a problem with a service produces a finding (a diagnosed problem in the status
+//! report) that reaches the other nodes and the alert contacts.
 
 use std::fs;
 
@@ -12,18 +13,22 @@ use crate::support::shop::Shop;
 
 /// M25
 #[test]
-fn a_start_that_has_failed_on_a_node_counts_until_it_works_there_and_is_one_incident() {
+fn a_failed_start_is_one_incident_that_lasts_until_a_start_succeeds_on_that_node() {
     let mut scene = ServiceCluster::new();
     let master = scene.start("run: {start: [STEP, a], stop: [STEP, a]}\n");
-    let (broken, third) = ((master + 1) % 3, (master + 2) % 3);
-    let shop = Shop::told_by(scene.node(master), |_| "watch: {nodes: 15s}\n".to_owned());
+    let broken = (master + 1) % 3;
+    let third = (master + 2) % 3;
+    let shop = Shop::with_webhook(scene.node(master), |_| "watch: {nodes: 15s}\n".to_owned());
     let name = scene.name(broken).to_owned();
+
     scene.order(&format!("fail-{name}-a-start"));
     scene.cluster.hand_to(&name);
     await_cause(scene.node(third), &format!("start-failed of web on {name}"));
+    // Only the node on which the start failed is not ready.
     let web = scene.until(third, "web runs elsewhere", |it| it.nodes.iter().any(|it| !it.ready));
     assert!(web.nodes.iter().all(|it| it.ready == (it.node != name)), "{web:?}");
     shop.await_message("finding start-failed of web", "down");
+
     fs::remove_file(scene.file(&format!("fail-{name}-a-start"))).unwrap();
     scene.cluster.hand_to(&name);
     await_all_is_well(scene.node(third));
@@ -31,21 +36,23 @@ fn a_start_that_has_failed_on_a_node_counts_until_it_works_there_and_is_one_inci
 }
 
 #[test]
-fn a_runner_that_hangs_on_a_follower_is_found() {
+fn a_hanging_service_runner_on_a_follower_is_detected() {
     let mut scene = ServiceCluster::new();
     let master = scene.start("run: {command: [STEP, a, stay]}\n");
     let follower = (master + 1) % 3;
     await_all_is_well(scene.node(master));
+
     let runner = scene.runner(follower);
     kill_process(runner, Signal::STOP).unwrap();
     await_cause(scene.node(master), &format!("runner-down on {}", scene.name(follower)));
+
     kill_process(runner, Signal::CONT).unwrap();
     await_all_is_well(scene.node(master));
 }
 
 /// R265
 #[test]
-fn a_deleted_program_is_found_without_a_reload_and_does_not_interrupt_the_master() {
+fn a_deleted_program_is_detected_without_a_reload_and_does_not_interrupt_the_master() {
     let mut scene = ServiceCluster::new();
     let program = scene.file("program");
     let install = || {
@@ -53,12 +60,14 @@ fn a_deleted_program_is_found_without_a_reload_and_does_not_interrupt_the_master
         make_executable(&program);
     };
     install();
+
     let steps = format!("[{{start: [STEP, a]}}, {{command: [{}]}}]", program.display());
     let master = scene.start(&format!("run: {steps}\n"));
     await_all_is_well(scene.node(master));
     let since = scene.until(master, "web runs", |it| it.since.is_some()).since;
+
     fs::remove_file(&program).unwrap();
-    eventually("every node has found it", || {
+    eventually("every node has detected the missing program", || {
         let findings = scene.status(master)?.findings;
         let causes = findings.iter().filter(|it| it.cause.is_none() && it.needs_action());
         let codes: Vec<_> = causes.map(|it| it.code.as_str()).collect();
@@ -67,6 +76,9 @@ fn a_deleted_program_is_found_without_a_reload_and_does_not_interrupt_the_master
     let follower = (master + 1) % 3;
     assert!(scene.status(follower).unwrap().objections[0].contains("does not exist"));
     assert!(scene.status(master).unwrap().objections.is_empty());
+
+    // Reinstall the program. The service must have kept running all along, so its start time is
+    // unchanged.
     install();
     await_all_is_well(scene.node(master));
     assert_eq!(scene.until(master, "web runs", |it| it.since.is_some()).since, since);
@@ -74,16 +86,20 @@ fn a_deleted_program_is_found_without_a_reload_and_does_not_interrupt_the_master
 
 /// R265
 #[test]
-fn files_that_the_next_start_could_not_use_are_found_without_a_reload() {
+fn invalid_configuration_files_are_detected_without_a_reload() {
     let mut scene = ServiceCluster::new();
     let text = "run: {command: [STEP, a, stay]}\n";
     let master = scene.start(text);
-    let (follower, third) = ((master + 1) % 3, (master + 2) % 3);
+    let follower = (master + 1) % 3;
+    let third = (master + 2) % 3;
     await_all_is_well(scene.node(master));
+
+    // Misspell a key in a service file, and then in a node.yaml.
     scene.define(follower, "web", &text.replace("run", "rum"));
     let id = format!("not-reloaded/services/web on {}", scene.name(follower));
     assert!(await_cause(scene.node(master), &id).message.contains("web.yaml:1"));
     scene.define(follower, "web", text);
+
     let settings = scene.node(third).home.join("node.yaml");
     fs::write(&settings, fs::read_to_string(&settings).unwrap() + "lisen: x\n").unwrap();
     await_cause(scene.node(master), &format!("not-reloaded/node on {}", scene.name(third)));

@@ -1,4 +1,9 @@
-//! Where mastership goes when services fail or their runner exits, and how the services stop.
+//! Tests of which node becomes master when services fail or the service runner exits, and of how
+//! the services are stopped.
+//!
+//! `scene.order(NAME)` injects a fault by creating the file `NAME`: `fail-…` makes a step of a
+//! service fail, and `slow-…` makes it hang. `take_steps(index, …)` returns the log of the steps
+//! that have run, in which `A` is the node `index` and `B` is any other node.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,27 +20,40 @@ use crate::support::command::Running;
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 
+/// A service with a single step, named `a`.
 const WEB: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n";
 
+/// A health command that fails while the file `fail-NODE-NAME-health` exists. Each test substitutes
+/// its own name for the placeholder `NAME`.
 const HEALTH: &str = "health: {command: [STEP, NAME], every: 1s, fails: 1}\n";
 
 impl ServiceCluster {
-    /// Waits until `old` has been stopping for longer than a fault allows, and lets the stop end.
-    fn outlast_a_fault(&self, old: usize) {
+    /// Asserts that the other nodes wait while the master `old` takes long over a planned stop of
+    /// the service. Only a stop after a fault has a short time limit.
+    ///
+    /// The caller must have made the stop hang by creating the file `slow-a-planned`. This function
+    /// lets the stop finish after six seconds, and no other node may start the service before that.
+    fn assert_slow_stop_is_awaited(&self, old: usize) {
         assert_eq!(self.take_steps(old, 2), ["A a start", "A a stop planned"]);
+
         let began = self.status(old).unwrap().uptime_ms;
         eventually("six seconds have passed", || {
-            self.status(old).filter(|it| it.uptime_ms > began + 6_000)
+            self.status(old).filter(|status| status.uptime_ms > began + 6_000)
         });
         assert_eq!(fs::read_to_string(self.file("steps")).unwrap(), "");
+
         fs::remove_file(self.file("slow-a-planned")).unwrap();
         assert_eq!(self.take_steps(old, 1), ["B a start"]);
     }
 
+    /// Starts the service runner of node `index` as a separate process, as an init system would.
     fn start_runner(&self, index: usize) -> Running {
         let node = self.node(index);
         let mut line = node.line(&["service-runner"]);
-        let state = line.iter_mut().find(|it| **it == *node.state()).unwrap();
+
+        // Change the value of `--state-dir` to the subdirectory `services`, where the service
+        // runner keeps its state.
+        let state = line.iter_mut().find(|argument| **argument == *node.state()).unwrap();
         *state = node.state().join("services").into();
         Running::start(&node.prefix, line, File::create(node.home.join("runner.log")).unwrap())
     }
@@ -44,12 +62,14 @@ impl ServiceCluster {
     fn start_slow_program(&self, index: usize) -> Running {
         let script = r#"trap "" TERM; echo "$QUORATE_NODE program start" >>"$0/steps"
             until [ -e "$0/finish" ]; do sleep 0.05; done"#;
-        let (node, place) = (self.node(index), self.cluster.place().to_str().unwrap());
+        let node = self.node(index);
+        let place = self.cluster.place().to_str().unwrap();
         let mut line = node.line(&["run", "--grace", "5m"]);
         line.extend(["--", "sh", "-c", script, place].map(Into::into));
         Running::start(&node.prefix, line, File::create(self.file("clients.log")).unwrap())
     }
 
+    /// Returns whether `quorate events` on node `index` lists an event with this code.
     fn has_event(&self, index: usize, code: &str) -> bool {
         self.node(index).ask(&["events", "--json"]).stdout.contains(&format!("\"{code}\""))
     }
@@ -57,47 +77,59 @@ impl ServiceCluster {
 
 /// R178
 #[test]
-fn a_runner_that_is_told_to_exit_ends_mastership_and_stops_in_its_own_time() {
+fn a_terminated_runner_ends_mastership_and_gets_the_full_time_for_its_stop() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(WEB);
+
     scene.order("slow-a-planned");
     kill_process(scene.runner(old), Signal::TERM).unwrap();
-    scene.outlast_a_fault(old);
+
+    scene.assert_slow_stop_is_awaited(old);
     assert!(scene.has_event(old, "ended-runner-leaving"));
 }
 
 /// R139
 #[test]
-fn a_new_runner_does_not_call_off_the_handover_of_one_that_has_cleaned_up() {
-    // The test starts the runners, as an init does.
+fn a_new_runner_does_not_cancel_the_handover_of_a_runner_that_has_cleaned_up() {
+    // The test starts the service runners itself, as an init system would.
     let mut scene = ServiceCluster::new();
     for index in 0..3 {
         scene.define(index, "web", WEB);
         let prefix = ["env", "QUORATE_SERVICE_RUNNER=init"].map(String::from);
         scene.cluster.nodes[index].prefix.extend(prefix);
     }
+
     scene.cluster.start();
     let mut runners: Vec<_> = (0..3).map(|index| scene.start_runner(index)).collect();
-    scene.cluster.settles();
+    scene.cluster.await_settled();
     let old = scene.await_ready();
+
+    // Terminate the master's service runner, which makes the master hand over. To keep the handover
+    // from finishing for now, first start a program on the master that is slow to exit.
     let _program = scene.start_slow_program(old);
     assert_eq!(scene.take_steps(old, 2), ["A a start", "A program start"]);
     runners[old].signal(Signal::TERM);
     assert_eq!(runners[old].wait(), 0);
     assert_eq!(scene.take_steps(old, 1), ["A a stop planned"]);
 
-    // Without a record the new runner stops every step, as it always does with units.
+    // Start a new service runner, and make it run the service's `stop` command once more, as it
+    // would for a unit of an init system. To that end, delete the record of started steps: without
+    // it, the runner stops everything. `slow-a-lost` makes this stop hang.
     fs::remove_dir_all(scene.node(old).state().join("services")).unwrap();
     scene.order("slow-a-lost");
     runners[old] = scene.start_runner(old);
-    eventually("the daemon delays the new runner, or serves it", || {
-        let is_served = !fs::read_to_string(scene.file("steps")).unwrap().is_empty();
-        (is_served || scene.node(old).log().contains("runner waits")).then_some(())
+    eventually("the new runner either waits for the daemon or runs a step", || {
+        let has_run_a_step = !fs::read_to_string(scene.file("steps")).unwrap().is_empty();
+        (has_run_a_step || scene.node(old).log().contains("runner waits")).then_some(())
     });
+
+    // A program that waits for the file `finish` has been delaying the handover. Create that file,
+    // and wait until the daemon has either completed or cancelled the handover.
     scene.order("finish");
     let is_called_off = || scene.has_event(old, Code::HandoverCalledOff.name());
     let has_moved = || whole_lines(scene.file("steps")).unwrap().contains("a start");
     eventually("the handover is decided", || (is_called_off() || has_moved()).then_some(()));
+
     assert!(!is_called_off());
     let mut steps = scene.take_steps(old, 2);
     steps.sort();
@@ -107,49 +139,64 @@ fn a_new_runner_does_not_call_off_the_handover_of_one_that_has_cleaned_up() {
 
 /// R176, R178
 #[test]
-fn a_service_moves_past_one_that_fails_everywhere_and_a_slow_third_is_not_killed() {
+fn a_failing_service_moves_although_another_fails_everywhere_and_a_third_stops_slowly() {
     let mut scene = ServiceCluster::new();
     for index in 0..3 {
         scene.define(index, "cache", &HEALTH.replace("NAME", "cache"));
         scene.define(index, "mail", &HEALTH.replace("NAME", "mail"));
         scene.order(&format!("fail-{}-cache-health", scene.name(index)));
     }
+
     let old = scene.start(WEB);
     let has_failed = |index| scene.status(index).is_some_and(|it| !it.objections.is_empty());
     eventually("cache fails on every node", || (0..3).all(has_failed).then_some(()));
+
+    // `mail` fails on the master only, and `web` is slow to stop.
     scene.order("slow-a-planned");
     scene.order(&format!("fail-{}-mail-health", scene.name(old)));
-    scene.outlast_a_fault(old);
+    scene.assert_slow_stop_is_awaited(old);
 }
 
 /// R41, R177
 #[test]
-fn a_failed_run_outlasts_a_reload_and_a_restart_and_a_transfer_tries_it_again() {
+fn a_failed_start_is_remembered_after_reload_and_restart_until_a_transfer_retries_it() {
     let mut scene = ServiceCluster::new();
     scene.start(WEB);
-    let (broken, other) = (scene.name(0).to_owned(), scene.name(1).to_owned());
+    let broken = scene.name(0).to_owned();
+    let other = scene.name(1).to_owned();
     scene.cluster.hand_to(&other);
+
+    // Make the start fail on the first node, and enable an immediate failback to that node.
     scene.order(&format!("fail-{broken}-a-start"));
     let text = scene.node(1).ask(&["show"]).printed();
-    let lines = text.lines().filter(|it| !it.starts_with("election:"));
-    let text = lines.chain(["election: {failback: 0}"]).collect::<Vec<_>>().join("\n");
+    let mut lines: Vec<_> = text.lines().filter(|line| !line.starts_with("election:")).collect();
+    lines.push("election: {failback: 0}");
+    let text = lines.join("\n");
     fs::write(scene.file("next.yaml"), text).unwrap();
     scene.node(1).ask(&["apply", scene.file("next.yaml").to_str().unwrap()]).printed();
-    let has_failed = |it: &StatusReport| it.findings.iter().any(|it| it.is(Code::StartFailed));
-    eventually("the failback has failed", || scene.status(2).filter(has_failed));
-    let runs = |it: &ServiceReport| it.state == ServiceState::Running;
-    let master = scene.until(2, "web runs again", runs).node;
 
+    let reports_failed_start =
+        |status: &StatusReport| status.findings.iter().any(|it| it.is(Code::StartFailed));
+    eventually("the failback has failed", || scene.status(2).filter(reports_failed_start));
+    let is_running = |it: &ServiceReport| it.state == ServiceState::Running;
+    let node_of_service = scene.until(2, "web runs again", is_running).node;
+
+    // Reload the broken node, then kill and restart it.
     scene.node(0).signal(Signal::HUP);
     scene.kill_everything(0);
     scene.cluster.node(&broken).start();
-    let known = eventually("the new runner has reported", || scene.status(0).filter(has_failed));
-    // Beyond the quiet period, and beyond the doubled delay of a failback.
-    scene.cluster.outlives(&broken, known.uptime_ms + 15_000);
-    let status = scene.status(2).unwrap();
-    assert!(has_failed(&status) && status.ranking.failback.is_none(), "{status:?}");
-    assert_eq!((status.term, &status.services[0].node), (known.term, &master));
+    let after_restart =
+        eventually("the new runner has reported", || scene.status(0).filter(reports_failed_start));
 
+    // Verify that mastership does not return to the broken node within 15 s. A failback would have
+    // happened by then. It only has to wait until the restarted node may vote again, and for the
+    // failback delay, which the failed start has doubled.
+    scene.cluster.let_run_for(&broken, after_restart.uptime_ms + 15_000);
+    let status = scene.status(2).unwrap();
+    assert!(reports_failed_start(&status) && status.ranking.failback.is_none(), "{status:?}");
+    assert_eq!((status.term, &status.services[0].node), (after_restart.term, &node_of_service));
+
+    // Once the step is repaired, an explicit transfer tries the node again.
     fs::remove_file(scene.file(&format!("fail-{broken}-a-start"))).unwrap();
     scene.node(2).ask(&["transfer", &broken]).printed();
     assert_eq!(scene.await_ready(), 0);
@@ -157,18 +204,21 @@ fn a_failed_run_outlasts_a_reload_and_a_restart_and_a_transfer_tries_it_again() 
 
 /// R177
 #[test]
-fn a_service_that_is_down_when_a_master_in_maintenance_hands_over_has_failed_there() {
+fn a_service_that_is_down_during_maintenance_is_recorded_as_failed_after_a_handover() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(&format!("{WEB}check: {{command: [STEP, a], every: 1s, fails: 1}}\n"));
-    let (name, next) = (scene.name(old).to_owned(), (old + 1) % 3);
+    let name = scene.name(old).to_owned();
+    let next = (old + 1) % 3;
+
     scene.node(old).ask(&["maintenance", "on"]).printed();
     scene.order(&format!("fail-{name}-a-check"));
     scene.until(old, "web is down", |it| it.state == ServiceState::Failed);
+
     scene.cluster.hand_to(scene.name(next));
-    let is_known = |it: &StatusReport| {
-        it.findings.iter().any(|it| it.is(Code::StartFailed) && it.is_on(&name))
+    let has_failure = |status: &StatusReport| {
+        status.findings.iter().any(|it| it.is(Code::StartFailed) && it.is_on(&name))
     };
-    eventually("the failure is known", || scene.status(next).filter(is_known));
+    eventually("the new master reports the failure", || scene.status(next).filter(has_failure));
 }
 
 /// R181
@@ -180,27 +230,41 @@ fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
         note begins; until [ -e "$0/finish" ]; do sleep 0.05; done; note ends"#;
     let place = scene.cluster.place().to_str().unwrap();
     scene.take_steps(old, 3);
-    scene.until((old + 1) % 3, "a follower knows it", |it| it.state == ServiceState::Running);
-    let (node, log) = (scene.node(old), || File::create(scene.file("clients.log")).unwrap());
+    scene.until((old + 1) % 3, "a follower reports web as running", |web| {
+        web.state == ServiceState::Running
+    });
+
+    // Start a job that runs until the file `finish` exists.
+    let node = scene.node(old);
+    let log = || File::create(scene.file("clients.log")).unwrap();
     let mut line = node.line(&["run", "--once", "backup"]);
     line.extend(["--", "sh", "-c", script, place].map(Into::into));
     let mut job = Running::start(&[], line, log());
     assert_eq!(scene.take_steps(old, 1), ["A job begins"]);
+
+    // Request a transfer, and wait 2.5 s. That exceeds the 2 s that the cluster allows a master for
+    // stopping.
     let mut transfer = node.start_words(&["transfer"], log());
-    let stopping =
+    let uptime_while_stopping =
         || scene.status(old).filter(|it| it.role.as_str() == "stopping").map(|it| it.uptime_ms);
-    let began = eventually("the transfer has begun", stopping);
-    eventually("the stop time has passed", || stopping().filter(|now| *now > began + 2_500));
+    let began = eventually("the transfer has begun", uptime_while_stopping);
+    eventually("the stop time has passed", || {
+        uptime_while_stopping().filter(|now| *now > began + 2_500)
+    });
+
+    // While the job runs, the old master keeps serving.
     let answer = reply_to(&node.http, "/master");
-    assert!(answer.starts_with("HTTP/1.1 200"), "load balancers still send clients: {answer}");
-    let seen = scene.status((old + 1) % 3).unwrap().services.remove(0);
-    assert_eq!((seen.state, seen.node.as_deref()), (ServiceState::Running, Some(scene.name(old))));
+    assert!(answer.starts_with("HTTP/1.1 200"), "/master must still report a master: {answer}");
+    let web = scene.status((old + 1) % 3).unwrap().services.remove(0);
+    assert_eq!((web.state, web.node.as_deref()), (ServiceState::Running, Some(scene.name(old))));
+
     scene.order("finish");
     assert_eq!((job.wait(), transfer.wait()), (0, 0));
     let steps = scene.take_steps(old, 3);
     assert_eq!(steps[..3], ["A job ends", "A a stop planned", "B b stop planned"]);
 }
 
+/// Sends a GET request for `path` to `address`, and returns the whole HTTP response.
 fn reply_to(address: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();
@@ -209,7 +273,7 @@ fn reply_to(address: &str, path: &str) -> String {
 
 /// R97, R176
 #[test]
-fn with_equal_positions_a_failing_master_hands_over_to_the_node_that_is_ready() {
+fn with_equal_data_positions_a_failing_master_hands_over_to_the_healthy_node() {
     let mut scene = ServiceCluster::new();
     for index in 0..3 {
         fs::write(scene.file(&format!("position-{}", scene.name(index))), "7").unwrap();
@@ -218,8 +282,12 @@ fn with_equal_positions_a_failing_master_hands_over_to_the_node_that_is_ready() 
     scene.start(&format!("{WEB}{health}position: {{command: [STEP, p]}}\n"));
     scene.node(0).ask(&["set", "election.max_lag=0"]).printed();
     scene.cluster.hand_to(scene.name(1));
+
+    // Node 1 is master, and nodes 0 and 2 are equally good successors as far as their data goes.
+    // Make the health command fail on node 0, so that only node 2 can take over.
     scene.order(&format!("fail-{}-h-health", scene.name(0)));
     scene.until(1, "the first node fails", |it| it.on(scene.name(0)).unwrap().problem.is_some());
+
     let term = scene.status(1).unwrap().term;
     scene.order(&format!("fail-{}-h-health", scene.name(1)));
     let next =
@@ -232,14 +300,17 @@ fn with_equal_positions_a_failing_master_hands_over_to_the_node_that_is_ready() 
 fn a_service_that_has_failed_everywhere_returns_on_the_node_that_the_status_announces() {
     let mut scene = ServiceCluster::new();
     let first = scene.start(WEB);
-    let defect = |index| format!("fail-{}-a-start", scene.name(index));
-    (0..3).for_each(|index| scene.order(&defect(index)));
+
+    let failure_file = |index| format!("fail-{}-a-start", scene.name(index));
+    (0..3).for_each(|index| scene.order(&failure_file(index)));
     scene.node(first).ask(&["service", "restart", "web"]);
+
     let announcement = format!("quorate will try {} in ", scene.name(first));
-    eventually("the second round is announced", || {
+    eventually("the status announces the next attempt", || {
         scene.node(first).ask(&["status"]).stdout.contains(&announcement).then_some(())
     });
-    fs::remove_file(scene.file(&defect(first))).unwrap();
+
+    fs::remove_file(scene.file(&failure_file(first))).unwrap();
     let web = scene.until(first, "web runs again", |it| it.state == ServiceState::Running);
     assert_eq!(web.node.as_deref(), Some(scene.name(first)));
 }
@@ -249,6 +320,8 @@ fn a_service_that_has_failed_everywhere_returns_on_the_node_that_the_status_anno
 fn a_transfer_stops_waiting_for_a_job_when_a_service_goes_down() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(&format!("{WEB}{}", HEALTH.replace("NAME", "h")));
+
+    // Start a job that never ends by itself, and has a grace period of 30 minutes.
     let node = scene.node(old);
     let log = || File::create(scene.file("clients.log")).unwrap();
     let script = r#"echo "$QUORATE_NODE job" >>"$0/steps"; exec sleep 3600"#;
@@ -258,33 +331,44 @@ fn a_transfer_stops_waiting_for_a_job_when_a_service_goes_down() {
     );
     let _job = Running::start(&[], line, log());
     assert_eq!(scene.take_steps(old, 2), ["A a start", "A job"]);
+
     let _transfer = node.start_words(&["transfer"], log());
-    eventually("it waits", || scene.status(old).filter(|it| it.role.as_str() == "stopping"));
+    eventually("the master waits for the job", || {
+        scene.status(old).filter(|status| status.role.as_str() == "stopping")
+    });
+
     scene.order(&format!("fail-{}-h-health", scene.name(old)));
     assert_eq!(scene.take_steps(old, 2), ["A a stop planned", "B a start"]);
 }
 
 /// R177
 #[test]
-fn after_an_outage_that_all_nodes_shared_the_others_are_ready_again_also_after_a_restart() {
+fn nodes_that_failed_in_a_shared_outage_become_ready_again_even_after_a_restart() {
     let mut scene = ServiceCluster::new();
     let first = scene.start("run: {start: [/bin/sh, -c, 'test ! -e STEP.away']}");
+
+    // The start fails on every node while the file `step.away` exists.
     scene.order("step.away");
     assert_eq!(scene.node(first).ask(&["service", "restart", "web"]).code, 1);
-    let web = scene.until(first, "it has failed on every node", |web| {
+    let web = scene.until(first, "web has failed on every node", |web| {
         web.state == ServiceState::Failed && web.nodes.iter().all(|it| it.last_failure.is_some())
     });
     assert!(web.nodes.iter().all(|it| !it.ready));
+
     fs::remove_file(scene.file("step.away")).unwrap();
 
-    // The recovery takes a minute, which is longer than one wait may last.
-    scene.until(first, "it runs again", |web| web.state == ServiceState::Running);
+    // The nodes on which the start failed become ready again once the service has run for a minute.
+    // That exceeds the timeout of a single wait, so wait the first 30 s here, and the rest in
+    // `await_ready`.
+    scene.until(first, "web runs again", |web| web.state == ServiceState::Running);
     let began = scene.status(first).unwrap().uptime_ms;
-    eventually("half of the recovery has passed", || {
-        scene.status(first).filter(|it| it.uptime_ms > began + 30_000)
+    eventually("web has worked for half a minute", || {
+        scene.status(first).filter(|status| status.uptime_ms > began + 30_000)
     });
     assert_ne!(scene.await_ready(), first);
 
+    // After a restart, the node reports its earlier start failure only as an informational finding,
+    // and may still run the service.
     let name = scene.name(first).to_owned();
     scene.cluster.stop(&name);
     scene.cluster.node(&name).start();
@@ -293,5 +377,7 @@ fn after_an_outage_that_all_nodes_shared_the_others_are_ready_again_also_after_a
         findings.into_iter().find(|it| it.is(Code::StartFailed) && it.is_on(&name))
     });
     assert_eq!(notice.weight, Weight::Notice);
-    scene.until(first, "it is ready", |web| web.on(&name).is_some_and(|it| it.ready));
+    scene.until(first, "the restarted node is ready", |web| {
+        web.on(&name).is_some_and(|node| node.ready)
+    });
 }

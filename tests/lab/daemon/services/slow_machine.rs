@@ -1,4 +1,4 @@
-//! As many services as a node can have, on a machine that takes long to start a process.
+//! Tests the maximum number of services on a machine that is slow to start processes.
 
 use std::fs::File;
 
@@ -12,10 +12,12 @@ use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
-/// Starts the runner of `node`. Each start of a process or thread, by it or below it, takes 0.2 s.
-/// Other system calls do not wait for strace.
+/// Starts the service runner of `node` under strace, which delays each start of a process or thread
+/// by 0.2 s. The delay also applies to the runner's descendants. Other system calls are not slowed
+/// down.
 fn start_slow_runner(node: &Node) -> Running {
-    let (forks, home) = ("clone,clone3,fork,vfork", node.home.display());
+    let forks = "clone,clone3,fork,vfork";
+    let home = node.home.display();
     let line = format!(
         "strace -D -f --seccomp-bpf -qq -o /dev/null -e signal=none -e trace={forks} \
          -e inject={forks}:delay_enter=200000 {QUORATE} service-runner --config {home}/node.yaml \
@@ -28,27 +30,41 @@ fn start_slow_runner(node: &Node) -> Running {
 fn all_services_start_once_and_stop_although_that_takes_several_leases() {
     let Some(()) = require(&["strace"]) else { return };
     let mut scene = ServiceCluster::new();
-    let noted = scene.file("noted").display().to_string();
-    let note = |what: &str, rest: &str| {
-        format!("[/bin/sh, -c, 'echo $QUORATE_NODE {what} $QUORATE_STOP >>{noted}; {rest}']")
+
+    // Each start and stop appends a line to a file. Half of the services are long-running commands,
+    // and the other half have `start` and `stop` scripts.
+    let log = scene.file("noted").display().to_string();
+    let logging_command = |what: &str, rest: &str| {
+        format!("[/bin/sh, -c, 'echo $QUORATE_NODE {what} $QUORATE_STOP >>{log}; {rest}']")
     };
-    let command = format!("run: {{command: {}}}\n", note("start", "exec sleep 1000"));
-    let script = format!("run: {{start: {}, stop: {}}}\n", note("start", ""), note("stop", ""));
-    for (index, number) in (0..3).flat_map(|index| (1..SERVICES_MAX).map(move |it| (index, it))) {
-        scene.define(
-            index,
-            &format!("s{number}"),
-            if number % 2 == 0 { &command } else { &script },
-        );
+    let command = format!("run: {{command: {}}}\n", logging_command("start", "exec sleep 1000"));
+    let script = format!(
+        "run: {{start: {}, stop: {}}}\n",
+        logging_command("start", ""),
+        logging_command("stop", "")
+    );
+    for index in 0..3 {
+        // Define `SERVICES_MAX - 1` services. The service `web`, which is added below, brings the
+        // total to the maximum.
+        for number in 1..SERVICES_MAX {
+            let text = if number % 2 == 0 { &command } else { &script };
+            scene.define(index, &format!("s{number}"), text);
+        }
     }
-    let (fast, slow) = (0, 2);
+
+    let fast = 0;
+    let slow = 2;
     (0..3).for_each(|index| scene.define(index, "web", &command));
+
+    // The test starts the runner of the slow node itself, as an init system would.
     scene.cluster.nodes[slow].prefix =
         ["env", "QUORATE_SERVICE_RUNNER=init"].map(Into::into).into();
     scene.cluster.start();
-    scene.cluster.settles();
+    scene.cluster.await_settled();
     let _runner = start_slow_runner(scene.node(slow));
     scene.await_ready();
+
+    // Move mastership to the slow node, and away from it again.
     for index in [slow, fast] {
         scene.cluster.hand_to(scene.name(index));
         eventually("all services run", || {
@@ -56,9 +72,13 @@ fn all_services_start_once_and_stop_although_that_takes_several_leases() {
             status.services.iter().all(|it| it.state == ServiceState::Running).then_some(())
         });
     }
-    let noted = whole_lines(noted).unwrap();
+
+    // Check the log of the slow node. Every service must have started once. Half of the services
+    // have a `stop` script, and each of those must have logged `stop planned`. There must be no
+    // `stop lost`, which marks a cleanup after a fault.
+    let log = whole_lines(log).unwrap();
     let count =
-        |what| noted.lines().filter(|it| *it == format!("{} {what}", scene.name(slow))).count();
+        |what| log.lines().filter(|it| *it == format!("{} {what}", scene.name(slow))).count();
     let counts = ["start", "stop planned", "stop lost"].map(count);
     assert_eq!(counts, [SERVICES_MAX, SERVICES_MAX / 2, 0]);
 }

@@ -1,4 +1,8 @@
-//! The steps of a service: their failures, changes of their file, and their control groups.
+//! Tests of the steps of a service: failures, changes of the service file, and control groups.
+//!
+//! `scene.order(NAME)` injects a fault by creating the file `NAME`: `fail-…` makes a step fail, and
+//! `slow-…` makes it hang. `take_steps(index, …)` returns the log of the steps that have run, in
+//! which `A` is the node `index` and `B` is any other node.
 
 use std::fs;
 
@@ -11,22 +15,30 @@ use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
 #[test]
-fn the_control_group_of_a_step_has_the_name_of_its_service_and_goes_with_the_step() {
+fn the_control_group_of_a_step_is_named_after_its_service_and_removed_with_the_step() {
     if Own::check().is_err() {
         return skip("no control group can be made here");
     }
+
     let mut scene = ServiceCluster::new();
-    let note = |name: &str, rest: &str| {
+
+    // Returns a command that writes its own control group to the file `name`, and then runs `rest`.
+    let recording_command = |name: &str, rest: &str| {
         format!("[/bin/sh, -c, 'cat /proc/self/cgroup >{}; {rest}']", scene.file(name).display())
     };
-    let (start, command) = (note("start", ""), note("command", "exec sleep 1000"));
+    let start = recording_command("start", "");
+    let command = recording_command("command", "exec sleep 1000");
     let master =
         scene.start(&format!("run: [{{start: {start}, stop: [STEP, a]}}, {{command: {command}}}]"));
+
     let mounts = fs::read("/proc/self/mountinfo").unwrap();
     let groups = ["start", "command"].map(|name| {
-        eventually("it has run", || place_in(fs::read(scene.file(name)).ok()?, &mounts))
+        eventually("the step has written its control group", || {
+            place_in(fs::read(scene.file(name)).ok()?, &mounts)
+        })
     });
     assert!(groups.iter().all(|it| it.ends_with("service-web") && it.exists()), "{groups:?}");
+
     scene.node(master).ask(&["service", "stop", "web"]).printed();
     let is_gone = || groups.iter().all(|it| !it.parent().unwrap().exists());
     eventually("the groups are gone", || is_gone().then_some(()));
@@ -36,21 +48,24 @@ fn the_control_group_of_a_step_has_the_name_of_its_service_and_goes_with_the_ste
 fn a_planned_stop_may_outlast_the_lease_and_is_cut_short_when_the_daemon_dies() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(ONE);
+
     scene.order("slow-a-planned");
     scene.node(old).signal(Signal::TERM);
     assert_eq!(scene.take_steps(old, 2), ["A a start", "A a stop planned"]);
+
     let name = scene.name(old).to_owned();
     let began = scene.status(old).unwrap().uptime_ms;
     eventually("two leases have passed", || {
-        scene.status(old).filter(|it| it.uptime_ms > began + 12_000)
+        scene.status(old).filter(|status| status.uptime_ms > began + 12_000)
     });
     assert_eq!(fs::read_to_string(scene.file("steps")).unwrap(), "");
+
     scene.cluster.crash(&name);
     assert_eq!(scene.take_steps(old, 2), ["A a stop lost", "B a start"]);
 }
 
 #[test]
-fn the_steps_of_a_killed_runner_are_undone_by_their_supervisors() {
+fn the_steps_of_a_killed_runner_are_cleaned_up_by_their_supervisors() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(ONE);
     scene.take_steps(old, 1);
@@ -63,7 +78,8 @@ fn the_steps_of_a_killed_runner_are_undone_by_their_supervisors() {
 fn a_change_that_could_not_run_on_this_machine_leaves_the_running_service_alone() {
     let mut scene = ServiceCluster::new();
     let master = scene.start(ONE);
-    for (text, why) in [
+
+    for (text, problem) in [
         ("stop: 5s\nrun: {command: [/nowhere/worker]}", "web.yaml:2: /nowhere does not exist"),
         ("run: {command: [STEP], user: no-such}", "web.yaml:1: /etc/passwd has no user no-such"),
         ("run: {unit: no-such}", "unit no-such"),
@@ -71,40 +87,50 @@ fn a_change_that_could_not_run_on_this_machine_leaves_the_running_service_alone(
     ] {
         scene.define(master, "web", text);
         scene.node(master).signal(Signal::HUP);
-        let report = scene.until(master, why, |it| problems(it).iter().any(|it| it.contains(why)));
+        let report =
+            scene.until(master, problem, |web| problems(web).iter().any(|it| it.contains(problem)));
         assert_eq!(report.state, ServiceState::Running);
     }
+
     assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
     assert_eq!(scene.take_steps(master, 1), ["A a start"]);
 }
 
 #[test]
-fn a_new_file_with_a_mistake_makes_no_node_unfit() {
+fn an_invalid_new_service_file_makes_no_node_unfit() {
     let mut scene = ServiceCluster::new();
     let master = scene.start(ONE);
+
     scene.define(master, "new", "adress: 192.0.2.10");
     scene.node(master).signal(Signal::HUP);
+
     for index in 0..3 {
-        let is_known = |it: &ServiceReport| {
-            it.name == "new" && it.reason.as_deref() == Some("its file has a mistake")
+        let is_reported_invalid = |service: &ServiceReport| {
+            service.name == "new" && service.reason.as_deref() == Some("its file has a mistake")
         };
-        eventually("it is known", || scene.status(index)?.services.into_iter().find(is_known));
+        eventually("the node reports the invalid file", || {
+            scene.status(index)?.services.into_iter().find(is_reported_invalid)
+        });
         assert_eq!(scene.status(index).unwrap().objections, [""; 0]);
     }
+
     assert_eq!(scene.take_steps(master, 1), ["A a start"]);
     scene.cluster.hand_to(scene.name((master + 1) % 3));
 }
 
 #[test]
-fn with_on_fail_alert_a_failure_is_reported_and_is_no_objection() {
+fn with_on_fail_alert_a_failure_is_reported_but_does_not_make_the_node_unfit() {
     let mut scene = ServiceCluster::new();
     let master = scene.start(
         "run: {start: [STEP, a]}\non_fail: alert\ngrace: 0\ncheck: \
         {command: [STEP, web], every: 100ms}",
     );
+
     scene.order(&format!("fail-{}-web-check", scene.name(master)));
+    // Wait until the step has been started three times. The failing check causes the restarts.
     scene.take_steps(master, 3);
-    let report = scene.until(master, "it has failed", |it| it.state == ServiceState::Failed);
+
+    let report = scene.until(master, "web has failed", |it| it.state == ServiceState::Failed);
     assert!(report.reason.unwrap().ends_with("exit code 3: as ordered"));
     assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
     assert!(scene.node(master).ask(&["doctor", "--all"]).stdout.contains("service-down"));
@@ -120,41 +146,54 @@ fn a_check_with_on_fail_down_reports_an_outage_and_restarts_nothing() {
         closed.display()
     ));
     scene.take_steps(master, 1);
+
     fs::write(&closed, "").unwrap();
     let follower = (master + 1) % 3;
-    let report = scene.until(follower, "it is down", |it| it.outage().is_some());
+    let report = scene.until(follower, "web is down", |it| it.outage().is_some());
     assert!(report.reason.unwrap().contains("exit code 1"));
     assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
     assert_eq!(scene.take_steps(master, 0), [""; 0]);
 
+    // Cause a failover while the service's check is failing. The new master starts the service, but
+    // must not report it as running until the check passes.
     let former = scene.name(master).to_owned();
     scene.cluster.crash(&former);
-    let report = scene.until(follower, "the steps run on the next master", |it| {
-        let next = it.node.as_deref().filter(|node| *node != former);
-        next.and_then(|node| it.on(node)?.state) == Some(ServiceState::Running)
+    let report = scene.until(follower, "the steps run on the next master", |web| {
+        let Some(node) = web.node.as_deref() else { return false };
+        let state_on_node = web.on(node).and_then(|report| report.state);
+        node != former && state_on_node == Some(ServiceState::Running)
     });
-    assert_eq!(report.state, ServiceState::Starting, "a failover alone is no recovery");
+    assert_eq!(report.state, ServiceState::Starting, "a failover alone must not end the outage");
+
     fs::remove_file(&closed).unwrap();
-    scene.until(follower, "it runs", |it| it.state == ServiceState::Running);
+    scene.until(follower, "web runs", |it| it.state == ServiceState::Running);
 }
 
 #[test]
-fn a_transfer_is_called_off_while_a_step_cannot_be_stopped() {
+fn a_transfer_is_cancelled_if_a_step_cannot_be_stopped() {
     let mut scene = ServiceCluster::new();
     let master = scene.start(ONE);
+
     scene.order(&format!("fail-{}-a-stop", scene.name(master)));
     let outcome = scene.node(master).ask(&["transfer", scene.name((master + 1) % 3)]);
     assert_ne!(outcome.code, 0, "{}", outcome.stdout);
+    // The log must show the original start and a second one; the failed stop in between is not
+    // logged. The second start proves that the master has cancelled the transfer and resumed the
+    // service.
     assert_eq!(scene.take_steps(master, 2), ["A a start", "A a start"]);
 }
 
 #[test]
-fn backup_steps_follow_the_master_and_stop_before_the_node_leads() {
+fn backup_steps_run_on_followers_and_stop_before_the_node_becomes_master() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(&format!("{ONE}backup: {{start: [STEP, b], stop: [STEP, b]}}\n"));
-    let mut first = scene.take_steps(old, 3);
-    first.sort();
-    assert_eq!(first, ["A a start", "B b start", "B b start"]);
+    let mut initial_steps = scene.take_steps(old, 3);
+    initial_steps.sort();
+    assert_eq!(initial_steps, ["A a start", "B b start", "B b start"]);
+
+    // The service has a step `a` for the master, and a step `b` for the followers. After a
+    // handover, the new master (`A` in the log) must stop `b` before it starts `a`. The two other
+    // nodes (`B`) must start `b`.
     let new = (old + 1) % 3;
     scene.cluster.hand_to(scene.name(new));
     let steps = scene.take_steps(new, 6);

@@ -1,4 +1,4 @@
-//! Creating, starting and recovering a node.
+//! Tests of creating, starting and recovering a node.
 
 pub(crate) mod identity;
 pub(crate) mod recovery;

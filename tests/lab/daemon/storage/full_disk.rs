@@ -1,7 +1,7 @@
-//! Disks that fill up under running nodes. The nodes continue to vote in reserved space, and write
-//! the rest once there is room.
+//! Tests disks that fill up while the nodes run. The nodes store their votes in reserved space, and
+//! write their other files once there is room again.
 //!
-//! Each node's state is on a small file system in memory.
+//! Each node's state directory is on a small tmpfs.
 
 use std::fs;
 
@@ -14,8 +14,10 @@ use crate::support::polling::eventually;
 
 /// F48
 #[test]
-fn nodes_whose_disks_are_full_elect_a_master_take_an_edit_and_archive_it_later() {
+fn nodes_with_full_disks_elect_a_master_commit_an_edit_and_archive_it_later() {
     let Some(holder) = Holder::try_new(&["--mount"]) else { return };
+
+    // Put each node's state directory on a small tmpfs.
     let small_disks = |nodes: &mut [Node]| {
         for node in nodes {
             let state = node.state();
@@ -27,42 +29,52 @@ fn nodes_whose_disks_are_full_elect_a_master_take_an_edit_and_archive_it_later()
     let prefixes = vec![holder.prefix.clone(); 3];
     let mut cluster = ClusterBuilder::of(3).prefixes(&prefixes).found_after(small_disks);
     cluster.start();
-    let (master, term) = cluster.settles();
+    let (master, term) = cluster.await_settled();
+
+    // Fill the disk of every node.
     let fillers: Vec<String> =
         cluster.nodes.iter().map(|node| format!("{}/filler", node.state().display())).collect();
     for filler in &fillers {
         let fill = format!("cat /dev/zero > {filler}");
         assert_ne!(run(&holder.prefix, ["sh", "-c", &fill]).code, 0, "the disk never filled up");
     }
+
     cluster.crash(&master);
-    let (next, _) = cluster.until("another node acts", |view| {
+    let next = cluster.until("another node is master", |view| {
+        let mut reports = view.values().flatten();
         let acting =
-            view.values().flatten().find(|one| one.role.as_str() == "master" && one.term > term)?;
-        Some((acting.node.clone(), acting.term))
+            reports.find(|status| status.role.as_str() == "master" && status.term > term)?;
+        Some(acting.node.clone())
     });
+
     cluster.node(&next).ask(&["node", "set", "charlie", "priority=7"]).printed();
-    cluster.until("a nearly full disk is told of, and none refuses a record", |view| {
+    cluster.until("the master reports a nearly full disk, but no refused write", |view| {
         let room = report(view, &next)?.room.as_ref()?;
         assert_eq!(room.refusal, None);
         room.scarcity.is_some().then_some(())
     });
-    let told = cluster.node(&next).log();
-    assert!(told.contains("is nearly full: only"), "{told}");
-    // There is no room for another revision in the archive, nor for another cluster.yaml.
+    let log = cluster.node(&next).log();
+    assert!(log.contains("is nearly full: only"), "{log}");
+
+    // The edit is committed, so `quorate show` prints it. But the full disk keeps the node from
+    // writing its copies of the new revision: the archived one (`documents/2`), and cluster.yaml.
     let shown = cluster.node(&next).ask(&["show"]).printed();
     let state = cluster.node(&next).state();
-    let is_there = |name: &str| {
+    let contains_edit = |name: &str| {
         let file = state.join(name);
         let read = run(&holder.prefix, ["cat", file.to_str().unwrap()]);
         read.code == 0 && read.stdout.contains("priority: 7")
     };
-    assert!(!is_there("documents/2") && shown.contains("priority: 7"), "{shown}");
+    assert!(!contains_edit("documents/2") && shown.contains("priority: 7"), "{shown}");
+
+    // Free the space. The master then writes both files.
     for filler in &fillers {
         must(&holder.prefix, &format!("rm {filler}"));
     }
     for name in ["documents/2", "cluster.yaml"] {
-        eventually(&format!("{name} is written later"), || is_there(name).then_some(()));
+        eventually(&format!("{name} is written later"), || contains_edit(name).then_some(()));
     }
+
     cluster.node(&master).start();
-    cluster.settles();
+    cluster.await_settled();
 }

@@ -1,4 +1,4 @@
-//! The state directory, and disks that fail.
+//! Tests of the state directory and of failing disks.
 
 pub(crate) mod deleted_files;
 pub(crate) mod full_disk;

@@ -1,93 +1,115 @@
-//! The disk of a master fails or hangs while its network works. The master notices this by itself,
+//! Tests disks that fail or hang while the network works. A master must notice this by itself,
 //! before an election needs the disk.
+//!
+//! The faults are injected with `order_disk`. For example, `disk fsync 1+ fail 5` makes every
+//! further `fsync` fail with error 5 (`EIO`), and `stall 600000` makes it hang for ten minutes.
 
 use crate::support::cluster::{acting, report};
-use crate::support::fault_injection::Frail;
+use crate::support::fault_injection::FaultyCluster;
 
-impl Frail {
-    /// Waits until a node other than `name` acts; gives its term.
-    fn replaces(&self, name: &str) -> u64 {
+impl FaultyCluster {
+    /// Waits until a node other than `name` is master, and returns the new master's term.
+    fn await_term_of_successor(&self, name: &str) -> u64 {
         let others = self.others(name);
-        self.cluster.until("another node acts", |view| {
+        self.cluster.until("another node is master", |view| {
             let found = others.iter().find_map(|other| acting(view, other));
-            found.map(|reign| reign.term)
+            found.map(|status| status.term)
         })
     }
 }
 
 /// F57
 #[test]
-fn a_master_whose_disk_dies_while_nothing_is_to_be_written_hands_over() {
-    let Some((mut frail, master, term)) = Frail::settled(3) else { return };
-    // Whatever its election had to write down is on disk long since.
-    frail.cluster.outlives(&master, 1_500);
-    frail.order_disk(&master, "disk open 1+ fail 5\ndisk write 1+ fail 5\ndisk fsync 1+ fail 5");
-    assert!(frail.replaces(&master) > term);
-    frail.cluster.until("the old master says why", |view| {
+fn an_idle_master_whose_disk_fails_hands_over() {
+    let Some((mut faulty, master, term)) = FaultyCluster::settled(3) else { return };
+
+    // Let the master run for 1.5 s, so that it finishes the writes caused by the election. Then
+    // make every `open`, `write` and `fsync` fail with error 5 (`EIO`).
+    faulty.cluster.let_run_for(&master, 1_500);
+    faulty.order_disk(&master, "disk open 1+ fail 5\ndisk write 1+ fail 5\ndisk fsync 1+ fail 5");
+
+    assert!(faulty.await_term_of_successor(&master) > term);
+    faulty.cluster.until("the old master reports failed storage", |view| {
         report(view, &master)?.storage_failed.then_some(())
     });
-    assert!(frail.faults(&master).tells("hit write fail"));
-    let log = frail.log(&master);
-    assert!(log.contains("handing over to"), "nobody waited for its lease: {log}");
-    frail.restart_sound(&master);
-    frail.cluster.settles();
+    assert!(faulty.faults(&master).has_logged("hit write fail"));
+    let log = faulty.log(&master);
+    assert!(log.contains("handing over to"), "the master did not hand over: {log}");
+
+    faulty.restart_without_faults(&master);
+    faulty.cluster.await_settled();
 }
 
 #[test]
 fn an_idle_follower_does_not_flush_as_often_as_the_master() {
-    let Some((frail, master, _)) = Frail::settled(3) else { return };
-    let follower = frail.others(&master).remove(0);
-    let flushes = |name: &str| frail.faults(name).diary().matches("did fsync").count();
+    let Some((faulty, master, _)) = FaultyCluster::settled(3) else { return };
+    let follower = faulty.others(&master).remove(0);
+    let flushes = |name: &str| faulty.faults(name).log().matches("did fsync").count();
     let await_flushes = |count| {
-        frail.cluster.until("the master probes", |_| (flushes(&master) >= count).then_some(()));
+        faulty.cluster.until("the master tests its disk with flushes", |_| {
+            (flushes(&master) >= count).then_some(())
+        });
     };
-    // Changed metadata is written within ten seconds of the election.
-    frail.cluster.outlives(&follower, 15_000);
-    frail.order_disk(&master, "trace");
-    frail.order_disk(&follower, "trace");
+
+    // A node may still write its state up to 10 s after the election. Start counting flushes only
+    // when the follower has run for 15 s, which leaves a margin.
+    faulty.cluster.let_run_for(&follower, 15_000);
+    // From here on, the fault injector logs each system call on the state directory.
+    faulty.order_disk(&master, "trace");
+    faulty.order_disk(&follower, "trace");
+
     await_flushes(3);
     assert_eq!(flushes(&follower), 0);
 }
 
 /// F56
 #[test]
-fn a_master_whose_disk_stands_still_hands_over_and_its_core_does_not_wait() {
-    let Some((frail, master, term)) = Frail::settled(3) else { return };
-    frail.order_disk(&master, "disk fsync 1+ stall 600000");
-    frail.cluster.until("its disk stands still", |_| {
-        frail.faults(&master).tells("hit fsync stall").then_some(())
+fn a_master_whose_disk_hangs_keeps_responding_and_hands_over() {
+    let Some((faulty, master, term)) = FaultyCluster::settled(3) else { return };
+
+    faulty.order_disk(&master, "disk fsync 1+ stall 600000");
+    faulty.cluster.until("the master's disk hangs", |_| {
+        faulty.faults(&master).has_logged("hit fsync stall").then_some(())
     });
-    frail.cluster.until("it is master and heard, as if nothing were", |view| {
+
+    faulty.cluster.until("the master still responds in the same term", |view| {
         (acting(view, &master)?.term == term).then_some(())
     });
-    assert!(frail.replaces(&master) > term);
-    frail.cluster.until("it follows", |view| {
+
+    assert!(faulty.await_term_of_successor(&master) > term);
+    faulty.cluster.until("the old master is a follower", |view| {
         let report = report(view, &master)?;
         (report.role.as_str() == "follower" && !report.storage_failed).then_some(())
     });
-    let log = frail.log(&master);
+
+    let log = faulty.log(&master);
     assert!(log.contains("has not finished a write") && log.contains("handing over to"), "{log}");
     assert!(log.contains("the disk does not finish a write"), "{log}");
-    // A disk that goes on in the end is no failed disk.
-    frail.order_disk(&master, "");
-    frail.cluster.settles();
+
+    // End the injected stall, so that the pending write completes. The node must return to normal
+    // operation instead of treating its disk as failed.
+    faulty.order_disk(&master, "");
+    faulty.cluster.await_settled();
 }
 
 /// F56
 #[test]
-fn a_voter_whose_disk_stands_still_is_heard_and_delays_nobody() {
-    let Some((mut frail, master, _)) = Frail::settled(3) else { return };
-    let voter = frail.others(&master).remove(0);
-    frail.order_disk(&voter, "disk fsync 1+ stall 600000");
-    frail.cluster.node(&master).ask(&["step-down", "--for", "1s"]);
-    frail.cluster.until("its disk stands still", |_| {
-        frail.faults(&voter).tells("hit fsync stall").then_some(())
+fn a_voter_whose_disk_hangs_stays_reachable_and_does_not_delay_the_election() {
+    let Some((mut faulty, master, _)) = FaultyCluster::settled(3) else { return };
+    let voter = faulty.others(&master).remove(0);
+
+    faulty.order_disk(&voter, "disk fsync 1+ stall 600000");
+    faulty.cluster.node(&master).ask(&["step-down", "--for", "1s"]);
+    faulty.cluster.until("the voter's disk hangs", |_| {
+        faulty.faults(&voter).has_logged("hit fsync stall").then_some(())
     });
-    frail.cluster.until("another node acts and hears it, and it does not count", |view| {
-        let reign = view.values().flatten().find(|one| one.role.as_str() == "master")?;
-        let peer = reign.peers.iter().find(|peer| peer.id == voter)?;
+
+    faulty.cluster.until("the master reports the voter as reachable but unable to vote", |view| {
+        let status = view.values().flatten().find(|node| node.role.as_str() == "master")?;
+        let peer = status.peers.iter().find(|peer| peer.id == voter)?;
         (peer.heard && peer.vote_ready == Some(false)).then_some(())
     });
-    frail.order_disk(&voter, "");
-    frail.cluster.settles();
+
+    faulty.order_disk(&voter, "");
+    faulty.cluster.await_settled();
 }

@@ -1,3 +1,3 @@
-//! Programs under mastership.
+//! Tests of programs that run only on the master.
 
 mod missing_programs;

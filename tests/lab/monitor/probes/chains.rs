@@ -1,5 +1,5 @@
-//! Chains and keys as openssl makes them: the dates of issuers, home-made certificates, and what
-//! the TLS library cannot do.
+//! Tests of TLS probes against `openssl s_server`: expiry dates of issuers, home-made certificates,
+//! and features that quorate's TLS library lacks.
 
 use std::fs::{self, File};
 use std::net::TcpStream;
@@ -15,7 +15,27 @@ use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::command::{Running, must};
 use crate::support::polling::eventually;
 
-/// `issue NAME ISSUER DAYS EXTENSIONS [KEY]` makes a certificate with the subject of its key.
+/// A shell script that creates all keys and certificates of these tests.
+///
+/// `issue NAME ISSUER DAYS EXTENSIONS [KEY]` creates the certificate `NAME`. Its subject is the
+/// name of `KEY`, by default `shop.test`. With the issuer `-`, the certificate is self-signed.
+///
+/// | file | contents |
+/// |---|---|
+/// | `root`, `short-root` | the same root CA, valid for 100 and for 3 days |
+/// | `inter`, `short-inter` | the same intermediate CA, valid for 100 and for 4 days |
+/// | `both-roots`, `both-inters` | the short and the long version in one file |
+/// | `impostor` | a CA with the name of `root`, but another key |
+/// | `no-ca`, `unmarked`, `no-signer` | versions of `root` that may not issue certificates |
+/// | `shallow` | a version of `root` that allows no intermediate CA |
+/// | `leaf`, `direct` | server certificates, issued by `inter` and by `root` |
+/// | `own`, `plain`, `bare` | self-signed: marked as a CA, marked as no CA, without extensions |
+/// | `version-1`, `unnamed` | issued by `root`: without extensions, without alternative names |
+/// | `client` | valid only for client authentication |
+/// | `p521`, `by-p521` | a CA with a P-521 key, and a certificate that it issued |
+/// | `weak`, `by-weak` | a CA with a 1024-bit RSA key, and a certificate that it issued |
+/// | `odd`, `huge` | with an unknown critical extension, with 4000 names |
+/// | `deep`, `seven` | a server certificate, and the seven intermediate CAs above it |
 const SCRIPT: &str = r#"set -e; cd "$(dirname "$0")"
 key() { openssl req -newkey ec -pkeyopt ec_paramgen_curve:${2:-P-256} -nodes -subj /CN=$1 \
     -keyout $1.key -out $1.csr; }
@@ -45,74 +65,102 @@ key root; issue impostor - 100 $CA root
 cat short-root root >both-roots; cat short-inter inter >both-inters
 "#;
 
-struct Lab(TempDir);
+/// A temporary directory with the files that `SCRIPT` creates.
+struct Lab {
+    directory: TempDir,
+}
 
+/// A running `openssl s_server`, and the settings with which it is probed.
 struct Server {
     _running: Running,
     context: ProbeContext,
+    /// The keys of the check that name the target, such as `http: https://ADDRESS`.
     keys: String,
+    /// The path of the directory with the certificates.
     home: String,
 }
 
 impl Lab {
+    /// Creates the certificates. Returns `None` if openssl is not installed.
     fn new() -> Option<Self> {
-        is_installed("/usr/bin/openssl").then_some(())?;
+        if !is_installed("/usr/bin/openssl") {
+            return None;
+        }
         let home = TempDir::new().unwrap();
         fs::write(home.path().join("script"), SCRIPT).unwrap();
         must(&[], &format!("sh {}/script", home.path().display()));
-        Some(Self(home))
+        Some(Self { directory: home })
     }
 
-    /// `@` stands for the directory, and `:%` for the `:@` in a list of ciphers.
+    /// Starts `openssl s_server` with the certificate `name` and the additional `options`.
+    ///
+    /// Every `@` in `options` is replaced by the directory of the certificates. To pass openssl a
+    /// literal `:@`, write `:%`. For example, `ALL:%SECLEVEL=0` becomes `ALL:@SECLEVEL=0`.
     fn serve(&self, name: &str, options: &str) -> Server {
-        let (home, at) = (self.0.path().display().to_string(), loopback_addresses(1).remove(0));
+        let home = self.directory.path().display().to_string();
+        let at = loopback_addresses(1).remove(0);
         let line = format!(
             "openssl s_server -www -accept {at} -cert @/{name} -key @/{name}.key {options}"
         );
-        let log = File::create(self.0.path().join("log")).unwrap();
+
+        let log = File::create(self.directory.path().join("log")).unwrap();
         let _running = Running::start(
             &[],
             line.replace('@', &home).replace(":%", ":@").split_whitespace(),
             log,
         );
         eventually("openssl listens", || TcpStream::connect(&at).ok());
+
         let context = node(&format!("secrets: [{home}]"));
         Server { _running, context, keys: format!("http: https://{at}"), home }
     }
 }
 
 impl Server {
+    /// Probes the server with these additional keys, in which `@` is replaced by the directory of
+    /// the certificates. The server name defaults to `shop.test`.
     fn probe(&self, keys: &str) -> Probed {
         let name = if keys.contains("sni") { "" } else { "sni: shop.test, " };
         probe_on(&self.context, &format!("{}, {name}{}", self.keys, keys.replace('@', &self.home)))
     }
 
+    /// Probes the server, trusting only the certificates in the file `ca`.
     fn trusting(&self, ca: &str) -> Probed {
         self.probe(&format!("ca: {{file: @/{ca}}}, expires_in: 14d"))
     }
 
+    /// Sets the probe's clock `days` days ahead of the real time.
     fn skip_days(&self, days: u64) {
         self.context.correct_clock(WallTime(0), WallTime(days * 86_400_000));
     }
 }
 
 #[test]
-fn every_date_of_the_longest_lasting_chain_counts() {
+fn the_earliest_expiry_in_the_longest_lasting_chain_counts() {
     let Some(lab) = Lab::new() else { return };
-    let days_left = |it: &Probed| {
+    let days_left = |probed: &Probed| {
         let now = node("").now().0 as f64 / 1000.0;
-        ((it.measured("probe_ssl_last_chain_expiry_timestamp_seconds") - now) / 86_400.0).round()
+        let expiry = probed.measured("probe_ssl_last_chain_expiry_timestamp_seconds");
+        ((expiry - now) / 86_400.0).round()
     };
+
+    // The intermediate CA and the root each come in a short-lived and a long-lived version. The
+    // server sends both intermediates, and the probe trusts both roots. The probe must choose the
+    // long-lived ones, so that the first certificate to expire is the server's own, in 50 days.
     let both = lab.serve("leaf", "-cert_chain @/both-inters");
     assert_eq!(days_left(&both.trusting("both-roots").up("200")), 50.0);
     let soon =
         both.trusting("short-root").warning("the root certificate \"root\" expires in 2 days");
     assert_eq!(days_left(&soon), 3.0);
-    // Signatures that the node knows by now prove neither dates nor another key.
+
+    // The probes above have filled the cache of verified signatures. Despite that cache, a root
+    // with the same name but another key (`impostor`) must be rejected, and so must an expired
+    // root.
     both.trusting("impostor").down("wrong signature");
     both.skip_days(4);
     both.trusting("short-root").down("the root certificate \"root\" expired at");
     both.trusting("both-roots").up("200");
+
     let short = lab.serve("leaf", "-cert_chain @/short-inter");
     short.trusting("root").warning("the intermediate certificate \"inter\" expires in 3 days");
     short.skip_days(5);
@@ -128,15 +176,20 @@ fn a_home_made_certificate_is_trusted_by_ca_with_its_name_and_dates() {
         server.trusting(ca).up("200");
         server.trusting("impostor").down("`pin` trusts it");
         server.probe(&format!("ca: {{file: @/{ca}}}, sni: a.test")).down("for the name a.test");
+
         let printed = must(
             &[],
             &format!("openssl x509 -noout -fingerprint -sha256 -in {}/{name}", server.home),
         );
-        server.probe(&format!("pin: '{}'", printed.trim().split_once('=').unwrap().1)).up("200");
+        let (_, fingerprint) = printed.trim().split_once('=').unwrap();
+        server.probe(&format!("pin: '{fingerprint}'")).up("200");
+
         server.skip_days(51);
         server.trusting(ca).down("the certificate expired at");
     }
+
     lab.serve("client", "").trusting("root").down("not issued for servers");
+
     let mutual = lab.serve("own", "-Verify 1 -CAfile @/root -verify_return_error");
     mutual.trusting("own").down("requires a client certificate");
     let identity = "client_cert: {file: @/version-1}, client_key: {file: @/version-1.key}";
@@ -144,28 +197,39 @@ fn a_home_made_certificate_is_trusted_by_ca_with_its_name_and_dates() {
 }
 
 #[test]
-fn a_server_that_refuses_the_client_after_its_handshake_is_down() {
+fn a_server_that_rejects_the_client_certificate_after_the_handshake_is_down() {
     let Some(lab) = Lab::new() else { return };
+    // `serve` starts a server that verifies client certificates. It also changes the check that
+    // will probe this server from the kind `http` to `tls`.
     let serve = |options: &str| {
         let mut server =
             lab.serve("own", &format!("-CAfile @/root -verify_return_error {options}"));
         server.keys = server.keys.replace("http: https://", "insecure: true, tls: ");
         server
     };
-    let of = |name| format!("client_cert: {{file: @/{name}}}, client_key: {{file: @/{name}.key}}");
+    let identity =
+        |name| format!("client_cert: {{file: @/{name}}}, client_key: {{file: @/{name}.key}}");
+
     for options in ["-Verify 1", "-Verify 1 -num_tickets 0"] {
         let mutual = serve(options);
+        // The first probe has no client certificate. `every: 1h` is only a dummy, because `probe`
+        // needs at least one YAML key.
         mutual.probe("every: 1h").down("requires a client certificate");
-        mutual.probe(&of("impostor")).down("refuses the client certificate");
-        mutual.probe(&of("version-1")).up("expires at");
+        mutual.probe(&identity("impostor")).down("refuses the client certificate");
+        mutual.probe(&identity("version-1")).up("expires at");
     }
+
+    // With `-verify` instead of `-Verify`, openssl requests a client certificate but does not
+    // require one.
     serve("-verify 1").probe("every: 1h").up("expires at");
 }
 
 #[test]
-fn a_certificate_in_ca_vouches_for_others_only_as_far_as_it_is_an_authority() {
+fn a_certificate_in_ca_is_trusted_as_an_issuer_only_within_its_constraints() {
     let Some(lab) = Lab::new() else { return };
-    // All of these have the name and the key of the root.
+    // Each CA in this loop is a variant of the root certificate, with the same name and key.
+    // `no-ca`, `unmarked` and `no-signer` may not issue certificates at all, so the probe fails.
+    // `shallow` only forbids intermediate CAs, which these servers do not use.
     for name in ["direct", "version-1"] {
         let server = lab.serve(name, "");
         for ca in ["no-ca", "unmarked", "no-signer"] {
@@ -173,6 +237,7 @@ fn a_certificate_in_ca_vouches_for_others_only_as_far_as_it_is_an_authority() {
         }
         server.trusting("shallow").up("200");
     }
+
     lab.serve("leaf", "-cert_chain @/inter")
         .trusting("shallow")
         .down("longer than its root allows");
@@ -180,28 +245,33 @@ fn a_certificate_in_ca_vouches_for_others_only_as_far_as_it_is_an_authority() {
 }
 
 #[test]
-fn what_the_tls_library_lacks_is_named_with_the_way_out() {
+fn a_feature_that_the_tls_library_lacks_is_reported_with_a_workaround() {
     let Some(lab) = Lab::new() else { return };
     lab.serve("by-p521", "").trusting("p521").error("quorate cannot verify, such as SHA-1, P-521");
     let p521 = lab.serve("p521", "");
     p521.trusting("p521").error("P-521); use a plain `tcp` check, or a `command` with check_http");
     p521.probe("insecure: true").up("200");
+
     let cbc = lab.serve("own", "-tls1_2 -cipher ECDHE-ECDSA-AES128-SHA");
     cbc.probe("insecure: true").error("what quorate lacks");
     lab.serve("own", "-alpn h2").probe("insecure: true").error("does not speak HTTP/2");
 }
 
 #[test]
-fn a_node_reports_the_expiry_that_another_has_seen_over_https() {
+fn a_node_reports_the_certificate_expiry_that_another_node_has_probed() {
     let Some(lab) = Lab::new() else { return };
     let server = lab.serve("own", "");
     let expiry = server.probe("insecure: true").up("200").0.certificate_expiry.unwrap();
     assert_eq!(expiry.since(server.context.now()).as_secs() / 3600 / 24, 49);
+
     let mut cluster = Cluster::timed(2, "{heartbeat: 500ms, dead_after: 4s, stop: 500ms}");
     cluster.start();
-    cluster.settles();
-    let (alpha, url) = (&cluster.nodes[0], server.keys.replace(": ", "="));
+    cluster.await_settled();
+    let alpha = &cluster.nodes[0];
+    // Turn `http: URL` into the command-line form `http=URL`.
+    let url = server.keys.replace(": ", "=");
     alpha.ask(&["check", "add", "shop", &url, "insecure=true", "on=bravo", "every=1s"]).printed();
+
     let shown = eventually("alpha has bravo's result", || {
         let report: ChecksReport =
             serde_json::from_str(&alpha.ask(&["checks", "--json"]).stdout).ok()?;
@@ -212,8 +282,13 @@ fn a_node_reports_the_expiry_that_another_has_seen_over_https() {
 
 /// M6
 #[test]
-fn tls_that_another_client_could_use_is_an_error_and_tls_that_none_could_is_down() {
+fn unsupported_tls_is_a_probe_error_but_tls_that_no_client_could_use_is_down() {
     let Some(lab) = Lab::new() else { return };
+
+    // These servers use TLS features that quorate does not support, although other clients do. The
+    // servers are not down, so the probe must report an error and not an outage.
+    //
+    // Each case is (server certificate, openssl options, trusted CA, part of the expected error).
     for (name, options, ca, limit) in [
         ("own", "-tls1 -cipher ALL:%SECLEVEL=0", "own", "quorate lacks"),
         ("own", "-groups P-521", "own", "quorate lacks"),
@@ -229,9 +304,13 @@ fn tls_that_another_client_could_use_is_an_error_and_tls_that_none_could_is_down
         server.keys = server.keys.replace("http: https://", "tls: ");
         server.trusting(ca).error(limit);
     }
+
+    // These servers have no certificate, or require one from the client.
     for options in ["-nocert", "-nocert -tls1_2", "-tls1_2 -Verify 1"] {
         lab.serve("own", options).trusting("own").down("");
     }
+
+    // A wrong name or an expiry is an outage even if quorate cannot verify the signature.
     let unverifiable = lab.serve("by-p521", "");
     unverifiable.probe("ca: {file: @/p521}, sni: a.test").down("a.test");
     unverifiable.skip_days(51);

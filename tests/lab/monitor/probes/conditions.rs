@@ -1,4 +1,5 @@
-//! Conditions on JSON and on text, `invert`, and what the importers make of other tools' conditions.
+//! Tests of conditions on JSON and text, of `invert`, and of the conditions that `quorate import`
+//! translates from other tools.
 
 use std::io::Write;
 use std::net::{Shutdown, SocketAddr};
@@ -10,21 +11,26 @@ use crate::lab::support::host::is_isolated;
 use crate::lab::support::probes::monitoring;
 use crate::support::command::{QUORATE, must, run};
 
+/// The JSON body on which the conditions are tested.
 const HEALTH: &str = r#"{"status": "UP", "load": 0.75, "cold": -20, "queue": "12", "none": null,
     "id": 9007199254740993, "name": "grün", "errors": [], "a/b": {"*": 1, "c": 2},
     "nodes": [{"state": "up", "lag": 0}, {"state": "up", "lag": 7, "role": "master"}]}"#;
 
+/// Starts a server that answers one request with `status` and `body`, and returns its address.
 fn serving(status: u16, body: &str) -> SocketAddr {
     answering(format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
 }
 
+/// Probes a server that responds with status 200 and `body`. `keys` are added to the check.
 fn probed(body: &str, keys: &str) -> Probed {
     probe(&format!("http: http://{}, {keys}", serving(200, body)))
 }
 
 #[test]
-fn values_in_json_are_compared_counted_and_looked_for() {
+fn json_conditions_compare_values_and_test_their_length_and_existence() {
     let json = |tests: &str| probed(HEALTH, &format!("expect: {{json: {{{tests}}}}}"));
+    // Each row has a JSON pointer, a condition that holds, a condition that fails, and a part of
+    // the reason for that failure.
     for (pointer, good, bad, reason) in [
         ("/status", "[OK, UP]", "[OK, up]", r#"/status is "UP", expected "OK" or "up""#),
         ("/status", "{not: DOWN}", "{not: [DOWN, UP]}", "expected another value"),
@@ -57,11 +63,16 @@ fn values_in_json_are_compared_counted_and_looked_for() {
         json(&format!("{pointer}: {good}")).up("status 200");
         json(&format!("{pointer}: {bad}")).down(reason);
     }
+
+    // The pointer `/*/*` selects every item of every inner list or object. The inner list at index
+    // 1 is empty, which counts as a missing value. That makes a plain comparison with the text `up`
+    // fail, but is tolerated with `any` or `not`.
     let pools =
         |test: &str| probed(r#"[["up"], [], {}]"#, &format!("expect: {{json: {{/*/*: {test}}}}}"));
     pools("up").down("the body has no /1/*");
     pools("{is: up, any: true}").up("");
     pools("{not: down}").up("");
+
     probed("7", "expect: {json: {'': {below: 5}}}").down(r#"the body is "7""#);
     probed("<html>", "expect: {json: {/error: {exists: false}}}").down("not JSON");
 }
@@ -72,6 +83,7 @@ fn regular_expressions_apply_to_bodies_and_to_streams() {
     page(r"{matches: ['version 2\.\d+', '(?m)^ready$'], not_matches: '(?i)error'}").up("");
     page(r"{matches: 'version 3'}").down("does not match `version 3`");
     page(r"{not_matches: '\d{2}'}").down(r"the answer matches `\d{2}`");
+
     let banner = |expect: &str| {
         let at = server(|mut stream| {
             stream.write_all(b"SSH-2.0-")?;
@@ -85,9 +97,11 @@ fn regular_expressions_apply_to_bodies_and_to_streams() {
 }
 
 #[test]
-fn a_body_that_was_not_read_to_its_end_meets_no_condition_and_fails_no_inverted_check() {
+fn a_regex_that_depends_on_the_unsearched_part_of_a_body_gives_a_probe_error() {
     let long = |bytes: usize| format!("start {} end", "x".repeat(bytes));
-    // An expression of the largest size searches 256 KiB.
+
+    // The pattern `y{400}` is so costly that the probe searches only the first 256 KiB of this 257
+    // KiB body. In each case the last KiB could change the result, so the probe reports an error.
     for keys in [
         "expect: {not_matches: 'end|y{400}'}",
         "expect: {matches: 'x$|y{400}'}",
@@ -95,9 +109,13 @@ fn a_body_that_was_not_read_to_its_end_meets_no_condition_and_fails_no_inverted_
     ] {
         probed(&long(257 << 10), keys).error("search only 256 KiB");
     }
+
+    // The probe searches only the first 256 KiB for these patterns. It can still reach a verdict if
+    // that covers the whole body (255 KiB), or if the pattern matches within the searched part.
     probed(&long(255 << 10), "expect: {not_matches: 'end|y{400}'}").down("matches");
     probed(&long(257 << 10), "expect: {not_matches: '^start|y{400}'}").down("matches");
     probed(&long(257 << 10), "expect: {matches: '^start|y{400}'}").up("");
+
     probed(&long(9 << 20), "expect: end, invert: true").error("");
 }
 
@@ -106,8 +124,10 @@ fn an_inverted_check_is_up_only_if_its_target_is_known_to_fail() {
     if !is_isolated() {
         return;
     }
+
     let inverted = |keys: String| probe(&format!("{keys}, invert: true"));
     let http = |at: SocketAddr| inverted(format!("http: http://{at}"));
+
     http(serving(403, "")).up("fails as expected: status 403");
     http(serving(200, "")).down("expected a failure, but: status 200");
     probed(HEALTH, "expect: {json: {/status: DOWN}}, invert: true").up("/status is");
@@ -115,15 +135,22 @@ fn an_inverted_check_is_up_only_if_its_target_is_known_to_fail() {
     inverted("http: http://127.0.0.1:1".into()).up("cannot connect");
     inverted(format!("tcp: {}", answering(""))).down("connected");
     inverted("process: no-such-process".into()).up("no process");
+
+    // A check with `invert` passes if the target is down. A response that cannot be interpreted
+    // does not prove that, so it must be reported as an error.
     http(answering("SSH-2.0\r\n")).error("does not speak HTTP");
     http(answering("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf")).error("incomplete body");
     probed("{", "expect: {json: {/a: b}}, invert: true").error("not JSON");
+    // This server reads the request, but never responds.
     let silent = server(|stream| {
         request(&stream);
         std::io::copy(&mut &stream, &mut std::io::sink()).map(drop)
     });
     inverted(format!("http: http://{silent}, timeout: 300ms")).error("");
     inverted(format!("http: https://{}, insecure: true", server(|_| Ok(())))).error("");
+
+    // These checks pass if the target is down. But here the probe fails before it even contacts the
+    // target, which proves nothing, so the result must be an error.
     inverted("tcp: shop.test:22, resolvers: ['127.0.0.1:1']".into()).error("cannot resolve");
     inverted("dns: shop.test, resolvers: ['127.0.0.1:1']".into()).error("name server");
     inverted("tcp: 127.0.0.1:2, proxy: 'http://127.0.0.1:1'".into()).error("has no verdict");
@@ -131,10 +158,11 @@ fn an_inverted_check_is_up_only_if_its_target_is_known_to_fail() {
 }
 
 #[test]
-fn a_firewall_that_drops_packets_meets_an_inverted_check_and_a_missing_route_does_not() {
+fn an_inverted_check_is_up_if_packets_are_dropped_but_not_if_a_route_is_missing() {
     if !is_isolated() {
         return;
     }
+
     for keys in [
         "tcp: 192.0.2.1:22",
         "http: http://192.0.2.1",
@@ -144,20 +172,27 @@ fn a_firewall_that_drops_packets_meets_an_inverted_check_and_a_missing_route_doe
         probe(&format!("{keys}, invert: true")).error("no route from the node");
         probe(keys).down("no route");
     }
-    // Loopback discards what is not addressed to this machine.
+
+    // Simulate a firewall that drops packets. Route the target's network to the loopback interface,
+    // which silently discards packets for foreign addresses.
     must(&[], "ip route add 192.0.2.0/24 dev lo src 127.0.0.1");
     for keys in ["tcp: 192.0.2.1:22", "http: http://192.0.2.1"] {
         probe(&format!("{keys}, timeout: 300ms, invert: true")).up("timed out connecting");
     }
+
     let proxied = "tcp: 192.0.2.1:22, proxy: 'http://192.0.2.2:3128', timeout: 300ms, invert: true";
     probe(proxied).error("has no verdict");
 }
 
-/// The outcome of the first check that `quorate import` makes of `text`, in which `@` is a server.
+/// Imports the configuration `text` with `quorate import`, runs its first check, and returns the
+/// outcome. `@` in `text` is replaced by the address of a server that responds with `status` and
+/// `body`.
 fn imported(text: &str, status: u16, body: &str) -> ProbeOutcome {
     imported_for(text, serving(status, body))
 }
 
+/// Imports the configuration `text` with `quorate import`, runs its first check, and returns the
+/// outcome. `@` in `text` is replaced by `target`.
 fn imported_for(text: &str, target: SocketAddr) -> ProbeOutcome {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text.replace('@', &target.to_string())).unwrap();
@@ -166,7 +201,8 @@ fn imported_for(text: &str, target: SocketAddr) -> ProbeOutcome {
 }
 
 #[test]
-fn imported_conditions_of_gatus_decide_as_they_do_there_and_never_accept_an_error_page() {
+fn imported_gatus_conditions_keep_their_meaning_and_never_accept_an_error_page() {
+    // Each case has a Gatus condition, a body that satisfies it, and a body that does not.
     for (condition, good, bad) in [
         ("[BODY].a == any(UP, OK)", r#"{"a": "OK"}"#, r#"{"a": "NOT OK"}"#),
         ("[BODY].a != DOWN", r#"{"a": "UP"}"#, r#"{"a": "DOWN"}"#),
@@ -193,6 +229,9 @@ fn imported_conditions_of_gatus_decide_as_they_do_there_and_never_accept_an_erro
             .map(|(status, body)| imported(&text, status, body) == ProbeOutcome::Up);
         assert_eq!(outcomes, [true, false, false], "{condition}");
     }
+
+    // The import need not translate these Gatus conditions exactly. But the imported check must be
+    // up for status 200, and down for status 502.
     for conditions in [
         "'[BODY].a == [BODY].b'",
         "'[IP] == 127.0.0.1', '[STATUS] != 404'",
@@ -204,16 +243,20 @@ fn imported_conditions_of_gatus_decide_as_they_do_there_and_never_accept_an_erro
         let outcomes = [200, 502].map(|status| imported(&text, status, ""));
         assert_eq!(outcomes, [ProbeOutcome::Up, ProbeOutcome::Down], "{conditions}");
     }
+
     let closed = "endpoints: [{name: a, url: 'http://@', conditions: ['[CONNECTED] == false']}]";
     assert_eq!(imported(closed, 502, ""), ProbeOutcome::Down);
 }
 
 #[test]
-fn an_imported_check_that_sends_needs_the_reply_that_its_original_needs() {
+fn an_imported_tcp_check_requires_the_same_reply_as_the_original() {
     let gatus = "endpoints: [{name: a, url: 'tcp://@', body: \"a\\r\\n\\r\\n\"}]";
     let redis = "monitorList: [{name: a, type: redis, databaseConnectionString: 'redis://@'}]";
     let blackbox = "modules: {http_2xx: {prober: tcp, tcp: {query_response: [{expect: '^.PONG$'}]}}}\n\
         scrape_configs: [{job_name: blackbox, metrics_path: /probe, static_configs: [{targets: [a], labels: {__param_target: '@'}}]}]";
+
+    // Each pair is a configuration to import, and a server reply that the imported check must
+    // reject. All three checks must accept `+PONG`.
     for (text, bad) in [(gatus, ""), (redis, "-LOADING\r\n"), (blackbox, "+PONGS\r\n")] {
         let outcomes = ["+PONG\r\n", bad].map(|reply| {
             let address = server(move |mut stream| {
@@ -228,7 +271,9 @@ fn an_imported_check_that_sends_needs_the_reply_that_its_original_needs() {
 }
 
 #[test]
-fn imported_json_queries_of_uptime_kuma_decide_as_they_do_there() {
+fn imported_json_queries_of_uptime_kuma_keep_their_meaning() {
+    // Each case has Uptime Kuma's query, operator and value, a body that satisfies them, and a body
+    // that does not. `upsideDown` inverts the result.
     for (query, operator, value, good, bad) in [
         ("$.a", "<=", "5", r#"{"a": "5"}"#, r#"{"a": 6}"#),
         ("a.b", "!=", "x", r#"{"a": {"b": "y"}}"#, r#"{"a": {}}"#),
@@ -252,7 +297,7 @@ fn imported_json_queries_of_uptime_kuma_decide_as_they_do_there() {
 }
 
 #[test]
-fn an_imported_keyword_of_uptime_kuma_is_found_in_any_spelling_of_json() {
+fn an_imported_uptime_kuma_keyword_also_matches_its_json_escaped_form() {
     let text = "monitorList: [{name: a, type: keyword, url: 'http://@', keyword: grün/rot}]";
     let are_up = ["grün/rot", r#"["gr\u00FCn\/rot"]"#, "Grün/rot"]
         .map(|body| imported(text, 200, body) == ProbeOutcome::Up);

@@ -1,5 +1,5 @@
-//! The `domain` probe, against a mock of IANA's list (RFC 9224) and of a registry (RFC 9083), in a
-//! network of its own.
+//! Tests of the `domain` probe. They run in a private network namespace, against mocks of IANA's
+//! list of RDAP servers (RFC 9224) and of a registry (RFC 9083).
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -19,10 +19,13 @@ use crate::support::stub_server::{Request, StubServer};
 
 const REGISTRY: &str = "127.0.0.1:8080";
 
-/// The paths that were requested.
+/// The paths that have been requested from the mocks, in order.
 type Requests = Arc<Mutex<Vec<String>>>;
 
+/// Returns the mocks' response to a request for `path`: the status, followed by any extra header
+/// lines, and the body. `now_s` is the current Unix time in seconds.
 fn answer(path: &str, now_s: u64) -> (&'static str, String) {
+    // Returns the record of a domain that expires in `days` days and one hour.
     let domain = |days: i64, status: &str| {
         let at = now_s.saturating_add_signed(days * 86_400 + 3600);
         let at = std::time::UNIX_EPOCH + std::time::Duration::from_secs(at);
@@ -31,14 +34,21 @@ fn answer(path: &str, now_s: u64) -> (&'static str, String) {
             {"eventAction": "expiration", "eventDate": date}]);
         json!({"objectClassName": "domain", "status": [status], "events": events}).to_string()
     };
+
+    // IANA's list maps domain suffixes to the base URLs of their registries.
     let services = json!([
         [["other", "test"], [format!("http://{REGISTRY}/v1/")]],
         [["co.test"], ["http://127.0.0.1:1/", "https://data.iana.org/second/"]],
     ]);
+
+    // A query has the form `BASE/domain/NAME`. The bases `/own`, `/fixed` and `/typo` are for
+    // checks that set their own `rdap` URL.
     match path.split_once("/domain/").unwrap_or((path, "")) {
         ("/rdap/dns.json", _) => ("200 OK", json!({"services": services}).to_string()),
         ("/v1", "far.test") | ("/second", "shop.co.test") => ("200 OK", domain(300, "active")),
         ("/v1", "near.test") | ("/own", _) => ("200 OK", domain(9, "active")),
+        // This record calls its expiry event `Record expires` instead of `expiration`, and has a
+        // lower-case `t` and `z` in the date.
         ("/v1", "kg.test") => {
             let event =
                 json!({"eventAction": "Record expires", "eventDate": "2081-02-03t04:05:06z"});
@@ -47,9 +57,11 @@ fn answer(path: &str, now_s: u64) -> (&'static str, String) {
         ("/v1", "past.test") => ("200 OK", domain(-2, "active")),
         ("/v1", "held.test") => ("200 OK", domain(300, "client hold")),
         ("/v1", "epp.test") => ("200 OK", domain(300, "serverHold")),
+        // The status is a bare string instead of a list.
         ("/v1", "bare.test") => {
             ("200 OK", domain(300, "client hold").replace(r#"["client hold"]"#, r#""client hold""#))
         }
+        // This URL returns the record of far.test, whichever domain is asked for.
         ("/fixed", _) => {
             ("200 OK", domain(300, "active").replacen('{', r#"{"ldhName":"FAR.TEST.","#, 1))
         }
@@ -64,71 +76,94 @@ fn answer(path: &str, now_s: u64) -> (&'static str, String) {
     }
 }
 
+/// Answers one request on `stream`, and adds its path to `requests`.
 fn serve(mut stream: impl Read + Write, requests: &Requests, now_s: u64) -> Option<()> {
     let request = Request::read(&mut stream)?;
     assert!(request.header("accept").contains("application/rdap+json"), "{request:?}");
-    let path = request.line().split_once(' ').unwrap().1;
+    let (_, path) = request.line().split_once(' ').unwrap();
     requests.lock().unwrap().push(path.to_owned());
+
     let (status, body) = answer(path, now_s);
     write!(stream, "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).ok()?;
     stream.flush().ok()
 }
 
-/// A node for which the mock is IANA.
+/// Starts the mocks. Returns a probe context in which `data.iana.org` is the mock, and the log of
+/// requests.
 fn mock(home: &tempfile::TempDir) -> (ProbeContext, Requests) {
-    let (mut machine, requests) = (node(""), Requests::default());
-    let [hosts, roots] = ["hosts", "roots"].map(|name| home.path().join(name));
+    let mut machine = node("");
+    let requests = Requests::default();
+
+    // Resolve IANA's name to the loopback address, and trust a self-signed certificate for it.
+    let hosts = home.path().join("hosts");
+    let roots = home.path().join("roots");
     std::fs::write(&hosts, "127.0.0.1 data.iana.org\n").unwrap();
     must(&[], &format!("mount --bind {} /etc/hosts", hosts.display()));
-    let own = rcgen::generate_simple_self_signed(["data.iana.org".to_owned()]).unwrap();
-    let pem =
-        pem_rfc7468::encode_string("CERTIFICATE", pem_rfc7468::LineEnding::LF, own.cert.der());
+    let self_signed = rcgen::generate_simple_self_signed(["data.iana.org".to_owned()]).unwrap();
+    let pem = pem_rfc7468::encode_string(
+        "CERTIFICATE",
+        pem_rfc7468::LineEnding::LF,
+        self_signed.cert.der(),
+    );
     std::fs::write(&roots, pem.unwrap()).unwrap();
     machine.bundles = vec![roots];
-    let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
+
+    let key = PrivateKeyDer::Pkcs8(self_signed.signing_key.serialize_der().into());
     let config = ServerConfig::builder().with_no_client_auth();
-    let config = Arc::new(config.with_single_cert(vec![own.cert.der().clone()], key).unwrap());
+    let config =
+        Arc::new(config.with_single_cert(vec![self_signed.cert.der().clone()], key).unwrap());
     let now_s = machine.now().0 / 1000;
+
+    // IANA's list is served over HTTPS, and the registry over plain HTTP.
     for (address, config) in [("127.0.0.1:443", Some(config)), (REGISTRY, None)] {
-        let (listener, requests) = (TcpListener::bind(address).unwrap(), requests.clone());
-        let registry = StubServer::<()>::on(listener, move |stream, _| {
-            match config.clone().map(|it| ServerConnection::new(it).unwrap()) {
-                Some(tls) => serve(StreamOwned::new(tls, stream), &requests, now_s),
-                None => serve(stream, &requests, now_s),
+        let listener = TcpListener::bind(address).unwrap();
+        let requests = requests.clone();
+        let registry = StubServer::<()>::on(listener, move |stream, _| match &config {
+            Some(config) => {
+                let tls = ServerConnection::new(Arc::clone(config)).unwrap();
+                serve(StreamOwned::new(tls, stream), &requests, now_s)
             }
+            None => serve(stream, &requests, now_s),
         });
         registry.detach();
     }
+
     (machine, requests)
 }
 
 #[test]
-fn a_near_expiry_is_a_warning_a_lost_domain_is_down_and_a_failing_registry_is_an_error() {
+fn a_near_expiry_warns_a_lost_domain_is_down_and_a_registry_failure_is_an_error() {
     if !is_isolated() {
         return;
     }
+
     let home = tempfile::tempdir().unwrap();
     let (machine, _) = mock(&home);
     let ask = |keys: &str| probe_on(&machine, &format!("domain: {keys}"));
+
     let expiry = ask("Far.Test.")
         .up("far.test expires at")
         .measured("probe_domain_expiry_timestamp_seconds");
     assert_eq!(((expiry - (machine.now().0 / 1000) as f64) / 86_400.0).floor(), 300.0);
     ask("shop.co.test").up("");
     ask("moved.test").up("");
+
     ask("near.test").is(ProbeOutcome::Warning, "near.test expires in 9 days");
     ask("kg.test").up("2081-02-03T04:05:06Z");
     ask("near.test, expires_in: 7d").up("");
     ask("unpaid.test").is(ProbeOutcome::Warning, "registrar is paid");
     ask(&format!("a.example, rdap: 'http://{REGISTRY}/own'")).is(ProbeOutcome::Warning, "9 days");
+
     ask("past.test").down("past.test expired at");
     ask("held.test").down("client hold");
     ask("epp.test").down("server hold");
     ask("bare.test").down("client hold");
+
     ask(&format!("far.test, rdap: 'http://{REGISTRY}/fixed'")).up("");
     ask(&format!("afar.test, rdap: 'http://{REGISTRY}/fixed'")).error("another domain");
     ask(&format!("far.test, rdap: 'http://{REGISTRY}/typo'")).error("a web page");
     ask("www.far.test").down("is not registered");
+
     ask("a.example").error("IANA lists no RDAP server");
     ask("a.latest").error("IANA lists no RDAP server");
     ask("dateless.test").error("publishes no expiry");
@@ -138,22 +173,31 @@ fn a_near_expiry_is_a_warning_a_lost_domain_is_down_and_a_failing_registry_is_an
 }
 
 #[test]
-fn a_server_is_asked_once_however_many_probes_run_and_not_at_all_after_it_asks_for_a_pause() {
+fn rdap_answers_are_cached_and_no_request_is_sent_during_retry_after() {
     if !is_isolated() {
         return;
     }
+
     let home = tempfile::tempdir().unwrap();
     let (machine, requests) = mock(&home);
     let ask = |name: &str| probe_on(&machine, &format!("domain: {name}.test"));
+
+    // Eight concurrent probes of one domain must cause only one request.
     thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| ask("far").up(""));
         }
     });
+
+    // A failed lookup is cached too, so probing `broken` twice causes only one request.
+    //
+    // The registry answers the lookup of `limited` with status 429 and `Retry-After`. quorate then
+    // stops asking that registry, so the probe of `near` reports the same status without a request.
     for name in ["broken", "broken", "limited", "near"] {
         ask(name).error(if name == "broken" { "status 500" } else { "status 429" });
     }
     ask("far").up("");
+
     let asked = ["far", "broken", "limited"].map(|name| format!("/v1/domain/{name}.test"));
     assert_eq!(*requests.lock().unwrap(), [&["/rdap/dns.json".to_owned()], &asked[..]].concat());
 }

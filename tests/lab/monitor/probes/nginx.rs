@@ -1,4 +1,15 @@
-//! nginx on loopback, with a private CA and a certificate for each case.
+//! A test fixture that runs nginx on loopback addresses, with a private CA and several
+//! certificates.
+//!
+//! Checks and the nginx configuration can use these placeholders:
+//!
+//! | placeholder | replaced by |
+//! |---|---|
+//! | `@plain` | the address of the plain HTTP server |
+//! | `@tls` | the address of the HTTPS servers whose certificates the private CA has issued |
+//! | `@old` | the address of a TLS 1.2 server with a self-signed certificate |
+//! | `@ca` | the key `ca` of a check, set to trust the private CA |
+//! | `@home` | the directory with the configuration and the certificates |
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -14,6 +25,7 @@ use crate::support::cluster::loopback_addresses;
 use crate::support::command::{Running, must};
 use crate::support::polling::eventually;
 
+/// The configuration of nginx. The module comment lists its `@` placeholders.
 const CONFIG: &str = r#"daemon off; master_process off; pid pid; events {}
 http {
   access_log off; root .;
@@ -43,69 +55,101 @@ http {
 }
 "#;
 
+/// A running nginx. It is killed when the value is dropped.
 pub(super) struct Nginx {
     _running: Running,
+    /// The directory with the configuration and the certificates.
     pub(super) home: TempDir,
-    /// What stands for the addresses and the directory in a check.
-    words: Vec<(&'static str, String)>,
+    /// The placeholders and their values, in the order in which they are replaced.
+    placeholders: Vec<(&'static str, String)>,
 }
 
 impl Nginx {
+    /// Starts nginx and waits until it listens. Returns `None` if nginx or openssl is missing.
     pub(super) fn start() -> Option<Self> {
-        (is_installed("/usr/sbin/nginx") && is_installed("/usr/bin/openssl")).then_some(())?;
-        let (home, addresses) = (TempDir::new().unwrap(), loopback_addresses(3));
+        if !is_installed("/usr/sbin/nginx") || !is_installed("/usr/bin/openssl") {
+            return None;
+        }
+
+        let home = TempDir::new().unwrap();
+        let addresses = loopback_addresses(3);
         let path = home.path().to_str().unwrap().to_owned();
-        certify(&path, addresses[1].split(':').next().unwrap());
-        let mut words: Vec<_> = ["@plain", "@tls", "@old"].into_iter().zip(addresses).collect();
-        words.extend([("@ca", "ca: {file: @home/ca}".into()), ("@home", path.clone())]);
-        fs::write(home.path().join("config"), filled(CONFIG, &words)).unwrap();
+        // The certificates must be valid for the IP address of `@tls`.
+        let tls_ip = addresses[1].split(':').next().unwrap();
+        certify(&path, tls_ip);
+
+        let mut placeholders: Vec<_> =
+            ["@plain", "@tls", "@old"].into_iter().zip(addresses).collect();
+        // Placeholders are replaced in order. The value of `@ca` contains `@home`, so `@ca` must
+        // come first.
+        placeholders.extend([("@ca", "ca: {file: @home/ca}".into()), ("@home", path.clone())]);
+        fs::write(home.path().join("config"), filled(CONFIG, &placeholders)).unwrap();
         fs::write(home.path().join("users"), "ada:{PLAIN}s3same\n").unwrap();
+
         let line = ["/usr/sbin/nginx", "-p", &path, "-c", "config", "-e", "stderr"];
         let _running = Running::start(&[], line, File::create(home.path().join("log")).unwrap());
-        for (_, address) in &words[..3] {
+        // The first three placeholders are the addresses on which nginx listens.
+        for (_, address) in &placeholders[..3] {
             eventually("nginx listens", || TcpStream::connect(address).ok());
         }
-        Some(Self { _running, home, words })
+
+        Some(Self { _running, home, placeholders })
     }
 
+    /// Replaces the placeholders in `text`.
     pub(super) fn fill(&self, text: &str) -> String {
-        filled(text, &self.words)
+        filled(text, &self.placeholders)
     }
 
-    /// A proxy for one tunnel to `@tls`. The head of the request must contain `expected`.
+    /// Starts an HTTP proxy that serves one `CONNECT` request with a tunnel to `@tls`, and returns
+    /// the proxy's address. The request must contain `expected`.
     pub(super) fn tunnel(&self, expected: &'static str) -> SocketAddr {
         let target = self.fill("@tls");
-        server(move |mut near| {
-            let head = request(&near);
+        server(move |mut client| {
+            let head = request(&client);
             assert!(head.starts_with("CONNECT ") && head.contains(expected), "{head}");
-            near.write_all(b"HTTP/1.0 200 Connection established\r\n\r\n")?;
-            let mut far = TcpStream::connect(target)?;
-            let (mut from, mut to) = (near.try_clone()?, far.try_clone()?);
+            client.write_all(b"HTTP/1.0 200 Connection established\r\n\r\n")?;
+
+            // Relay the data in both directions. A second thread copies from the client to nginx.
+            let mut upstream = TcpStream::connect(target)?;
+            let mut from = client.try_clone()?;
+            let mut to = upstream.try_clone()?;
             thread::Builder::new().spawn(move || io::copy(&mut from, &mut to))?;
-            io::copy(&mut far, &mut near).map(drop)
+            io::copy(&mut upstream, &mut client).map(drop)
         })
     }
 
+    /// Probes the check with these keys, after replacing the placeholders in them.
     pub(super) fn probe(&self, keys: &str) -> Probed {
         probe_on(&node(&self.fill("secrets: [@home]")), &self.fill(keys))
     }
 }
 
-fn filled(text: &str, words: &[(&str, String)]) -> String {
-    words.iter().fold(text.to_owned(), |text, (word, value)| text.replace(word, value))
+/// Returns `text` with each of `placeholders` replaced by its value.
+fn filled(text: &str, placeholders: &[(&str, String)]) -> String {
+    placeholders
+        .iter()
+        .fold(text.to_owned(), |text, (placeholder, value)| text.replace(placeholder, value))
 }
 
+/// Writes the keys and certificates to the directory `home`.
+///
+/// The CA `ca` issues `good` and `expired`, which share the private key `key` and are valid for
+/// `ip` and a few names. `own` is self-signed with the key `rsa`, and is valid for ten days.
 fn certify(home: &str, ip: &str) {
     let write = |name: &str, label: &str, der: &[u8]| {
         let pem = pem_rfc7468::encode_string(label, pem_rfc7468::LineEnding::LF, der).unwrap();
         fs::write(format!("{home}/{name}"), pem).unwrap();
     };
-    let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().unwrap());
+
+    let ca_key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate().unwrap();
     let mut ca = CertificateParams::default();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca.distinguished_name.push(DnType::CommonName, "the CA");
     write("ca", "CERTIFICATE", ca.self_signed(&ca_key).unwrap().der());
     write("key", "PRIVATE KEY", key.serialized_der());
+
     let issuer = Issuer::new(ca, ca_key);
     for (name, year) in [("good", 2081), ("expired", 2020)] {
         let names = [ip, "shop.test", "expired.test", "mutual.test"].map(str::to_owned);
@@ -113,6 +157,7 @@ fn certify(home: &str, ip: &str) {
         params.not_after = date_time_ymd(year, 2, 3);
         write(name, "CERTIFICATE", params.signed_by(&key, &issuer).unwrap().der());
     }
-    let usual = "openssl req -x509 -newkey rsa:2048 -nodes -days 10 -subj /CN=own.test";
-    must(&[], &format!("{usual} -keyout {home}/rsa -out {home}/own"));
+
+    let self_sign = "openssl req -x509 -newkey rsa:2048 -nodes -days 10 -subj /CN=own.test";
+    must(&[], &format!("{self_sign} -keyout {home}/rsa -out {home}/own"));
 }

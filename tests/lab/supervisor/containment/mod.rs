@@ -1,12 +1,14 @@
-//! The containment matrix: platforms x programs x failures. In each cell, programs on three nodes
-//! append their term to one shared log; after the failure the next term acts, and no earlier one
-//! ever again.
+//! The containment matrix checks that no program outlives its node's mastership.
 //!
-//! `cargo test --test lab containment` tries each platform, program and failure at least once.
-//! `CONTAINMENT=all cargo test --test lab containment::every -- --nocapture` tries every cell,
-//! prints each result and then a table.
-//! `CONTAINMENT='runit, kill all'` tries the cells with all these names;
-//! semicolons separate several such choices.
+//! A *cell* of the matrix combines one platform, one test program and one failure. In each cell,
+//! programs on three nodes append their term to one shared log. After the failure, a later term
+//! must appear in the log, and no earlier term may follow it.
+//!
+//! - `cargo test --test lab containment` runs each platform, program and failure at least once.
+//! - `CONTAINMENT=all cargo test --test lab containment::every -- --nocapture` runs every cell, and
+//!   prints each result and then a table.
+//! - `CONTAINMENT='runit, kill all'` selects the cells that have all of these names. Semicolons
+//!   separate several such selections.
 
 mod cell;
 mod platforms;
@@ -22,28 +24,30 @@ use table::{FAILURES, Failure, PLATFORMS, PROGRAMS, Platform};
 
 use crate::support::skipping::{NO_CELLS, skip};
 
-/// Cells tried at once.
+/// How many cells run in parallel.
 const THREADS: usize = 16;
 
-/// A cell of the matrix.
+/// One combination of platform, test program and failure. All combinations form the containment
+/// matrix, so a case is also called a cell.
 #[derive(Clone, Copy)]
 struct Case {
-    /// Of its platform, program and failure.
+    /// The names of the cell's platform, program and failure, in this order.
     names: [&'static str; 3],
     platform: Platform,
     failure: Failure,
 }
 
 impl Case {
-    /// The cells that have all of these names, which commas separate.
+    /// Returns the cells that have all of the comma-separated names in `chosen`. The name `all`
+    /// matches every cell.
     fn named(chosen: &str) -> Vec<Self> {
         let mut cases = Vec::new();
         for program in PROGRAMS {
-            for (what, failure) in FAILURES {
-                for (place, platform) in PLATFORMS {
-                    let names = [place, program, what];
+            for (failure_name, failure) in FAILURES {
+                for (platform_name, platform) in PLATFORMS {
+                    let names = [platform_name, program, failure_name];
                     let has = |name: &str| name == "all" || names.contains(&name.trim());
-                    // An ordinary user cannot start a program as somebody else.
+                    // The program `changes` switches to another user, which requires root.
                     let exists = program != "changes" || !platform.is_unprivileged();
                     if exists && chosen.split(',').all(has) {
                         cases.push(Self { names, platform, failure });
@@ -51,14 +55,20 @@ impl Case {
                 }
             }
         }
+
         assert!(!cases.is_empty(), "no cell has the names `{chosen}`");
         cases
     }
 
+    /// Tests this combination of platform, program and failure, and panics if the test fails.
+    /// Returns `None` if this machine cannot run it.
     fn play(self) -> Option<()> {
-        Cell::begin(self.platform, self.names[1], self.failure).map(Cell::fails_over)
+        let [_, program, _] = self.names;
+        Cell::begin(self.platform, program, self.failure).map(Cell::assert_fails_over)
     }
 
+    /// Runs this combination of platform, program and failure, and turns a panic into
+    /// `Verdict::Failed`.
     fn verdict(self) -> Verdict {
         match catch_unwind(|| self.play()) {
             Ok(Some(())) => Verdict::Contained,
@@ -68,14 +78,19 @@ impl Case {
     }
 }
 
+/// The result of testing one combination of platform, program and failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Verdict {
+    /// No program kept running after its node's mastership had ended.
     Contained,
+    /// This machine cannot run this combination of platform, program and failure.
     Skipped,
     Failed,
 }
 
-fn contains(platform: &str, cells: &[&str]) {
+/// Runs `cells` on `platform`, and asserts that the program is contained in each. A cell is given
+/// as `"program, failure"`.
+fn assert_contained(platform: &str, cells: &[&str]) {
     let cases = cells.iter().flat_map(|cell| Case::named(&format!("{platform}, {cell}")));
     for case in cases {
         case.play();
@@ -84,17 +99,20 @@ fn contains(platform: &str, cells: &[&str]) {
 
 #[test]
 fn in_control_groups_no_program_outlives_its_mastership() {
-    contains("control group", &["forks, kill all", "changes, transfer"]);
+    assert_contained("control group", &["forks, kill all", "changes, transfer"]);
 }
 
 #[test]
 fn without_control_groups_no_program_outlives_its_mastership() {
-    contains("no control group", &["forgets, kill client and supervisor", "names, kill all"]);
+    assert_contained(
+        "no control group",
+        &["forgets, kill client and supervisor", "names, kill all"],
+    );
 }
 
 #[test]
-fn without_control_groups_the_next_daemon_ends_what_hooks_left() {
-    contains(
+fn without_control_groups_the_restarted_daemon_kills_processes_left_by_hooks() {
+    assert_contained(
         "no control group",
         &["forgets, kill daemon and guard", "forks, kill daemon and guard"],
     );
@@ -102,61 +120,70 @@ fn without_control_groups_the_next_daemon_ends_what_hooks_left() {
 
 #[test]
 fn where_control_groups_are_read_only_no_program_outlives_its_mastership() {
-    contains("read-only control groups", &["leaves, no memory", "holds, kill client and guard"]);
+    assert_contained(
+        "read-only control groups",
+        &["leaves, no memory", "holds, kill client and guard"],
+    );
 }
 
 #[test]
 fn no_program_of_an_ordinary_user_outlives_its_mastership() {
-    contains("ordinary user", &["leaves, freeze guard", "stops, kill supervisor"]);
+    assert_contained("ordinary user", &["leaves, freeze guard", "stops, kill supervisor"]);
 }
 
 #[test]
 fn where_processes_are_hidden_no_program_outlives_its_mastership() {
-    contains(
+    assert_contained(
         "hidepid=2",
         &["ignores, kill supervisor and guard", "leaves, kill daemon and client"],
     );
 }
 
 #[test]
-fn where_ends_of_children_are_ignored_no_program_outlives_its_mastership() {
-    contains("SIGCHLD ignored", &["obeys, stop", "ignores, freeze client", "stops, kill guard"]);
+fn with_sigchld_ignored_no_program_outlives_its_mastership() {
+    assert_contained(
+        "SIGCHLD ignored",
+        &["obeys, stop", "ignores, freeze client", "stops, kill guard"],
+    );
 }
 
 #[test]
 fn in_a_container_no_program_outlives_its_mastership() {
-    contains("PID 1", &["ignores, kill client", "leaves, freeze supervisor"]);
+    assert_contained("PID 1", &["ignores, kill client", "leaves, freeze supervisor"]);
 }
 
 #[test]
 fn under_podman_no_program_outlives_its_mastership() {
-    contains("podman", &["forgets, freeze daemon"]);
+    assert_contained("podman", &["forgets, freeze daemon"]);
 }
 
 #[test]
 fn in_a_time_namespace_no_program_outlives_its_mastership() {
-    contains("clocks ahead", &["ignores, isolate"]);
-    contains("clocks behind", &["ignores, freeze daemon", "ignores, freeze all"]);
+    assert_contained("clocks ahead", &["ignores, isolate"]);
+    assert_contained("clocks behind", &["ignores, freeze daemon", "ignores, freeze all"]);
 }
 
 #[test]
 fn under_systemd_no_program_outlives_its_mastership() {
-    contains("systemd", &["changes, kill daemon and guard"]);
+    assert_contained("systemd", &["changes, kill daemon and guard"]);
 }
 
 #[test]
 fn under_openrc_no_program_outlives_its_mastership() {
-    contains("OpenRC", &["leaves, kill daemon"]);
+    assert_contained("OpenRC", &["leaves, kill daemon"]);
 }
 
 #[test]
 fn under_runit_no_program_outlives_its_mastership() {
-    contains("runit", &["forgets, kill daemon and supervisor"]);
+    assert_contained("runit", &["forgets, kill daemon and supervisor"]);
 }
 
 #[test]
 fn no_command_of_a_service_outlives_its_mastership() {
-    contains("service", &["ignores, kill client", "leaves, freeze client", "forks, kill all"]);
+    assert_contained(
+        "service",
+        &["ignores, kill client", "leaves, freeze client", "forks, kill all"],
+    );
 }
 
 #[test]
@@ -164,12 +191,15 @@ fn every_cell_of_the_matrix_keeps_its_promise() {
     let Ok(chosen) = std::env::var("CONTAINMENT") else {
         return skip(NO_CELLS);
     };
+
+    // Each thread takes the next waiting cell until none is left.
     let waiting = Mutex::new(chosen.split(';').flat_map(Case::named));
     let next = || waiting.lock().unwrap().next();
     let results = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {
+                // Wait until the machine's load allows another test.
                 await_room();
                 while let Some(case) = next() {
                     let verdict = case.verdict();
@@ -179,14 +209,18 @@ fn every_cell_of_the_matrix_keeps_its_promise() {
             });
         }
     });
+
     let mut results = results.into_inner().unwrap();
     results.retain(|(_, verdict)| *verdict != Verdict::Skipped);
+
+    // Print a summary as a Markdown table.
     println!("| platform | cells | contained |\n|---|---|---|");
     for (platform, _) in PLATFORMS {
-        let tried = results.iter().filter(|(names, _)| names[0] == platform);
+        let tried = results.iter().filter(|([name, ..], _)| *name == platform);
         let contained = tried.clone().filter(|(_, verdict)| *verdict == Verdict::Contained);
         println!("| {platform} | {} | {} |", tried.count(), contained.count());
     }
+
     results.retain(|(_, verdict)| *verdict != Verdict::Contained);
     assert!(results.is_empty(), "{results:?}");
 }

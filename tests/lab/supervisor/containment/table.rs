@@ -1,30 +1,36 @@
-//! The three dimensions of the containment matrix.
+//! The three dimensions of the containment matrix: platforms, test programs and failures.
 
 use Failure::{Freeze, Isolate, Kill, NoMemory, Stop, Transfer};
 use Victim::{Client, Daemon, Guard, Supervisor};
 
-/// Where daemon and client run.
+/// The environment in which the daemon and the `quorate run` client run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Platform {
-    /// As the user of the tests, with the control groups of this machine.
+    /// The processes run as the user who runs the tests, with this machine's control groups.
     Plain,
+    /// No cgroup2 file system is mounted.
     NoCgroup,
+    /// The cgroup2 file system is mounted read-only.
     ReadOnlyCgroup,
+    /// The processes run as the user `nobody`.
     Unprivileged,
+    /// The processes run as `nobody`, and /proc is mounted with `hidepid=2`.
     HiddenProcesses,
+    /// The processes start with SIGCHLD ignored.
     IgnoredChildren,
-    /// The daemon is PID 1 of a namespace that the client enters.
+    /// The daemon is PID 1 of its own PID namespace, and the client joins that namespace.
     Pid1,
-    /// The same in a container of podman and runc, with their default restrictions.
+    /// The daemon is PID 1 of a podman container, with runc and the default restrictions.
     Podman,
-    /// In a time namespace, with this offset in seconds.
+    /// The processes run in a time namespace with this clock offset, in seconds.
     Clocks(i32),
-    /// As services of this init, from the shipped files.
+    /// The processes run as services of this init system, using the shipped service files.
     Init(&'static str),
-    /// The program of the master is the `command` of a service, and the client is its runner.
+    /// The program is the `command` of a quorate service. The service runner acts as the client.
     Service,
 }
 
+/// All platforms, each with the name by which a test selects it.
 pub(super) const PLATFORMS: [(&str, Platform); 14] = [
     ("control group", Platform::Plain),
     ("no control group", Platform::NoCgroup),
@@ -35,7 +41,8 @@ pub(super) const PLATFORMS: [(&str, Platform); 14] = [
     ("PID 1", Platform::Pid1),
     ("podman", Platform::Podman),
     ("clocks ahead", Platform::Clocks(86_400)),
-    // No clock may become negative, and the machine may have booted a moment ago.
+    // Set the clocks back by only 30 s, because a larger offset could make them negative on a
+    // machine that has just booted.
     ("clocks behind", Platform::Clocks(-30)),
     ("systemd", Platform::Init("systemd")),
     ("OpenRC", Platform::Init("openrc")),
@@ -43,11 +50,33 @@ pub(super) const PLATFORMS: [(&str, Platform); 14] = [
     ("service", Platform::Service),
 ];
 
+/// The names of the test programs in `PROGRAMS_SH`.
+///
+/// | name | behaviour |
+/// |---|---|
+/// | `obeys` | exits on SIGTERM |
+/// | `ignores` | ignores SIGTERM, as all of the following do |
+/// | `leaves` | leaves a child behind in a separate session |
+/// | `forgets` | starts a child in a separate session with a cleared environment |
+/// | `names` | starts a child whose name has brackets, spaces and invalid UTF-8 |
+/// | `stops` | starts a child, and then stops itself with SIGSTOP |
+/// | `forks` | starts a chain of processes, each of which forks and exits |
+/// | `holds` | holds a file lock |
+/// | `changes` | starts a child as another user |
 pub(super) const PROGRAMS: [&str; 9] =
     ["obeys", "ignores", "leaves", "forgets", "names", "stops", "forks", "holds", "changes"];
 
-/// What each program does. The arguments are the shared log, a directory of its own, and its name.
-/// The process that is hardest to end creates the file `acts` there.
+/// The shell script that implements the test programs. Its arguments are the shared log, a private
+/// directory, and the name of the program.
+///
+/// Each program shows that it is running by creating the file `acts` in the private directory. If
+/// it has several processes, the one that is hardest to kill creates the file.
+///
+/// Four of the script's cases are not test programs:
+/// - `hook` is the `master` hook, and starts the program `$4` in the background;
+/// - `backup` is the `backup` hook;
+/// - `recalls` is the child of `forgets`;
+/// - `hops` is the child of `forks`.
 pub(super) const PROGRAMS_SH: &str = r#"
 log=$1 own=$2
 write() { while echo "$QUORATE_TERM" >> "$log"; do sleep 0.05; done; }
@@ -72,30 +101,38 @@ changes) setpriv --reuid 65534 --regid 65534 --clear-groups sh "$0" "$log" "$own
 esac
 "#;
 
-/// A process of quorate on the master.
+/// A quorate process on the master that a failure can hit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Victim {
     Daemon,
+    /// The `quorate run` process, or the service runner.
     Client,
+    /// The client's child, which starts and supervises the program.
     Supervisor,
-    /// Where it is a victim, the hook `master` starts a second copy of the program.
+    /// The process that supervises the hooks. In tests that hit this process, the `master` hook
+    /// starts a second copy of the test program, so that there is something to supervise.
     Guard,
 }
 
-/// What happens on the master.
+/// The failure that is injected on the master.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Failure {
+    /// Mastership is transferred to another node.
     Transfer,
+    /// The daemon is shut down normally.
     Stop,
+    /// The master is cut off from the network.
     Isolate,
-    /// Client and supervisor get no more memory, and the daemon is killed as by the OOM killer.
+    /// The client and the supervisor cannot allocate memory, and the daemon gets SIGKILL, as it
+    /// would from the OOM killer.
     NoMemory,
-    /// SIGKILL for these at once.
+    /// These processes get SIGKILL at the same time.
     Kill(&'static [Victim]),
-    /// SIGSTOP for these.
+    /// These processes get SIGSTOP.
     Freeze(&'static [Victim]),
 }
 
+/// All failures, each with the name by which a test selects it.
 pub(super) const FAILURES: [(&str, Failure); 20] = [
     ("transfer", Transfer),
     ("stop", Stop),
@@ -120,6 +157,7 @@ pub(super) const FAILURES: [(&str, Failure); 20] = [
 ];
 
 impl Failure {
+    /// Returns whether this failure affects the process `victim` directly.
     pub(super) fn hits(self, victim: Victim) -> bool {
         match self {
             Transfer => false,

@@ -1,4 +1,5 @@
-//! Edits of the document while the cluster runs: requested at any node, decided by the master.
+//! Tests of editing cluster.yaml while the cluster runs. Any node accepts an edit, and the master
+//! decides whether to commit it.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -10,12 +11,16 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, Running, make_executable};
 use crate::support::polling::eventually;
 
-/// A cluster of that many nodes, led by alpha, where `edit` runs the script `editor` of the place.
+/// Starts a cluster of `count` nodes with alpha as master.
+///
+/// On every node, `quorate edit` uses the shell script at `$EDITOR_SCRIPT` as its editor. Tests
+/// write that script before they run the command.
 fn with_master(count: usize) -> Cluster {
     let editor = "VISUAL=".to_owned() + "sh \"$EDITOR_SCRIPT\"";
     let addresses = loopback_addresses(count);
     let script = std::env::temp_dir().join(format!("editor-{}", addresses[0].replace(':', "-")));
     let prefix = ["env".to_owned(), editor, format!("EDITOR_SCRIPT={}", script.display())];
+
     let mut cluster =
         ClusterBuilder::at(&addresses).prefixes(&vec![prefix.to_vec(); count]).found();
     cluster.start();
@@ -23,43 +28,78 @@ fn with_master(count: usize) -> Cluster {
     cluster
 }
 
-fn shown(cluster: &mut Cluster, node: &str) -> (String, u64) {
+/// Returns the path of the script that `quorate edit` runs as its editor. `with_master` has stored
+/// it as `EDITOR_SCRIPT=PATH`, the third word of each node's command prefix.
+fn editor_script(cluster: &mut Cluster) -> PathBuf {
+    let (_, path) = cluster.node("alpha").prefix[2].split_once('=').unwrap();
+    PathBuf::from(path)
+}
+
+/// Returns the file in which a failed `quorate edit` has kept the edited text, according to the
+/// command's `stderr`.
+fn kept_file(stderr: &str) -> PathBuf {
+    let (_, path) = stderr.split_once("your text is kept in ").unwrap();
+    PathBuf::from(path.trim())
+}
+
+/// Returns the text and the revision of the cluster.yaml that `node` has committed.
+fn committed_config(cluster: &mut Cluster, node: &str) -> (String, u64) {
     let report = cluster.node(node).ask(&["show", "--json"]).printed();
     let report: Value = serde_json::from_str(&report).unwrap();
     (report["body"].as_str().unwrap().to_owned(), report["revision"].as_u64().unwrap())
 }
 
-/// A file with the committed text, in which `old` is `new`.
-fn changed(cluster: &mut Cluster, old: &str, new: &str) -> (String, PathBuf) {
-    let (body, _) = shown(cluster, "alpha");
+/// Returns the text of the cluster.yaml that `node` has committed.
+fn committed_text(cluster: &mut Cluster, node: &str) -> String {
+    let (text, _) = committed_config(cluster, node);
+    text
+}
+
+/// Returns the revision of the cluster.yaml that `node` has committed.
+fn committed_revision(cluster: &mut Cluster, node: &str) -> u64 {
+    let (_, revision) = committed_config(cluster, node);
+    revision
+}
+
+/// Writes a copy of the committed cluster.yaml with `old` replaced by `new`. Returns the text and
+/// the path of the copy.
+fn write_edited_copy(cluster: &mut Cluster, old: &str, new: &str) -> (String, PathBuf) {
+    let (body, _) = committed_config(cluster, "alpha");
     assert!(body.contains(old), "{body}");
+
+    // Name the file after the length of `new`. This is a cheap way to give the different edits of
+    // one test separate files.
     let file = cluster.place().join(format!("{}.yaml", new.len()));
     let text = body.replace(old, new);
     fs::write(&file, &text).unwrap();
     (text, file)
 }
 
-fn all_have(cluster: &mut Cluster, text: &str) {
+/// Waits until `text` is the committed cluster.yaml on all three nodes.
+fn await_committed(cluster: &mut Cluster, text: &str) {
     for name in ["alpha", "bravo", "charlie"] {
         eventually(&format!("{name} has the new document"), || {
-            (shown(cluster, name).0 == text).then_some(())
+            (committed_text(cluster, name) == text).then_some(())
         });
     }
 }
 
 #[test]
-fn a_file_applied_at_a_follower_becomes_the_document_everywhere() {
+fn a_file_applied_on_a_follower_is_committed_on_all_nodes() {
     let mut cluster = with_master(3);
-    let (_, before) = shown(&mut cluster, "bravo");
-    let (text, file) = changed(&mut cluster, "failback: never", "failback: 7m");
+    let (_, before) = committed_config(&mut cluster, "bravo");
+    let (text, file) = write_edited_copy(&mut cluster, "failback: never", "failback: 7m");
     let path = file.to_str().unwrap().to_owned();
+
     let dry = cluster.node("bravo").ask(&["apply", &path, "--dry-run"]).printed();
     assert!(dry.contains("failback: 7m") && dry.contains("\n-") && dry.contains("\n+"), "{dry}");
-    assert_eq!(shown(&mut cluster, "bravo").1, before, "a dry run changes nothing");
+    assert_eq!(committed_revision(&mut cluster, "bravo"), before, "a dry run changes nothing");
+
     let outcome = cluster.node("bravo").ask(&["apply", &path]);
     assert!(outcome.stderr.contains(&format!("committed as revision {}", before + 1)));
     assert_eq!(outcome.printed(), dry);
-    all_have(&mut cluster, &text);
+    await_committed(&mut cluster, &text);
+
     let again = cluster.node("charlie").ask(&["apply", &path, "--json"]).printed();
     let again: Value = serde_json::from_str(&again).unwrap();
     assert_eq!(
@@ -69,171 +109,206 @@ fn a_file_applied_at_a_follower_becomes_the_document_everywhere() {
 }
 
 #[test]
-fn of_two_edits_of_one_revision_the_second_is_refused_and_changes_nothing() {
+fn the_second_of_two_edits_based_on_the_same_revision_is_rejected() {
     let mut cluster = with_master(3);
-    let (_, seen) = shown(&mut cluster, "charlie");
-    let (text, first) = changed(&mut cluster, "failback: never", "failback: 3m");
-    let (_, second) = changed(&mut cluster, "failback: never", "failback: 55m");
-    let revision = seen.to_string();
+    let (_, base_revision) = committed_config(&mut cluster, "charlie");
+    let (text, first) = write_edited_copy(&mut cluster, "failback: never", "failback: 3m");
+    let (_, second) = write_edited_copy(&mut cluster, "failback: never", "failback: 55m");
+    let revision = base_revision.to_string();
     let apply = |cluster: &mut Cluster, node: &str, file: &PathBuf| {
         let line = ["apply", file.to_str().unwrap(), "--revision", &revision];
         cluster.node(node).ask(&line)
     };
+
     apply(&mut cluster, "charlie", &first).printed();
-    let moved = format!("cluster.yaml is at revision {} now", seen + 1);
-    apply(&mut cluster, "bravo", &second).refused(1, &["nothing was changed", &moved]);
-    all_have(&mut cluster, &text);
+    let conflict = format!("cluster.yaml is at revision {} now", base_revision + 1);
+    apply(&mut cluster, "bravo", &second).refused(1, &["nothing was changed", &conflict]);
+    await_committed(&mut cluster, &text);
 }
 
 #[test]
-fn a_wrong_file_is_refused_with_its_place_and_an_impossible_edit_with_its_reason() {
+fn rejected_edits_report_the_location_of_the_error_or_the_reason() {
     let mut cluster = with_master(3);
-    let (before, _) = shown(&mut cluster, "alpha");
-    let (_, file) = changed(&mut cluster, "failback: never", "failbock: never");
+    let (before, _) = committed_config(&mut cluster, "alpha");
+
+    // An unknown key is reported with its location in the file.
+    let (_, file) = write_edited_copy(&mut cluster, "failback: never", "failbock: never");
     let path = file.to_str().unwrap().to_owned();
-    let place = format!("{path}:");
+    let location = format!("{path}:");
     let node = cluster.node("alpha");
-    node.ask(&["apply", &path]).refused(65, &[&place, "failbock", "failback"]);
-    let (_, file) = changed(&mut cluster, "shop", "shed");
+    node.ask(&["apply", &path]).refused(65, &[&location, "failbock", "failback"]);
+
+    // The cluster cannot be renamed.
+    let (_, file) = write_edited_copy(&mut cluster, "shop", "shed");
     let path = file.to_str().unwrap().to_owned();
-    let words = ["nothing was changed", "cluster, id and generation cannot be edited"];
-    cluster.node("bravo").ask(&["apply", &path]).refused(1, &words);
-    cluster.node("bravo").ask(&["apply", &path, "--dry-run"]).refused(1, &words);
-    assert_eq!(shown(&mut cluster, "alpha").0, before);
+    let messages = ["nothing was changed", "cluster, id and generation cannot be edited"];
+    cluster.node("bravo").ask(&["apply", &path]).refused(1, &messages);
+    cluster.node("bravo").ask(&["apply", &path, "--dry-run"]).refused(1, &messages);
+
+    assert_eq!(committed_text(&mut cluster, "alpha"), before);
 }
 
 #[test]
-fn without_a_majority_no_edit_is_said_to_be_committed() {
+fn an_edit_is_not_reported_as_committed_without_a_majority() {
     let mut cluster = with_master(3);
-    let (text, file) = changed(&mut cluster, "failback: never", "failback: 4m");
+    let (text, file) = write_edited_copy(&mut cluster, "failback: never", "failback: 4m");
     let path = file.to_str().unwrap().to_owned();
+
     cluster.crash("bravo");
     cluster.crash("charlie");
     let outcome = cluster.node("alpha").ask(&["apply", &path, "--wait", "1s"]);
+    // Exit code 75 means a temporary failure.
     assert_eq!(outcome.code, 75, "{}{}", outcome.stdout, outcome.stderr);
-    // It was not, or it was unknown: whoever asks again gets an answer.
+
+    // After that failure, the edit may or may not take effect. Restore the majority and repeat the
+    // command, which must then succeed.
     cluster.node("bravo").start();
     cluster.node("charlie").start();
-    cluster.settles();
+    cluster.await_settled();
     let outcome = cluster.node("charlie").ask(&["apply", &path, "--wait", "30s"]);
     assert_eq!(outcome.code, 0, "{}{}", outcome.stdout, outcome.stderr);
-    all_have(&mut cluster, &text);
+    await_committed(&mut cluster, &text);
 }
 
 #[test]
-fn an_edit_at_the_end_of_a_lease_is_not_blamed_on_its_timing() {
+fn an_edit_shortly_before_the_lease_expires_fails_with_a_temporary_error() {
     let mut cluster = with_master(3);
-    let (_, file) = changed(&mut cluster, "failback: never", "failback: 4m");
+    let (_, file) = write_edited_copy(&mut cluster, "failback: never", "failback: 4m");
+
     cluster.crash("bravo");
     cluster.crash("charlie");
     let alpha = cluster.node("alpha");
-    eventually("the lease is nearly over", || {
+    eventually("the lease is about to expire", || {
         let status: serde_json::Value =
             serde_json::from_str(&alpha.ask(&["status", "--json"]).stdout).unwrap();
         status["lease_left_ms"].as_u64().is_none_or(|left| left < 600).then_some(())
     });
+
     let outcome = alpha.ask(&["apply", file.to_str().unwrap(), "--wait", "1s"]);
     assert_eq!(outcome.code, 75, "{}{}", outcome.stdout, outcome.stderr);
 }
 
-/// H74: earlier and later each time, between its start and its end.
+/// H74: each round interrupts `quorate apply` a little later than the round before.
 #[test]
-fn an_edit_that_is_interrupted_happens_whole_or_not_at_all() {
+fn an_interrupted_edit_is_committed_completely_or_not_at_all() {
     let mut cluster = with_master(3);
-    let mut ends = Vec::new();
-    for looks in 0..6 {
-        let (before, _) = shown(&mut cluster, "alpha");
-        let (text, file) = changed(&mut cluster, "nodes:", &format!("# {looks}\nnodes:"));
+    let mut exit_codes = Vec::new();
+    for round in 0..6 {
+        let (before, _) = committed_config(&mut cluster, "alpha");
+        let (text, file) = write_edited_copy(&mut cluster, "nodes:", &format!("# {round}\nnodes:"));
         let log = fs::File::create(cluster.place().join("interrupted")).unwrap();
-        let words = ["apply", file.to_str().unwrap(), "--wait", "60s"];
-        let mut apply = cluster.node("bravo").start_words(&words, log);
-        for _ in 0..looks {
-            shown(&mut cluster, "charlie");
+        let args = ["apply", file.to_str().unwrap(), "--wait", "60s"];
+        let mut apply = cluster.node("bravo").start_words(&args, log);
+
+        // These requests serve only as a delay that grows with each round.
+        for _ in 0..round {
+            committed_config(&mut cluster, "charlie");
         }
         apply.signal(rustix::process::Signal::INT);
-        ends.push(apply.wait());
-        let now = eventually("all show one of the two", || {
-            let now = ["alpha", "bravo", "charlie"].map(|name| shown(&mut cluster, name).0);
-            (now[0] == now[1] && now[1] == now[2]).then(|| now[0].clone())
-        });
-        assert!(now == before || now == text, "neither: {now}");
+        exit_codes.push(apply.wait());
 
-        // The interrupted edit may still be on its way to the master. Completing the same edit
-        // keeps it from changing the document during the next round.
-        cluster.node("alpha").ask(&words).printed();
-        assert_eq!(shown(&mut cluster, "alpha").0, text);
+        let current = eventually("all nodes show the same cluster.yaml", || {
+            let current =
+                ["alpha", "bravo", "charlie"].map(|name| committed_text(&mut cluster, name));
+            (current[0] == current[1] && current[1] == current[2]).then(|| current[0].clone())
+        });
+        assert!(
+            current == before || current == text,
+            "neither the old nor the new text: {current}"
+        );
+
+        // The edit that SIGINT interrupted may still reach the master, and would then disturb the
+        // next round. To prevent that, apply the same edit again and wait until it is committed.
+        cluster.node("alpha").ask(&args).printed();
+        assert_eq!(committed_text(&mut cluster, "alpha"), text);
     }
-    assert!(ends.iter().all(|code| [0, 130].contains(code)), "{ends:?}");
+
+    // Each command has either finished (0) or was ended by SIGINT (130).
+    assert!(exit_codes.iter().all(|code| [0, 130].contains(code)), "{exit_codes:?}");
 }
 
 /// H74
 #[test]
-fn an_editor_changes_the_document_and_a_mistake_keeps_the_text() {
+fn edit_commits_the_editors_changes_and_keeps_an_invalid_text_in_a_file() {
     let mut cluster = with_master(3);
-    let script = PathBuf::from(cluster.node("alpha").prefix[2].split_once('=').unwrap().1);
-    let edit_by = |cluster: &mut Cluster, words: &str| {
-        fs::write(&script, format!("{words}\n")).unwrap();
+    let script = editor_script(&mut cluster);
+    let edit_with_script = |cluster: &mut Cluster, commands: &str| {
+        fs::write(&script, format!("{commands}\n")).unwrap();
         make_executable(&script);
         let outcome = cluster.node("bravo").ask(&["edit"]);
         fs::remove_file(&script).unwrap();
         outcome
     };
-    let (before, seen) = shown(&mut cluster, "bravo");
-    let outcome = edit_by(&mut cluster, "true");
+    let (before, revision) = committed_config(&mut cluster, "bravo");
+
+    let outcome = edit_with_script(&mut cluster, "true");
     assert!(outcome.stderr.contains("nothing to change"), "{}", outcome.stderr);
-    let outcome = edit_by(&mut cluster, "sed -i 's/failback: never/failback: 6m/' \"$1\"");
-    assert!(outcome.stderr.contains(&format!("committed as revision {}", seen + 1)));
+
+    let outcome = edit_with_script(&mut cluster, "sed -i 's/failback: never/failback: 6m/' \"$1\"");
+    assert!(outcome.stderr.contains(&format!("committed as revision {}", revision + 1)));
     assert!(outcome.printed().contains("+election: {policy: lowest-id, failback: 6m}"));
-    all_have(&mut cluster, &before.replace("failback: never", "failback: 6m"));
-    let outcome = edit_by(&mut cluster, "echo 'no yaml: [' >> \"$1\"");
+    await_committed(&mut cluster, &before.replace("failback: never", "failback: 6m"));
+
+    let outcome = edit_with_script(&mut cluster, "echo 'no yaml: [' >> \"$1\"");
     outcome.refused(65, &["cluster.yaml:", "your text is kept in "]);
-    let kept = outcome.stderr.split_once("your text is kept in ").unwrap().1.trim().to_owned();
+    let kept = kept_file(&outcome.stderr);
     assert!(fs::read_to_string(&kept).unwrap().ends_with("no yaml: [\n"));
-    fs::remove_dir_all(PathBuf::from(kept).parent().unwrap()).unwrap();
-    let outcome = edit_by(&mut cluster, "rm -r \"${1%/*}\"; exec no-such-editor");
+    fs::remove_dir_all(kept.parent().unwrap()).unwrap();
+
+    // The editor script removes the directory of the file that it is given. Then it runs a command
+    // that does not exist, so that it fails as a missing editor would.
+    let outcome = edit_with_script(&mut cluster, "rm -r \"${1%/*}\"; exec no-such-editor");
     outcome.refused(1, &["there is no editor", "quorate show", "quorate apply"]);
 }
 
 #[test]
-fn what_was_typed_goes_on_top_of_what_others_changed_meanwhile_if_that_is_wanted() {
+fn edit_with_rebase_merges_a_concurrent_change_and_a_conflict_keeps_the_text() {
     let mut cluster = with_master(3);
-    let script = PathBuf::from(cluster.node("alpha").prefix[2].split_once('=').unwrap().1);
-    let (theirs, file) = changed(&mut cluster, "failback: never", "failback: 3m");
+    let script = editor_script(&mut cluster);
+    let (theirs, file) = write_edited_copy(&mut cluster, "failback: never", "failback: 3m");
     let socket = cluster.node("bravo").socket();
     let apply = format!("{QUORATE} apply {} --socket {}", file.display(), socket.display());
-    let words = format!("{apply} 2>/dev/null >&2; echo '# mine' >> \"$1\"\n");
-    fs::write(&script, words).unwrap();
+
+    // The editor script commits a concurrent change, and then appends a line to the edited text.
+    let commands = format!("{apply} 2>/dev/null >&2; echo '# mine' >> \"$1\"\n");
+    fs::write(&script, commands).unwrap();
+
     let outcome = cluster.node("bravo").ask(&["edit", "--rebase"]);
     assert_eq!(outcome.code, 0, "{}{}", outcome.stdout, outcome.stderr);
-    all_have(&mut cluster, &(theirs + "# mine\n"));
-    let kept = cluster.node("bravo").ask(&["edit"]);
+    await_committed(&mut cluster, &(theirs + "# mine\n"));
+
+    // Run `edit` again with the same editor script. As before, the script applies `file` and then
+    // appends `# mine` to the text being edited. But this time cluster.yaml already ends with `#
+    // mine`, and applying `file` removes that line. Both edits thus change the end of the file, and
+    // cannot be merged.
+    let conflict = cluster.node("bravo").ask(&["edit"]);
     fs::remove_file(&script).unwrap();
-    // The script undoes its own line and adds another at the same place: nobody can merge that.
-    kept.refused(1, &["Both edits changed line", "your text is kept in "]);
-    let kept = kept.stderr.split_once("your text is kept in ").unwrap().1.trim().to_owned();
-    fs::remove_dir_all(PathBuf::from(kept).parent().unwrap()).unwrap();
+    conflict.refused(1, &["Both edits changed line", "your text is kept in "]);
+    fs::remove_dir_all(kept_file(&conflict.stderr).parent().unwrap()).unwrap();
 }
 
 #[test]
-fn edits_that_one_machine_makes_at_once_follow_one_another() {
+fn concurrent_edits_on_one_machine_are_committed_one_after_another() {
     let mut cluster = with_master(1);
-    let (_, before) = shown(&mut cluster, "alpha");
+    let (_, before) = committed_config(&mut cluster, "alpha");
     let log = |hours: u64| cluster.place().join(format!("edit-{hours}"));
     let edit = |hours| {
-        let words = ["maintenance", "on", "--for", &format!("{hours}h")];
-        cluster.nodes[0].start_words(&words, File::create(log(hours)).unwrap())
+        let args = ["maintenance", "on", "--for", &format!("{hours}h")];
+        cluster.nodes[0].start_words(&args, File::create(log(hours)).unwrap())
     };
+
     let edits: Vec<Running> = (1..=8).map(edit).collect();
     for (hours, mut edit) in (1..=8).zip(edits) {
         let code = edit.wait();
-        let said = fs::read_to_string(log(hours)).unwrap();
-        assert!(code == 0 && !said.contains("another edit was committed"), "{code}: {said}");
+        let output = fs::read_to_string(log(hours)).unwrap();
+        assert!(code == 0 && !output.contains("another edit was committed"), "{code}: {output}");
     }
-    assert_eq!(shown(&mut cluster, "alpha").1, before + 8);
+
+    assert_eq!(committed_revision(&mut cluster, "alpha"), before + 8);
 }
 
 #[test]
-fn a_command_that_is_repeated_succeeds_again_and_changes_nothing() {
+fn a_repeated_command_succeeds_and_creates_no_new_revision() {
     let mut cluster = with_master(3);
     for line in [
         "transfer alpha",
@@ -246,12 +321,14 @@ fn a_command_that_is_repeated_succeeds_again_and_changes_nothing() {
         "node remove charlie",
         "invite --revoke 00000000",
     ] {
-        let words: Vec<&str> = line.split(' ').collect();
+        let args: Vec<&str> = line.split(' ').collect();
+        // Runs the command, and returns the revision after it.
         let mut ask = || {
-            let outcome = cluster.node("alpha").ask(&words);
+            let outcome = cluster.node("alpha").ask(&args);
             assert_eq!(outcome.code, 0, "{line}: {}{}", outcome.stdout, outcome.stderr);
-            shown(&mut cluster, "alpha").1
+            committed_revision(&mut cluster, "alpha")
         };
+
         let first = ask();
         assert_eq!(ask(), first, "{line} makes no second revision");
     }

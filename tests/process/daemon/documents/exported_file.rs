@@ -1,5 +1,9 @@
-//! The exported cluster.yaml: the same on every node. A manual edit of it is proposed like any
-//! other, or kept.
+//! Tests of the cluster.yaml that every daemon exports to its state directory. The file is
+//! identical on all nodes.
+//!
+//! When a person edits the file, the daemon proposes the change like any other edit. If the change
+//! cannot be committed, the edited text is kept: in `cluster.yaml.rejected` if the master has
+//! rejected it, or in `cluster.yaml.mine` if a newer revision has replaced it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,6 +14,7 @@ use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::polling::eventually;
 
+/// The line of the initial cluster.yaml that the tests edit.
 const FAILBACK: &str = "failback: never";
 
 fn with_master() -> Cluster {
@@ -18,37 +23,42 @@ fn with_master() -> Cluster {
     cluster
 }
 
+/// Returns the path of the file `name` in the state directory of `node`.
 fn file(cluster: &mut Cluster, node: &str, name: &str) -> PathBuf {
     cluster.node(node).state().join(name)
 }
 
+/// Returns the content of the file `name` in the state directory of `node`, or an empty string if
+/// the file cannot be read.
 fn text(cluster: &mut Cluster, node: &str, name: &str) -> String {
     fs::read_to_string(file(cluster, node, name)).unwrap_or_default()
 }
 
-fn shown(cluster: &mut Cluster, node: &str) -> Value {
+/// Returns the output of `quorate show --json` on `node`.
+fn show_json(cluster: &mut Cluster, node: &str) -> Value {
     let report = cluster.node(node).ask(&["show", "--json"]).printed();
     serde_json::from_str(&report).unwrap()
 }
 
+/// Returns the text of the cluster.yaml that `node` has committed.
 fn body(cluster: &mut Cluster, node: &str) -> String {
-    shown(cluster, node)["body"].as_str().unwrap().to_owned()
+    show_json(cluster, node)["body"].as_str().unwrap().to_owned()
 }
 
-/// Saves as an editor does that puts a new file in the old one's place.
+/// Saves cluster.yaml like an editor that writes a new file and renames it over the old file.
 fn save_by_rename(cluster: &mut Cluster, node: &str, text: &str) {
     let new = file(cluster, node, "cluster.yaml.swp");
     fs::write(&new, text).unwrap();
     fs::rename(new, file(cluster, node, "cluster.yaml")).unwrap();
 }
 
-/// Saves as an editor does that writes into the file.
+/// Saves cluster.yaml like an editor that overwrites the existing file.
 fn save_in_place(cluster: &mut Cluster, node: &str, text: &str) {
     fs::write(file(cluster, node, "cluster.yaml"), text).unwrap();
 }
 
-/// Waits until every running node has exported `text`.
-fn all_have(cluster: &mut Cluster, nodes: &[&str], text: &str) {
+/// Waits until each of `nodes` has exported `text`.
+fn await_exported(cluster: &mut Cluster, nodes: &[&str], text: &str) {
     for node in nodes {
         let path = file(cluster, node, "cluster.yaml");
         let is_there = || (fs::read_to_string(&path).ok()? == text).then_some(());
@@ -59,99 +69,123 @@ fn all_have(cluster: &mut Cluster, nodes: &[&str], text: &str) {
 const ALL: [&str; 3] = ["alpha", "bravo", "charlie"];
 
 #[test]
-fn an_edit_by_hand_on_any_node_becomes_the_document_on_all_with_its_comments() {
+fn a_manual_edit_on_any_node_reaches_all_nodes_with_its_comments() {
     let mut cluster = with_master();
     let before = body(&mut cluster, "alpha");
-    all_have(&mut cluster, &ALL, &before);
+    await_exported(&mut cluster, &ALL, &before);
+
     let renamed = before.replace(FAILBACK, "failback: 7m") + "# by rename\n";
     save_by_rename(&mut cluster, "bravo", &renamed);
-    all_have(&mut cluster, &ALL, &renamed);
+    await_exported(&mut cluster, &ALL, &renamed);
+
     let written = renamed.replace("failback: 7m", "failback: 8m") + "# in place\n";
     save_in_place(&mut cluster, "charlie", &written);
-    all_have(&mut cluster, &ALL, &written);
-    let report = shown(&mut cluster, "alpha");
+    await_exported(&mut cluster, &ALL, &written);
+
+    let report = show_json(&mut cluster, "alpha");
     assert_eq!((&report["body"], &report["revision"]), (&written.into(), &3.into()));
     assert!(report["author"].as_str().unwrap().ends_with("@charlie"), "{}", report["author"]);
     let events = cluster.node("charlie").ask(&["events", "--json"]).printed();
     assert_eq!(events.matches("\"hand-edit-committed\"").count(), 1, "{events}");
 }
 
+/// Encodes `text` as Windows editors do: with a byte order mark and CRLF line endings.
 fn windows(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").replace('\n', "\r\n").into()
 }
 
+/// Encodes `text` as little-endian UTF-16 with a byte order mark.
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
 #[test]
-fn nodes_whose_files_were_saved_on_different_systems_are_one_cluster() {
+fn files_with_different_encodings_and_line_endings_form_one_cluster() {
+    // Initialize each node from its own copy of cluster.yaml. The three copies have different
+    // encodings.
     let mut cluster =
         ClusterBuilder::of(3).found_from_copies(&[|text| text.into(), windows, utf16]);
     cluster.start();
     cluster.make_master("alpha");
+
     let before = body(&mut cluster, "alpha");
     assert!(!before.contains('\r'));
-    all_have(&mut cluster, &ALL, &before);
-    // Other line ends are no edit, and what a person typed is exported as all releases read it.
+    await_exported(&mut cluster, &ALL, &before);
+
+    // Change the encoding of bravo's and charlie's files. That alone does not count as an edit.
+    //
+    // In charlie's file, also set `failback` to "7 Min". This edit must be exported as "7m", the
+    // canonical spelling that all releases can parse.
     fs::write(file(&mut cluster, "bravo", "cluster.yaml"), windows(&before)).unwrap();
-    let [typed, usual] =
-        ["failback: 7 Min", "failback: 7m"].map(|words| before.replace(FAILBACK, words));
+    let typed = before.replace(FAILBACK, "failback: 7 Min");
+    let canonical = before.replace(FAILBACK, "failback: 7m");
     fs::write(file(&mut cluster, "charlie", "cluster.yaml"), windows(&typed)).unwrap();
-    all_have(&mut cluster, &ALL, &usual);
-    assert_eq!(shown(&mut cluster, "alpha")["revision"], 2);
+    await_exported(&mut cluster, &ALL, &canonical);
+    assert_eq!(show_json(&mut cluster, "alpha")["revision"], 2);
     assert_eq!(text(&mut cluster, "bravo", "cluster.yaml.mine"), "");
 }
 
 #[test]
-fn a_bad_edit_by_hand_is_told_once_and_left_until_others_change_the_document() {
+fn an_invalid_manual_edit_is_reported_once_and_set_aside_by_the_next_revision() {
     let mut cluster = with_master();
     let before = body(&mut cluster, "alpha");
-    all_have(&mut cluster, &ALL, &before);
+    await_exported(&mut cluster, &ALL, &before);
+
     let bad = before.replace(FAILBACK, "failbock: never");
     save_in_place(&mut cluster, "bravo", &bad);
-    let told = |cluster: &mut Cluster| {
+    let edit_events = |cluster: &mut Cluster| {
         let events = cluster.node("bravo").ask(&["events", "--json"]).printed();
-        let told: Vec<_> = events.lines().filter(|line| line.contains("hand-edit-")).collect();
-        told.iter().map(|line| (*line).to_owned()).collect::<Vec<String>>()
+        let lines: Vec<_> = events.lines().filter(|line| line.contains("hand-edit-")).collect();
+        lines.iter().map(|line| (*line).to_owned()).collect::<Vec<String>>()
     };
-    let first = eventually("the mistake is told", || told(&mut cluster).pop());
-    let place = format!("{}:", file(&mut cluster, "bravo", "cluster.yaml").display());
-    assert!(first.contains("hand-edit-invalid") && first.contains(&place), "{first}");
-    // Saved again as it is, it is the same mistake; another edit shows that it was looked at.
+    let first = eventually("the invalid edit is reported", || edit_events(&mut cluster).pop());
+    let location = format!("{}:", file(&mut cluster, "bravo", "cluster.yaml").display());
+    assert!(first.contains("hand-edit-invalid") && first.contains(&location), "{first}");
+
+    // Save the same invalid text on bravo again. It must not be reported a second time.
+    //
+    // To be sure that bravo has read the text, commit a valid edit on alpha. bravo then has to
+    // overwrite its cluster.yaml. It reads that file first, and moves the invalid text to
+    // cluster.yaml.mine.
     save_in_place(&mut cluster, "bravo", &bad);
     let good = before.replace(FAILBACK, "failback: 9m");
     save_in_place(&mut cluster, "alpha", &good);
-    all_have(&mut cluster, &ALL, &good);
+    await_exported(&mut cluster, &ALL, &good);
+
     assert_eq!(text(&mut cluster, "bravo", "cluster.yaml.mine"), bad);
-    let codes = told(&mut cluster);
-    assert_eq!(codes.iter().filter(|line| line.contains("invalid")).count(), 1, "{codes:?}");
-    assert!(codes.last().unwrap().contains("hand-edit-set-aside"), "{codes:?}");
+    let events = edit_events(&mut cluster);
+    assert_eq!(events.iter().filter(|line| line.contains("invalid")).count(), 1, "{events:?}");
+    assert!(events.last().unwrap().contains("hand-edit-set-aside"), "{events:?}");
 }
 
 #[test]
-fn an_edit_by_hand_that_the_master_refuses_is_kept_with_the_reason() {
+fn a_manual_edit_that_the_master_rejects_is_kept_and_the_reason_is_reported() {
     let mut cluster = with_master();
     let before = body(&mut cluster, "alpha");
-    all_have(&mut cluster, &ALL, &before);
-    let wrong = before.replace("shop", "shed");
-    save_by_rename(&mut cluster, "charlie", &wrong);
+    await_exported(&mut cluster, &ALL, &before);
+
+    let renamed_cluster = before.replace("shop", "shed");
+    save_by_rename(&mut cluster, "charlie", &renamed_cluster);
     let kept = file(&mut cluster, "charlie", "cluster.yaml.rejected");
-    eventually("the text is kept", || (fs::read_to_string(&kept).ok()? == wrong).then_some(()));
-    all_have(&mut cluster, &ALL, &before);
+    eventually("the text is kept", || {
+        (fs::read_to_string(&kept).ok()? == renamed_cluster).then_some(())
+    });
+    await_exported(&mut cluster, &ALL, &before);
+
     let events = cluster.node("charlie").ask(&["events", "--json"]).printed();
-    let told = events.lines().find(|line| line.contains("hand-edit-rejected")).unwrap();
-    assert!(told.contains("rejected-other-cluster"), "{told}");
-    assert_eq!(shown(&mut cluster, "alpha")["revision"], 1);
+    let rejection = events.lines().find(|line| line.contains("hand-edit-rejected")).unwrap();
+    assert!(rejection.contains("rejected-other-cluster"), "{rejection}");
+    assert_eq!(show_json(&mut cluster, "alpha")["revision"], 1);
 }
 
 #[test]
-fn of_twenty_edits_by_hand_on_two_nodes_at_once_none_is_lost() {
+fn no_manual_edit_is_lost_when_two_nodes_are_edited_concurrently() {
     let mut cluster = with_master();
     let mut marks = Vec::new();
     for round in 0..10 {
         let before = body(&mut cluster, "alpha");
-        all_have(&mut cluster, &ALL, &before);
+        await_exported(&mut cluster, &ALL, &before);
+
         for node in ["bravo", "charlie"] {
             let mark = format!("# edit {round} of {node}\n");
             let text = format!("{before}{mark}");
@@ -159,18 +193,24 @@ fn of_twenty_edits_by_hand_on_two_nodes_at_once_none_is_lost() {
             save(&mut cluster, node, &text);
             marks.push(mark);
         }
-        eventually("one of both wins, and both files show it", || {
+
+        eventually("one of the two edits wins and all nodes export it", || {
             let files = ALL.map(|node| text(&mut cluster, node, "cluster.yaml"));
             (files[0] != before && files[0] == files[1] && files[1] == files[2]).then_some(())
         });
     }
+
     let committed = body(&mut cluster, "alpha");
-    assert_eq!(shown(&mut cluster, "alpha")["revision"], 11, "one edit of each round wins");
+    assert_eq!(show_json(&mut cluster, "alpha")["revision"], 11, "one edit of each round wins");
+
+    // Each edit must end up either committed, or saved in a file beside cluster.yaml, but never
+    // both.
     for (number, mark) in marks.iter().enumerate() {
+        // `marks` has one entry per edit, and the edits were made alternately on bravo and charlie.
         let node = ["bravo", "charlie"][number % 2];
-        let place = cluster.node(node).state();
-        eventually(&format!("{mark} is in the document or beside it"), || {
-            let mut files = fs::read_dir(&place).ok()?.flatten();
+        let state_dir = cluster.node(node).state();
+        eventually(&format!("{mark} is committed or kept in another file"), || {
+            let mut files = fs::read_dir(&state_dir).ok()?.flatten();
             let is_kept = files.any(|entry| {
                 let is_aside = entry.file_name().to_string_lossy().starts_with("cluster.yaml.");
                 is_aside && fs::read_to_string(entry.path()).is_ok_and(|text| text.ends_with(mark))
@@ -181,24 +221,31 @@ fn of_twenty_edits_by_hand_on_two_nodes_at_once_none_is_lost() {
 }
 
 #[test]
-fn an_edit_by_hand_while_the_daemon_was_down_is_proposed_or_kept_if_others_came_first() {
+fn a_manual_edit_while_the_daemon_is_down_is_proposed_or_kept_on_a_conflict() {
     let mut cluster = with_master();
     let before = body(&mut cluster, "alpha");
-    all_have(&mut cluster, &ALL, &before);
+    await_exported(&mut cluster, &ALL, &before);
+
+    // Edit charlie's file while its daemon is stopped. No other change competes with the edit, so
+    // it is committed when the daemon starts.
     cluster.stop("charlie");
     let first = before.replace(FAILBACK, "failback: 5m");
     save_in_place(&mut cluster, "charlie", &first);
     cluster.node("charlie").start();
-    all_have(&mut cluster, &ALL, &first);
+    await_exported(&mut cluster, &ALL, &first);
+
+    // If another edit was committed while charlie was down, charlie's edit is not committed, but
+    // saved in a separate file.
     cluster.crash("charlie");
     let late = first.replace("failback: 5m", "failback: 6m");
     save_by_rename(&mut cluster, "charlie", &late);
     let second = first.replace("failback: 5m", "failback: 4m");
     save_in_place(&mut cluster, "bravo", &second);
-    all_have(&mut cluster, &["alpha", "bravo"], &second);
+    await_exported(&mut cluster, &["alpha", "bravo"], &second);
+
     cluster.node("charlie").start();
-    all_have(&mut cluster, &ALL, &second);
-    eventually("the late text is beside the file", || {
+    await_exported(&mut cluster, &ALL, &second);
+    eventually("charlie's edit is kept in another file", || {
         let kept = ["cluster.yaml.mine", "cluster.yaml.rejected"];
         let kept = kept.map(|name| text(&mut cluster, "charlie", name));
         kept.contains(&late).then_some(())
@@ -206,23 +253,31 @@ fn an_edit_by_hand_while_the_daemon_was_down_is_proposed_or_kept_if_others_came_
 }
 
 #[test]
-fn an_edit_by_hand_that_a_killed_daemon_had_in_hand_is_kept() {
+fn a_manual_edit_survives_a_crash_in_the_middle_of_an_export() {
     let mut cluster = with_master();
     let before = body(&mut cluster, "alpha");
-    all_have(&mut cluster, &ALL, &before);
+    await_exported(&mut cluster, &ALL, &before);
     let newer = before.replace(FAILBACK, "failback: 5m");
     save_in_place(&mut cluster, "alpha", &newer);
-    all_have(&mut cluster, &ALL, &newer);
+    await_exported(&mut cluster, &ALL, &newer);
+
     cluster.stop("charlie");
-    // As if it had just put the newer document in the place of what a person had saved there.
+    // Simulate a crash while the daemon replaces cluster.yaml. The daemon writes the new text to
+    // `.cluster.yaml.new`, and then swaps the two files. A crash right after the swap leaves this
+    // state:
+    //
+    // - `.cluster.yaml.new` holds the previous content of cluster.yaml, here a manual edit.
+    // - `exported`, the daemon's note of which version it has written, has two entries instead of
+    //   one.
     let mine = before.replace(FAILBACK, "failback: 6m");
     fs::write(file(&mut cluster, "charlie", ".cluster.yaml.new"), &mine).unwrap();
     let note = text(&mut cluster, "charlie", "exported");
     fs::write(file(&mut cluster, "charlie", "exported"), note.repeat(2)).unwrap();
+
     cluster.node("charlie").start();
-    eventually("the text is beside the file", || {
+    eventually("the edit is kept in cluster.yaml.mine", || {
         (text(&mut cluster, "charlie", "cluster.yaml.mine") == mine).then_some(())
     });
     assert!(!file(&mut cluster, "charlie", ".cluster.yaml.new").exists());
-    all_have(&mut cluster, &ALL, &newer);
+    await_exported(&mut cluster, &ALL, &newer);
 }

@@ -1,4 +1,4 @@
-//! cluster.yaml on disk, and its edits.
+//! Tests of editing cluster.yaml, with commands or directly on disk.
 
 pub(crate) mod edits;
 pub(crate) mod exported_file;

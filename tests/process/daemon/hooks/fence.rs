@@ -1,134 +1,179 @@
-//! The `fence` hook with real daemons: nothing acts in the place of a lost master before it has
-//! succeeded.
+//! Tests of the `fence` hook with real daemons. After a master is lost, the winner of the election
+//! must not act as master until its `fence` hook has succeeded.
+//!
+//! The hooks log their start and end to a shared file. The tests use these methods of
+//! `HookedCluster`:
+//!
+//! - `hook_log` returns the lines of that file.
+//! - `await_hook` skips a given number of lines, waits for a matching line, and returns its index.
+//! - `set_hook_mode` sets how a hook behaves on one node.
+//! - `saved_file` returns the input that a hook has received.
 
 use crate::support::cluster::Cluster;
 use crate::support::fencing::{fenced, has_acted, held_after, runs, waiting_after};
-use crate::support::hooked_cluster::Deed;
+use crate::support::hooked_cluster::HookLogLine;
 use crate::support::polling::eventually;
 
 /// R66
 #[test]
-fn nothing_acts_for_a_lost_master_before_its_fence_hook_succeeded() {
+fn the_winner_does_not_act_until_it_has_fenced_the_lost_master() {
     let (mut hooked, first) = fenced();
+
+    // A planned transfer needs no fencing.
     let before = runs(&hooked);
-    hooked.gives_up(&first, &["transfer"]);
-    let (second, _) = hooked.cluster.settles();
-    hooked.waits_for(0, &second, "master", "end");
-    assert_eq!(runs(&hooked), before, "{first} gave up by itself");
-    let seen = hooked.deeds().len();
-    let held = held_after(&mut hooked, &second);
-    eventually("it is told whom", || {
-        let told = hooked.told(&held, "fence", "env");
-        told.contains(&format!("QUORATE_PREV_MASTER={second}\n")).then_some(())
+    hooked.give_up_mastership(&first, &["transfer"]);
+    let (second, _) = hooked.cluster.await_settled();
+    hooked.await_hook(0, &second, "master", "end");
+    assert_eq!(runs(&hooked), before, "{first} handed over voluntarily and needs no fencing");
+
+    // The master crashes, and the `fence` hook of the election's winner fails. The winner keeps
+    // retrying the hook, and does not act as master.
+    let seen = hooked.hook_log().len();
+    let winner = held_after(&mut hooked, &second);
+    eventually("the hook receives the name of the lost master", || {
+        let environment = hooked.saved_file(&winner, "fence", "env");
+        environment.contains(&format!("QUORATE_PREV_MASTER={second}\n")).then_some(())
     });
-    assert_eq!(hooked.cluster.node(&held).ask(&["is-master"]).code, 1);
-    let once = hooked.waits_for(seen, &held, "fence", "begin");
-    let again = hooked.waits_for(once + 1, &held, "fence", "begin");
-    let acted = hooked.deeds().iter().skip(seen).any(|deed| deed.what == "master");
-    assert!(!acted, "it acted without having fenced: {:?}", hooked.deeds());
-    let events = hooked.cluster.node(&held).ask(&["events"]).printed();
+    assert_eq!(hooked.cluster.node(&winner).ask(&["is-master"]).code, 1);
+
+    let first_run = hooked.await_hook(seen, &winner, "fence", "begin");
+    let second_run = hooked.await_hook(first_run + 1, &winner, "fence", "begin");
+    let acted = hooked.hook_log().iter().skip(seen).any(|deed| deed.what == "master");
+    assert!(!acted, "the winner acted before fencing: {:?}", hooked.hook_log());
+    let events = hooked.cluster.node(&winner).ask(&["events"]).printed();
     assert!(events.contains("hook-gave-up"), "{events}");
-    hooked.let_it(&held, "fence", "plain");
-    let done = hooked.waits_for(again, &held, "fence", "end");
-    let acts = hooked.waits_for(seen, &held, "master", "begin");
-    assert!(done < acts, "{:?}", hooked.deeds());
+
+    // Let the `fence` hook succeed. The election's winner then starts its `master` hook, but only
+    // after the `fence` hook has ended.
+    hooked.set_hook_mode(&winner, "fence", "plain");
+    let fence_end = hooked.await_hook(second_run, &winner, "fence", "end");
+    let master_begin = hooked.await_hook(seen, &winner, "master", "begin");
+    assert!(fence_end < master_begin, "{:?}", hooked.hook_log());
 }
 
 /// R95
 #[test]
-fn a_fence_outlives_restarts_and_failovers_until_an_operator_confirms_it() {
+fn a_pending_fence_survives_restarts_and_failovers_until_an_operator_confirms_it() {
     let (mut hooked, lost) = fenced();
-    let seen = hooked.deeds().len();
+    let seen = hooked.hook_log().len();
+    // `held_after` crashes the master, and makes the `fence` hook of the election's winner fail.
     held_after(&mut hooked, &lost);
-    let (mut held, mut term) = waiting_after(&hooked, 0, &lost);
-    let other = ["alpha", "bravo", "charlie"].into_iter().find(|it| *it != lost && *it != held);
-    let other = hooked.cluster.node(other.unwrap());
-    eventually("a follower's doctor names it", || {
-        other.ask(&["doctor", "--json"]).stdout.contains("not-fenced").then_some(())
+    let (mut winner_name, mut term) = waiting_after(&hooked, 0, &lost);
+
+    let follower = ["alpha", "bravo", "charlie"]
+        .into_iter()
+        .find(|name| *name != lost && *name != winner_name);
+    let follower = hooked.cluster.node(follower.unwrap());
+    eventually("doctor on a follower reports the pending fence", || {
+        follower.ask(&["doctor", "--json"]).stdout.contains("not-fenced").then_some(())
     });
-    let hint = format!("run it on {held}");
-    eventually("a follower refuses, and names the master", || {
-        let refusal = other.ask(&["fence-confirm", &lost]);
+
+    let hint = format!("run it on {winner_name}");
+    eventually("the follower rejects fence-confirm and names the winner", || {
+        let refusal = follower.ask(&["fence-confirm", &lost]);
         assert_eq!(refusal.code, 1);
         refusal.stderr.contains(&hint).then_some(())
     });
-    assert_eq!(hooked.cluster.node(&held).ask(&["fence-confirm", &held]).code, 1);
+    // `fence-confirm` must fail if it names the election's winner, because only the lost master is
+    // waiting to be fenced.
+    assert_eq!(hooked.cluster.node(&winner_name).ask(&["fence-confirm", &winner_name]).code, 1);
+
+    // Restart the election's winner twice, first after a clean stop and then after a crash.
+    // Whichever node wins the following election must still wait for the lost master to be fenced.
     for end in [Cluster::stop, Cluster::crash] {
-        end(&mut hooked.cluster, &held);
-        hooked.cluster.node(&held).start();
-        (held, term) = waiting_after(&hooked, term, &lost);
+        end(&mut hooked.cluster, &winner_name);
+        hooked.cluster.node(&winner_name).start();
+        (winner_name, term) = waiting_after(&hooked, term, &lost);
     }
-    assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
-    // The last winner may not have recorded its term yet. The first success has to be final.
-    let winner = hooked.cluster.node(&held);
-    eventually("it is confirmed", || {
+    assert!(!has_acted(&hooked, seen), "{:?}", hooked.hook_log());
+
+    // `fence-confirm` declares that the lost master is fenced. The command fails until the newly
+    // elected node has recorded its term, so retry it. After the first success, that node must
+    // become master.
+    let winner = hooked.cluster.node(&winner_name);
+    eventually("fence-confirm succeeds", || {
         (winner.ask(&["fence-confirm", &lost]).code == 0).then_some(())
     });
-    hooked.waits_for(seen, &held, "master", "end");
-    let events = hooked.cluster.node(&held).ask(&["events"]).printed();
+    hooked.await_hook(seen, &winner_name, "master", "end");
+    let events = hooked.cluster.node(&winner_name).ask(&["events"]).printed();
     assert!(events.contains("fence-waived"), "{events}");
 }
 
 /// R95
 #[test]
-fn a_transfer_during_the_first_run_of_the_hook_confirms_nothing() {
+fn a_transfer_is_rejected_during_the_first_run_of_the_fence_hook() {
     let (mut hooked, lost) = fenced();
-    let seen = hooked.deeds().len();
+    let seen = hooked.hook_log().len();
     for node in ["alpha", "bravo", "charlie"] {
-        hooked.let_it(node, "fence", "hangs");
+        hooked.set_hook_mode(node, "fence", "hangs");
     }
+
     hooked.cluster.crash(&lost);
     let (first, term) = waiting_after(&hooked, 0, &lost);
+
     let refusal = hooked.cluster.node(&first).ask(&["transfer"]);
     assert!(refusal.code == 1 && refusal.stderr.contains("fence-confirm"), "{refusal:?}");
     assert_eq!(waiting_after(&hooked, 0, &lost), (first, term));
-    assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
+    assert!(!has_acted(&hooked, seen), "{:?}", hooked.hook_log());
 }
 
 /// R95
 #[test]
-fn a_master_whose_backup_hook_fails_is_fenced_although_it_released_and_follows() {
+fn a_master_whose_backup_hook_fails_is_fenced_even_after_a_planned_transfer() {
     let (mut hooked, first) = fenced();
-    let seen = hooked.deeds().len();
-    hooked.let_it(&first, "backup", "fails");
-    hooked.gives_up(&first, &["transfer"]);
-    let acts = hooked.succeeds(seen, &first);
-    let second = hooked.deeds()[acts].node.clone();
-    assert!(hooked.waits_for(seen, &second, "fence", "end") < acts, "{:?}", hooked.deeds());
-    let told = hooked.told(&second, "fence", "env");
-    assert!(told.contains(&format!("QUORATE_PREV_MASTER={first}\n")), "{told}");
+    let seen = hooked.hook_log().len();
+
+    hooked.set_hook_mode(&first, "backup", "fails");
+    hooked.give_up_mastership(&first, &["transfer"]);
+    let master_begin = hooked.await_successor(seen, &first);
+
+    let second = hooked.hook_log()[master_begin].node.clone();
+    assert!(
+        hooked.await_hook(seen, &second, "fence", "end") < master_begin,
+        "{:?}",
+        hooked.hook_log()
+    );
+    let environment = hooked.saved_file(&second, "fence", "env");
+    assert!(environment.contains(&format!("QUORATE_PREV_MASTER={first}\n")), "{environment}");
+
     hooked.cluster.crash(&first);
 }
 
-/// alpha was down while mastership went from bravo to charlie; then charlie is lost, and bravo
-/// restarts along with alpha.
+/// Alpha is down while mastership moves from bravo to charlie. Then charlie crashes, and alpha and
+/// bravo restart. The winner of the election must fence charlie.
 #[test]
-fn a_master_that_the_winner_never_saw_is_fenced_by_name() {
+fn the_last_master_is_fenced_even_if_the_winner_never_saw_it_as_master() {
     let (mut hooked, first) = fenced();
     if first != "bravo" {
-        hooked.gives_up(&first, &["transfer", "bravo"]);
+        hooked.give_up_mastership(&first, &["transfer", "bravo"]);
     }
-    hooked.cluster.settles_on("bravo", &["alpha", "charlie"]);
+    hooked.cluster.await_settled_on("bravo", &["alpha", "charlie"]);
+
     hooked.cluster.stop("alpha");
-    hooked.gives_up("bravo", &["transfer", "charlie"]);
-    hooked.cluster.settles_on("charlie", &["bravo"]);
+    hooked.give_up_mastership("bravo", &["transfer", "charlie"]);
+    hooked.cluster.await_settled_on("charlie", &["bravo"]);
+
     for node in ["charlie", "bravo"] {
         hooked.cluster.crash(node);
     }
-    let seen = hooked.deeds().len();
+    let seen = hooked.hook_log().len();
     for node in ["alpha", "bravo"] {
-        hooked.let_it(node, "fence", "fails");
+        hooked.set_hook_mode(node, "fence", "fails");
         hooked.cluster.node(node).start();
     }
-    let next = eventually("a winner fences, or acts", || {
-        let deeds = hooked.deeds();
-        // The hook that charlie started before its crash may write its line late.
-        let is_it = |it: &&Deed| it.node != "charlie" && ["fence", "master"].contains(&&*it.what);
-        deeds.iter().skip(seen).find(is_it).cloned()
+
+    let next = eventually("a winner runs its fence or master hook", || {
+        let deeds = hooked.hook_log();
+        // Ignore charlie's lines in the hooks' log, because a hook that charlie started before its
+        // crash may still write a line.
+        let is_winners_hook = |deed: &&HookLogLine| {
+            deed.node != "charlie" && matches!(deed.what.as_str(), "fence" | "master")
+        };
+        deeds.iter().skip(seen).find(is_winners_hook).cloned()
     });
     assert_eq!(next.what, "fence", "{} acts, and nobody fenced charlie", next.node);
-    eventually("it is told whom", || {
-        let told = hooked.told(&next.node, "fence", "env");
-        told.contains("QUORATE_PREV_MASTER=charlie\n").then_some(())
+    eventually("the hook receives the name of the lost master", || {
+        let environment = hooked.saved_file(&next.node, "fence", "env");
+        environment.contains("QUORATE_PREV_MASTER=charlie\n").then_some(())
     });
 }

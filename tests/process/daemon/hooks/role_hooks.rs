@@ -1,5 +1,16 @@
-//! Hooks with real daemons: one at a time, and undone before another node acts, whichever process
-//! dies or hangs.
+//! Tests of role hooks with real daemons.
+//!
+//! Hooks run one at a time. Whichever process dies or hangs, the old master is cleaned up before
+//! another node acts: its `backup` hook has run, and the processes of its `master` hook are dead.
+//!
+//! The hooks log their start and end to a shared file. The tests use these methods of
+//! `HookedCluster`:
+//!
+//! - `hook_log` returns the lines of that file.
+//! - `await_hook` skips a given number of lines, waits for a matching line, and returns its index.
+//! - `await_successor` does the same for the start of a `master` hook on any node but the given
+//!   one.
+//! - `set_hook_mode` sets how a hook behaves on one node.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -15,57 +26,65 @@ use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
-/// The first master acts and leaves something stubborn behind; then mastership breaks, and the
-/// next master's hook must find everything of it dead and undone.
-fn is_undone_before_the_next_begins(breaks: impl FnOnce(&mut HookedCluster, &str)) {
+/// Asserts that the old master is cleaned up before the next master's hook begins.
+///
+/// The `master` hook of the first master leaves a stray process behind that ignores SIGTERM.
+/// `end_mastership` then ends that node's mastership. Before the next `master` hook begins, the
+/// stray process must be dead and the `backup` hook must have finished.
+fn assert_cleanup_precedes_next_master(end_mastership: impl FnOnce(&mut HookedCluster, &str)) {
     let mut hooked = HookedCluster::founded(3, "  retries: 0");
-    ["alpha", "bravo", "charlie"].iter().for_each(|node| hooked.let_it(node, "master", "leaves"));
+    ["alpha", "bravo", "charlie"]
+        .iter()
+        .for_each(|node| hooked.set_hook_mode(node, "master", "leaves"));
     hooked.cluster.start();
-    let (master, term) = hooked.cluster.settles();
-    let seen = hooked.waits_for(0, &master, "stray", "act");
-    breaks(&mut hooked, &master);
-    let next = hooked.succeeds(seen, &master);
-    assert!(hooked.deeds()[next].term > term);
-    hooked.waits_for(next, &hooked.deeds()[next].node.clone(), "stray", "act");
-    hooked.never_interleaved();
+    let (master, term) = hooked.cluster.await_settled();
+    let seen = hooked.await_hook(0, &master, "stray", "act");
+
+    end_mastership(&mut hooked, &master);
+
+    let next = hooked.await_successor(seen, &master);
+    assert!(hooked.hook_log()[next].term > term);
+    hooked.await_hook(next, &hooked.hook_log()[next].node.clone(), "stray", "act");
+    hooked.assert_no_overlap();
 }
 
 #[test]
-fn a_handover_is_undone_before_the_next_master_hook_begins() {
-    is_undone_before_the_next_begins(|hooked, master| {
-        hooked.gives_up(master, &["step-down"]);
+fn a_master_that_steps_down_is_cleaned_up_before_the_next_master_hook_begins() {
+    assert_cleanup_precedes_next_master(|hooked, master| {
+        hooked.give_up_mastership(master, &["step-down"]);
     });
 }
 
 /// F01, F96, F101
 #[test]
-fn a_killed_daemon_is_undone_before_the_next_master_hook_begins() {
-    is_undone_before_the_next_begins(|hooked, master| {
-        let seen = hooked.deeds().len();
+fn a_killed_master_is_cleaned_up_before_the_next_master_hook_begins() {
+    assert_cleanup_precedes_next_master(|hooked, master| {
+        let seen = hooked.hook_log().len();
         hooked.cluster.crash(master);
-        hooked.waits_for(seen, master, "backup", "end");
+        hooked.await_hook(seen, master, "backup", "end");
     });
 }
 
-/// F107: a panic in any thread ends the process by this signal.
+/// F107: a panic in any thread of the daemon ends the process with SIGABRT. The test sends that
+/// signal directly, which gives the exit code 134.
 #[test]
-fn an_aborted_daemon_is_undone_before_the_next_master_hook_begins() {
-    is_undone_before_the_next_begins(|hooked, master| {
-        let seen = hooked.deeds().len();
+fn an_aborted_master_is_cleaned_up_before_the_next_master_hook_begins() {
+    assert_cleanup_precedes_next_master(|hooked, master| {
+        let seen = hooked.hook_log().len();
         assert_eq!(hooked.cluster.node(master).end(Signal::ABORT), 134);
-        hooked.waits_for(seen, master, "backup", "end");
+        hooked.await_hook(seen, master, "backup", "end");
     });
 }
 
 #[test]
-fn a_stopped_daemon_is_undone_before_the_next_master_hook_begins() {
-    is_undone_before_the_next_begins(|hooked, master| hooked.cluster.stop(master));
+fn a_master_that_shuts_down_is_cleaned_up_before_the_next_master_hook_begins() {
+    assert_cleanup_precedes_next_master(|hooked, master| hooked.cluster.stop(master));
 }
 
 /// F34
 #[test]
-fn a_daemon_that_stands_still_is_undone_before_the_next_master_hook_begins() {
-    is_undone_before_the_next_begins(|hooked, master| {
+fn a_frozen_master_is_cleaned_up_before_the_next_master_hook_begins() {
+    assert_cleanup_precedes_next_master(|hooked, master| {
         hooked.cluster.node(master).signal(Signal::STOP);
         hooked.cluster.until("another node acts", |view| {
             view.keys().find(|name| *name != master && acting(view, name).is_some()).cloned()
@@ -76,70 +95,78 @@ fn a_daemon_that_stands_still_is_undone_before_the_next_master_hook_begins() {
 
 /// F36
 #[test]
-fn a_guard_that_is_stopped_with_its_daemon_undoes_mastership_in_time() {
-    is_undone_before_the_next_begins(|hooked, master| {
-        let guard = hooked.guard_of(master);
+fn cleanup_happens_in_time_if_the_daemon_and_the_hook_supervisor_are_frozen() {
+    assert_cleanup_precedes_next_master(|hooked, master| {
+        let supervisor = hooked.hook_supervisor_of(master);
         hooked.cluster.node(master).signal(Signal::STOP);
-        kill_process(guard, Signal::STOP).unwrap();
+        kill_process(supervisor, Signal::STOP).unwrap();
     });
 }
 
 /// R33, F98
 #[test]
-fn a_killed_guard_ends_mastership_and_the_next_one_undoes_it() {
-    is_undone_before_the_next_begins(|hooked, master| {
-        kill_process(hooked.guard_of(master), Signal::KILL).unwrap();
+fn a_killed_hook_supervisor_ends_mastership_and_its_replacement_cleans_up() {
+    assert_cleanup_precedes_next_master(|hooked, master| {
+        kill_process(hooked.hook_supervisor_of(master), Signal::KILL).unwrap();
     });
 }
 
 /// F35
 #[test]
-fn a_guard_that_stands_still_is_killed_and_the_next_one_undoes_mastership() {
-    is_undone_before_the_next_begins(|hooked, master| {
-        kill_process(hooked.guard_of(master), Signal::STOP).unwrap();
+fn a_frozen_hook_supervisor_is_killed_and_its_replacement_cleans_up() {
+    assert_cleanup_precedes_next_master(|hooked, master| {
+        kill_process(hooked.hook_supervisor_of(master), Signal::STOP).unwrap();
     });
 }
 
-/// F99: what the hook itself is dies; the system ties it to its guard.
+/// F99: the kernel kills the hook's own process when the hook supervisor dies.
 #[test]
-fn a_hook_dies_with_its_daemon_and_its_guard() {
+fn a_hook_dies_when_the_daemon_and_the_hook_supervisor_are_killed() {
     let mut hooked = HookedCluster::founded(1, "");
-    hooked.let_it("alpha", "master", "slow");
+    hooked.set_hook_mode("alpha", "master", "slow");
     hooked.cluster.start();
-    hooked.cluster.settles();
-    hooked.waits_for(0, "alpha", "master", "begin");
-    let guard = hooked.guard_of("alpha");
+    hooked.cluster.await_settled();
+    hooked.await_hook(0, "alpha", "master", "begin");
+
+    let supervisor = hooked.hook_supervisor_of("alpha");
     hooked.cluster.node("alpha").signal(Signal::STOP);
-    kill_process(guard, Signal::KILL).unwrap();
+    kill_process(supervisor, Signal::KILL).unwrap();
     hooked.cluster.crash("alpha");
-    hooked.all_die();
+
+    hooked.await_all_exited();
 }
 
-/// F99: what it left behind dies with the next guard, by the control group of the dead one.
+/// F99: the next hook supervisor finds the stray processes through the cgroup of the dead
+/// supervisor, and kills them.
 #[test]
-fn what_daemon_and_guard_left_behind_when_both_were_killed_dies_with_the_next_guard() {
+fn the_next_hook_supervisor_kills_the_stray_processes_of_a_killed_supervisor() {
     let mut hooked = HookedCluster::founded(1, "");
-    hooked.let_it("alpha", "master", "leaves");
+    hooked.set_hook_mode("alpha", "master", "leaves");
     hooked.cluster.start();
-    let seen = hooked.waits_for(0, "alpha", "stray", "act");
+    let seen = hooked.await_hook(0, "alpha", "stray", "act");
     if !hooked.has_control_group() {
         return skip("no control group can be made here");
     }
-    let guard = hooked.guard_of("alpha");
+
+    let supervisor = hooked.hook_supervisor_of("alpha");
     hooked.cluster.node("alpha").signal(Signal::STOP);
-    kill_process(guard, Signal::KILL).unwrap();
+    kill_process(supervisor, Signal::KILL).unwrap();
     hooked.cluster.crash("alpha");
-    hooked.waits_for(seen, "alpha", "stray", "act");
-    hooked.let_it("alpha", "master", "plain");
+    // The stray process, which the `master` hook left behind, has survived the deaths of the
+    // supervisor and the daemon. It still writes to the hook log.
+    hooked.await_hook(seen, "alpha", "stray", "act");
+
+    hooked.set_hook_mode("alpha", "master", "plain");
     hooked.cluster.node("alpha").start();
-    hooked.all_die();
+    hooked.await_all_exited();
 }
 
 #[test]
-fn the_hooks_of_a_node_run_in_order_and_are_told_everything() {
+fn hooks_run_in_order_and_get_their_input_in_a_clean_environment() {
     let mut hooked = HookedCluster::of(1, "");
-    hooked.waits_for(0, "alpha", "master", "end");
-    let steps: Vec<_> = hooked.deeds().into_iter().map(|deed| (deed.what, deed.step)).collect();
+    hooked.await_hook(0, "alpha", "master", "end");
+
+    let steps: Vec<_> = hooked.hook_log().into_iter().map(|deed| (deed.what, deed.step)).collect();
     let step = |what: &str, step: &str| (what.to_owned(), step.to_owned());
     let wanted = [
         step("backup", "begin"),
@@ -148,37 +175,48 @@ fn the_hooks_of_a_node_run_in_order_and_are_told_everything() {
         step("master", "end"),
     ];
     assert_eq!(steps, wanted);
-    let environment = hooked.told("alpha", "master", "env");
+
+    let environment = hooked.saved_file("alpha", "master", "env");
     for line in ["QUORATE_ROLE=master", "QUORATE_PREV_ROLE=backup", "HOME=/", "LANG=C.UTF-8"] {
-        assert!(environment.lines().any(|one| one == line), "{line} in {environment}");
+        assert!(environment.lines().any(|actual| actual == line), "{line} in {environment}");
     }
-    assert!(!environment.contains("CARGO"), "the daemon's own environment is not theirs");
-    let told: Value = serde_json::from_str(&hooked.told("alpha", "master", "json")).unwrap();
-    assert_eq!((told["schema"].as_u64(), told["event"].as_str()), (Some(1), Some("master")));
-    assert_eq!(told["term"].as_u64(), Some(hooked.deeds()[2].term));
-    let place = hooked.told("alpha", "master", "place");
-    let lines: Vec<&str> = place.lines().map(str::trim).collect();
-    let [umask, pwd, session, pid] = lines[lines.len() - 4..] else { panic!("{place}") };
+    assert!(!environment.contains("CARGO"), "hooks do not inherit the daemon's environment");
+
+    let input: Value = serde_json::from_str(&hooked.saved_file("alpha", "master", "json")).unwrap();
+    assert_eq!((input["schema"].as_u64(), input["event"].as_str()), (Some(1), Some("master")));
+    // Line 2 of the hooks' log, counted from 0, records the start of the `master` hook.
+    assert_eq!(input["term"].as_u64(), Some(hooked.hook_log()[2].term));
+
+    // The hook has recorded its open descriptors, umask, working directory, session and pid.
+    let process_info = hooked.saved_file("alpha", "master", "place");
+    let lines: Vec<&str> = process_info.lines().map(str::trim).collect();
+    let [umask, pwd, session, pid] = lines[lines.len() - 4..] else { panic!("{process_info}") };
     assert_eq!([umask, pwd], ["0022", "/"]);
     assert_eq!(session, pid, "a hook has a session of its own");
-    // The last one is the list itself.
-    assert_eq!(lines[..lines.len() - 4], ["0", "1", "2", "3"], "nothing that anybody left open");
+    // Descriptor 3 is the directory that `ls` opened to list the descriptors.
+    assert_eq!(lines[..lines.len() - 4], ["0", "1", "2", "3"], "no descriptor leaks into the hook");
+
     hooked.cluster.stop("alpha");
-    hooked.waits_for(4, "alpha", "backup", "end");
+    // Wait for the `backup` hook, ignoring the first four lines of the hooks' log, which were
+    // checked above.
+    hooked.await_hook(4, "alpha", "backup", "end");
     let record = fs::read_to_string(hooked.cluster.node("alpha").state().join("hooks.json"));
     assert!(record.unwrap().contains("\"role\":\"backup\""));
 }
 
-/// F96, F102: killed at its time-out with all it started, then the next node tries.
+/// F96, F102: the hook and all processes that it started are killed at the timeout. Then another
+/// node tries to become master.
 #[test]
-fn a_master_hook_that_hangs_is_killed_whole_and_mastership_handed_over() {
+fn a_hanging_master_hook_is_killed_with_its_children_and_mastership_moves() {
     let mut hooked = HookedCluster::founded(3, "  timeout: 1s\n  retries: 0");
-    hooked.let_it("alpha", "master", "hangs");
+    hooked.set_hook_mode("alpha", "master", "hangs");
     hooked.cluster.start();
-    let next = hooked.succeeds(0, "alpha");
-    hooked.never_interleaved();
-    let deeds = hooked.deeds();
+
+    let next = hooked.await_successor(0, "alpha");
+    hooked.assert_no_overlap();
+    let deeds = hooked.hook_log();
     assert!(deeds[..next].iter().any(|deed| deed.node == "alpha" && deed.what == "stray"));
+
     let events = hooked.cluster.node("alpha").ask(&["events", "--json"]).printed();
     for code in ["hook-timed-out", "hook-gave-up", "ended-hook-failed"] {
         assert!(events.contains(code), "{code} in {events}");
@@ -188,52 +226,57 @@ fn a_master_hook_that_hangs_is_killed_whole_and_mastership_handed_over() {
 #[test]
 fn a_master_hook_that_fails_hands_mastership_over() {
     let mut hooked = HookedCluster::founded(3, "  retries: 1");
-    hooked.let_it("alpha", "master", "fails");
+    hooked.set_hook_mode("alpha", "master", "fails");
     hooked.cluster.start();
-    let next = hooked.succeeds(0, "alpha");
-    let tries = hooked.deeds()[..next]
+
+    let next = hooked.await_successor(0, "alpha");
+    let tries = hooked.hook_log()[..next]
         .iter()
         .filter(|deed| deed.node == "alpha" && deed.what == "master")
         .count();
-    assert_eq!(tries, 2, "once more than it failed");
+    assert_eq!(tries, 2, "the hook runs once and is retried once");
+
     let log = hooked.cluster.node("alpha").log();
     assert!(log.contains("hook master failed: exit code 3 (last line: not today)"), "{log}");
     assert!(log.contains("hook master: not today"), "{log}");
 }
 
 #[test]
-fn five_changes_of_role_during_one_hook_leave_the_last_one_applied() {
+fn after_five_role_changes_during_a_slow_hook_the_last_role_is_applied() {
     let hooked = HookedCluster::of(3, "");
-    let (master, _) = hooked.cluster.settles();
-    hooked.waits_for(0, &master, "master", "end");
+    let (master, _) = hooked.cluster.await_settled();
+    hooked.await_hook(0, &master, "master", "end");
     let other = if master == "alpha" { "bravo" } else { "alpha" };
-    hooked.let_it(&master, "master", "slow");
-    hooked.let_it(other, "master", "slow");
-    let seen = hooked.deeds().len();
+    hooked.set_hook_mode(&master, "master", "slow");
+    hooked.set_hook_mode(other, "master", "slow");
+
+    let seen = hooked.hook_log().len();
     for to in [other, &master, other, &master, other] {
         let from = if to == other { master.as_str() } else { other };
-        hooked.gives_up(from, &["transfer", to]);
+        hooked.give_up_mastership(from, &["transfer", to]);
     }
-    hooked.waits_for(seen, other, "master", "end");
-    hooked.never_interleaved();
-    let deeds = hooked.deeds();
+
+    hooked.await_hook(seen, other, "master", "end");
+    hooked.assert_no_overlap();
+    let deeds = hooked.hook_log();
     let last = deeds.iter().rfind(|deed| deed.node == other).unwrap();
     assert_eq!([last.what.as_str(), &last.step], ["master", "end"]);
 }
 
 /// H69
 #[test]
-fn a_hook_that_others_may_change_is_never_started_and_the_log_says_why() {
+fn a_world_writable_hook_is_not_started_and_the_refusal_is_logged() {
     let mut hooked = HookedCluster::founded(1, "");
     let script = hooked.cluster.place().join("hook");
     fs::set_permissions(script, Permissions::from_mode(0o777)).unwrap();
+
     hooked.cluster.start();
-    eventually("it is refused", || {
+    eventually("the daemon refuses to start the hook", || {
         let log = hooked.cluster.nodes[0].log();
         log.contains("hook backup could not be started").then_some(())
     });
-    assert!(hooked.deeds().is_empty());
-    hooked.cluster.settles();
+    assert!(hooked.hook_log().is_empty());
+    hooked.cluster.await_settled();
 }
 
 #[test]
@@ -244,100 +287,121 @@ fn every_event_reaches_the_event_hook_in_order() {
     let body = format!("#!/bin/sh\necho \"$QUORATE_SEQ $1\" >> {}/told\n", place.display());
     fs::write(&script, body).unwrap();
     make_executable(&script);
+
     let yaml = hooked.cluster.node("alpha").home.join("node.yaml");
     let text = fs::read_to_string(&yaml).unwrap();
+    // node.yaml ends with the `hooks` section, so the indented `event` line becomes a part of it.
     fs::write(&yaml, format!("{text}  event: [{}]\n", script.display())).unwrap();
+
     hooked.cluster.start();
-    let told = eventually("it is told of the election and of both hooks", || {
-        let told = whole_lines(place.join("told")).unwrap_or_default();
-        (told.contains("elected") && told.matches("hook-ok").count() == 2).then_some(told)
-    });
-    let count = |line: &str| line.split(' ').next().unwrap().parse().unwrap();
-    let counts: Vec<u64> = told.lines().map(count).collect();
-    let wanted: Vec<u64> = (counts[0]..).take(counts.len()).collect();
-    assert_eq!(counts, wanted, "none is missing and none comes twice");
+    let received =
+        eventually("the event hook has received the election and both hook results", || {
+            let received = whole_lines(place.join("told")).unwrap_or_default();
+            (received.contains("elected") && received.matches("hook-ok").count() == 2)
+                .then_some(received)
+        });
+
+    let sequence_number = |line: &str| line.split(' ').next().unwrap().parse().unwrap();
+    let numbers: Vec<u64> = received.lines().map(sequence_number).collect();
+    let wanted: Vec<u64> = (numbers[0]..).take(numbers.len()).collect();
+    assert_eq!(numbers, wanted, "no event is missing or duplicated");
 }
 
-/// That the shared file is judged as it should be.
+/// Tests the helper `assert_no_overlap` itself: it must panic if the log that all hooks share shows
+/// overlapping masterships.
 #[test]
-fn a_mastership_that_begins_before_the_last_one_is_undone_is_an_interleaving() {
+fn the_interleaving_check_detects_a_mastership_that_begins_before_cleanup() {
     let hooked = HookedCluster::of(1, "");
-    hooked.waits_for(0, "alpha", "master", "end");
-    hooked.never_interleaved();
+    hooked.await_hook(0, "alpha", "master", "end");
+    hooked.assert_no_overlap();
+
     let shared = hooked.cluster.place().join("shared");
+    // Append each of two invalid lines to the hooks' log. In the first, bravo becomes master before
+    // alpha has cleaned up. In the second, a process from an earlier term is still active.
     for bad in ["bravo 9 master begin\n", "alpha 0 stray act\n"] {
         let text = fs::read_to_string(&shared).unwrap();
         fs::write(&shared, format!("{text}{bad}")).unwrap();
-        let judge = std::panic::AssertUnwindSafe(|| hooked.never_interleaved());
-        assert!(std::panic::catch_unwind(judge).is_err(), "{bad} passes");
+        let check = std::panic::AssertUnwindSafe(|| hooked.assert_no_overlap());
+        assert!(std::panic::catch_unwind(check).is_err(), "{bad} is not detected");
         fs::write(&shared, text).unwrap();
     }
 }
 
-/// The guard of an earlier daemon may wait for what cannot die.
+/// A new hook supervisor has to wait for `hooks.lock` if the supervisor of an earlier daemon still
+/// holds it. That can happen if the earlier one is waiting for a process that cannot be killed.
+/// Here the test process holds the lock.
 #[test]
-fn a_guard_that_waits_for_an_earlier_one_says_for_whom() {
+fn a_hook_supervisor_that_waits_for_the_lock_reports_the_pid_of_the_holder() {
     let mut hooked = HookedCluster::founded(1, "");
     let path = hooked.cluster.nodes[0].state().join("hooks.lock");
     let lock = fs::File::create(&path).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
+
     hooked.cluster.start();
-    let words = format!("hooks: hooks.lock is held by process {}", std::process::id());
-    hooked.cluster.until(&words, |view| {
+    let expected = format!("hooks: hooks.lock is held by process {}", std::process::id());
+    hooked.cluster.until(&expected, |view| {
         let objections = &report(view, "alpha")?.objections;
-        objections.iter().any(|one| one.starts_with(&words)).then_some(())
+        objections.iter().any(|objection| objection.starts_with(&expected)).then_some(())
     });
     assert!(hooked.cluster.nodes[0].log().contains("hooks cannot run yet: hooks.lock is held by"));
+
     drop(lock);
-    hooked.cluster.until("nothing speaks against it", |view| {
+    hooked.cluster.until("alpha reports no objections", |view| {
         report(view, "alpha")?.objections.is_empty().then_some(())
     });
-    hooked.cluster.settles();
+    hooked.cluster.await_settled();
 }
 
 #[test]
-fn the_first_hooks_run_without_a_restart_and_their_master_stays() {
+fn hooks_added_by_a_reload_run_without_a_restart_or_a_change_of_master() {
     let mut hooked = HookedCluster::founded(2, "");
+    // Start the cluster without any hooks.
     let yaml = |node: &Node| node.home.join("node.yaml");
-    let whole = fs::read_to_string(yaml(&hooked.cluster.nodes[0])).unwrap();
+    let with_hooks = fs::read_to_string(yaml(&hooked.cluster.nodes[0])).unwrap();
     for node in &hooked.cluster.nodes {
         let text = fs::read_to_string(yaml(node)).unwrap();
         fs::write(yaml(node), text.split("hooks:").next().unwrap()).unwrap();
     }
     hooked.cluster.start();
-    let (master, term) = hooked.cluster.settles();
+    let (master, term) = hooked.cluster.await_settled();
+
+    // Add the hooks on the master and reload.
     let node = hooked.cluster.node(&master);
-    let own = fs::read_to_string(yaml(node)).unwrap();
-    let (_, hooks) = whole.split_once("hooks:").unwrap();
-    fs::write(yaml(node), format!("{own}hooks:{hooks}")).unwrap();
+    let without_hooks = fs::read_to_string(yaml(node)).unwrap();
+    let (_, hooks) = with_hooks.split_once("hooks:").unwrap();
+    fs::write(yaml(node), format!("{without_hooks}hooks:{hooks}")).unwrap();
     node.signal(Signal::HUP);
-    let begun = hooked.waits_for(0, &master, "master", "end");
-    assert_eq!(hooked.deeds()[begun].term, term);
-    hooked.gives_up(&master, &["step-down"]);
-    hooked.waits_for(begun, &master, "backup", "end");
+    let master_end = hooked.await_hook(0, &master, "master", "end");
+    assert_eq!(hooked.hook_log()[master_end].term, term);
+
+    hooked.give_up_mastership(&master, &["step-down"]);
+    hooked.await_hook(master_end, &master, "backup", "end");
 }
 
 #[test]
-fn what_needs_a_restart_is_listed_until_there_is_one() {
+fn a_setting_that_needs_a_restart_is_listed_until_the_daemon_restarts() {
     let mut hooked = HookedCluster::of(1, "");
-    hooked.cluster.settles();
+    hooked.cluster.await_settled();
     let node = hooked.cluster.node("alpha");
     let path = node.home.join("node.yaml");
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, text.replace("\nacting_log", "\nmay_move: true\nacting_log")).unwrap();
-    // A second reload changes nothing about it.
+
+    // Reload node.yaml twice. Even after the second reload, the changed setting must be listed as
+    // needing a restart.
     for _ in 0..2 {
         let seen = node.log().matches("node.yaml reloaded").count();
         node.signal(Signal::HUP);
-        eventually("it is read", || {
+        eventually("node.yaml is reloaded", || {
             (node.log().matches("node.yaml reloaded").count() > seen).then_some(())
         });
     }
     assert!(node.ask(&["status"]).printed().contains("effective after a restart: `may_move`"));
     assert!(node.ask(&["doctor", "--all"]).stdout.contains("restart needed for `may_move`"));
+
     hooked.cluster.stop("alpha");
     hooked.cluster.node("alpha").start();
-    hooked.cluster.until("nothing waits any more", |view| {
+    hooked.cluster.until("no setting needs a restart", |view| {
         report(view, "alpha")?.needs_restart.is_empty().then_some(())
     });
 }

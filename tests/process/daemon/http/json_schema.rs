@@ -1,19 +1,21 @@
-//! All JSON output of one cluster in several situations, checked against the schema.
+//! Validates all JSON output of one cluster against the schema, in several situations.
 //!
-//! Every field of the schema must appear with a value, except those that need a special fault.
+//! Every field of the schema must have a value in at least one output, except the fields in
+//! `NOT_COVERED`, which need a special setup or fault.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 
 use serde_json::Value;
 
-use super::{door, founded_with, get, row};
+use super::{founded_with, get, http_address, row};
 use crate::support::cluster::Cluster;
 use crate::support::polling::eventually;
 use crate::support::schema::{Validator, schema, validate_lines};
 
-/// What has no value here, and why: a field, or all of a definition.
-const ELSEWHERE: &[(&str, &str)] = &[
+/// The parts of the schema that get no value in this test. Each entry names a field
+/// (`Definition.field`) or a whole definition, and the situation in which it would have a value.
+const NOT_COVERED: &[(&str, &str)] = &[
     ("Change.silent_ms", "after a master fell silent: the tests of the history read it"),
     ("Document.revoked", "after a revocation"),
     ("Finding.failure", "while a service has failed"),
@@ -89,8 +91,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("Room.scarcity", "with a disk that is nearly full"),
 ];
 
-/// What is asked of every node in every situation.
-const QUESTIONS: [&[&str]; 14] = [
+/// The commands that are run on each node in each situation.
+const COMMANDS: [&[&str]; 14] = [
     &["status", "--json"],
     &["doctor", "--json"],
     &["events", "--json"],
@@ -106,9 +108,11 @@ const QUESTIONS: [&[&str]; 14] = [
     &["config", "timing", "--json"],
     &["config", "timing", "lan", "--json"],
 ];
+/// The HTTP endpoints that are requested from each node in each situation.
 const PAGES: [&str; 6] = ["/status", "/cluster", "/history", "/config", "/master", "/liveness"];
 
-/// alpha leads, bravo is not fit for it, and nobody knows how fresh bravo's data is.
+/// Starts three nodes with alpha as master. Bravo's `health` and `position` commands fail, so bravo
+/// is unfit to be master and the freshness of its data is unknown.
 fn cluster() -> Cluster {
     let mut cluster = founded_with(3, |name| match name {
         "bravo" => "health: {command: [/bin/false], interval: 500ms, fall: 1}\n\
@@ -121,42 +125,51 @@ fn cluster() -> Cluster {
     cluster
 }
 
-/// Has everything told by that node.
-fn hear_all(validator: &mut Validator<'_>, cluster: &mut Cluster, name: &str) {
-    for words in QUESTIONS {
-        let told = cluster.node(name).ask(words).stdout;
-        assert!(!told.is_empty() || words.contains(&"--list"), "{name} says nothing to {words:?}");
-        validate_lines(validator, words, &told);
+/// Validates the output of all `COMMANDS` and `PAGES` on the node `name`.
+fn validate_node(validator: &mut Validator<'_>, cluster: &mut Cluster, name: &str) {
+    for args in COMMANDS {
+        let output = cluster.node(name).ask(args).stdout;
+        assert!(
+            !output.is_empty() || args.contains(&"--list"),
+            "{name} prints nothing for {args:?}"
+        );
+        validate_lines(validator, args, &output);
     }
-    let address = door(cluster, name);
+
+    let address = http_address(cluster, name);
     for page in PAGES {
         let reply = get(&address, page);
+        // A table in the manual lists the schema of each JSON output. `row` returns the label of
+        // the table row that applies to this reply, such as `/status` or `503`.
         validate_lines(validator, &["GET", row(page, &reply)], &reply.body);
     }
+
     assert_eq!(validator.wrong, Vec::<String>::new(), "{name}");
 }
 
-/// Does one thing that answers with JSON.
-fn deed(validator: &mut Validator<'_>, cluster: &mut Cluster, words: &[&str]) {
-    let words = [words, &["--json"]].concat();
-    let told = cluster.node("alpha").ask(&words).printed();
-    validate_lines(validator, &words, &told);
+/// Runs a command with `--json` on alpha and validates its output.
+fn run_and_validate(validator: &mut Validator<'_>, cluster: &mut Cluster, args: &[&str]) {
+    let args = [args, &["--json"]].concat();
+    let output = cluster.node("alpha").ask(&args).printed();
+    validate_lines(validator, &args, &output);
 }
 
 fn status(cluster: &mut Cluster, name: &str) -> Value {
-    let told = cluster.node(name).ask(&["status", "--json"]).printed();
-    serde_json::from_str(&told).unwrap()
+    let output = cluster.node(name).ask(&["status", "--json"]).printed();
+    serde_json::from_str(&output).unwrap()
 }
 
-/// Every field of the schema, as `Definition.field`.
-fn described() -> BTreeSet<String> {
+/// Returns every field of the schema in the form `Definition.field`.
+fn schema_fields() -> BTreeSet<String> {
     let definitions = schema()["$defs"].as_object().unwrap();
     let fields = |rules: &Value| -> Vec<String> {
         let properties = rules["properties"].as_object().into_iter().flatten();
         properties.map(|(name, _)| name.clone()).collect()
     };
+
     let mut all = BTreeSet::new();
     for (name, rules) in definitions {
+        // A definition with several variants lists the fields of each under `oneOf`.
         let choices = rules["oneOf"].as_array().into_iter().flatten();
         let inside = fields(rules).into_iter().chain(choices.flat_map(fields));
         all.extend(inside.map(|field| format!("{name}.{field}")));
@@ -165,77 +178,93 @@ fn described() -> BTreeSet<String> {
 }
 
 #[test]
-fn what_every_program_reads_is_described_and_every_field_has_a_value_somewhere() {
+fn all_json_output_matches_the_schema_and_every_field_occurs_with_a_value() {
     let mut cluster = cluster();
     let mut validator = Validator::by(schema());
+
     let node = cluster.node("charlie");
     node.ask(&["set-position", "7"]).printed();
-    eventually("bravo knows why it is not fit", || {
+    eventually("bravo reports why its health and position commands fail", || {
         let report = status(&mut cluster, "bravo");
         let reasons = [&report["health"]["reason"], &report["freshness"]["reason"]];
         reasons.iter().all(|reason| reason.is_string()).then_some(())
     });
+
+    // Change the cluster in several ways, so that the optional fields get values.
     let body = cluster.node("alpha").ask(&["show"]).printed();
     let file = cluster.place().join("next.yaml");
     fs::write(&file, body.replace("failback: never", "failback: 9m")).unwrap();
-    deed(&mut validator, &mut cluster, &["apply", file.to_str().unwrap()]);
-    deed(&mut validator, &mut cluster, &["apply", file.to_str().unwrap()]);
-    deed(&mut validator, &mut cluster, &["standby", "bravo", "--for", "1h"]);
+    run_and_validate(&mut validator, &mut cluster, &["apply", file.to_str().unwrap()]);
+    // The second `apply` reports that nothing has changed.
+    run_and_validate(&mut validator, &mut cluster, &["apply", file.to_str().unwrap()]);
+    run_and_validate(&mut validator, &mut cluster, &["standby", "bravo", "--for", "1h"]);
     cluster.node("alpha").ask(&["invite", "--name", "delta"]).printed();
     eventually("charlie has the newest document", || {
-        let [alpha, charlie] = ["alpha", "charlie"].map(|name| status(&mut cluster, name));
+        let alpha = status(&mut cluster, "alpha");
+        let charlie = status(&mut cluster, "charlie");
         (alpha["committed"] == charlie["committed"]).then_some(())
     });
-    deed(&mut validator, &mut cluster, &["transfer", "charlie"]);
-    cluster.settles_on("charlie", &["alpha", "bravo"]);
+
+    run_and_validate(&mut validator, &mut cluster, &["transfer", "charlie"]);
+    cluster.await_settled_on("charlie", &["alpha", "bravo"]);
     cluster.node("charlie").ask(&["step-down", "--for", "1h"]).printed();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.await_settled_on("alpha", &["bravo", "charlie"]);
+
     for name in ["alpha", "bravo", "charlie"] {
-        hear_all(&mut validator, &mut cluster, name);
+        validate_node(&mut validator, &mut cluster, name);
     }
+
+    // The last situation is a cluster without a quorum.
     cluster.stop("charlie");
     cluster.crash("bravo");
-    eventually("alpha is alone", || {
+    eventually("alpha has lost the quorum", || {
         (status(&mut cluster, "alpha")["quorum"]["ok"] == false).then_some(())
     });
-    hear_all(&mut validator, &mut cluster, "alpha");
-    // With checks or jobs only: the tests of their commands read these.
-    let monitoring = concat!(
+    validate_node(&mut validator, &mut cluster, "alpha");
+
+    // The report structs in these three files are printed only by a cluster that has checks or
+    // jobs. This cluster has neither, so exempt those structs. Other tests validate them.
+    let exempt_sources = concat!(
         include_str!("../../../../src/monitor/formats.rs"),
         include_str!("../../../../src/config/wire/monitoring.rs"),
         include_str!("../../../../src/config/wire/jobs.rs")
     );
-    let is_elsewhere = |field: &&String| {
-        let owner = field.split('.').next().unwrap();
-        ELSEWHERE.iter().any(|(known, _)| *known == owner || known == *field)
-            || monitoring.contains(&format!("struct {owner}Report "))
+    let is_exempt = |field: &&String| {
+        let definition = field.split('.').next().unwrap();
+        NOT_COVERED.iter().any(|(entry, _)| *entry == definition || entry == *field)
+            || exempt_sources.contains(&format!("struct {definition}Report "))
     };
-    let all = described();
+
+    let all = schema_fields();
     let unseen: Vec<_> =
-        all.difference(&validator.seen).filter(|field| !is_elsewhere(field)).collect();
+        all.difference(&validator.seen).filter(|field| !is_exempt(field)).collect();
     assert!(unseen.is_empty(), "never seen with a value: {unseen:#?}");
     assert!(validator.seen.len() > 150, "{}", validator.seen.len());
-    let owners: BTreeMap<&str, ()> =
-        all.iter().map(|field| (field.split('.').next().unwrap(), ())).collect();
-    for &(known, _) in ELSEWHERE {
-        assert!(all.contains(known) || owners.contains_key(known), "there is no {known}");
+
+    // Every entry of `NOT_COVERED` must exist in the schema.
+    let definitions: BTreeSet<&str> =
+        all.iter().map(|field| field.split('.').next().unwrap()).collect();
+    for &(entry, _) in NOT_COVERED {
+        assert!(all.contains(entry) || definitions.contains(entry), "the schema has no {entry}");
     }
 }
 
 #[test]
-fn a_path_that_is_no_text_is_told_all_the_same() {
+fn a_path_that_is_not_utf8_is_reported_with_replacement_characters() {
     use std::os::unix::ffi::OsStrExt;
-    let place = std::ffi::OsStr::from_bytes(b"/nonexistent/\xff");
-    for words in [&["doctor", "--json"][..], &["config", "origin", "--json"]] {
-        let line = [crate::support::command::QUORATE].iter().chain(words);
+
+    let state_dir = std::ffi::OsStr::from_bytes(b"/nonexistent/\xff");
+    for args in [&["doctor", "--json"][..], &["config", "origin", "--json"]] {
+        let line = [crate::support::command::QUORATE].iter().chain(args);
         let line = line.map(std::ffi::OsString::from);
-        let places = ["--state-dir".into(), place.to_owned()];
-        let told = crate::support::command::run(&[], line.chain(places)).stdout;
+        let option = ["--state-dir".into(), state_dir.to_owned()];
+        let output = crate::support::command::run(&[], line.chain(option)).stdout;
+
         let mut validator = Validator::by(schema());
-        validate_lines(&mut validator, words, &told);
+        validate_lines(&mut validator, args, &output);
         assert!(
-            told.contains('\u{fffd}') && validator.wrong.is_empty(),
-            "{:?} {told}",
+            output.contains('\u{fffd}') && validator.wrong.is_empty(),
+            "{:?} {output}",
             validator.wrong
         );
     }

@@ -1,4 +1,4 @@
-//! Nodes that join, leave, move and change their keys.
+//! Tests of nodes that join, leave, move and change their keys.
 
 pub(crate) mod joining;
 pub(crate) mod key_rotation;

@@ -1,4 +1,4 @@
-//! Connections between nodes.
+//! Tests of the connections between nodes.
 
 pub(crate) mod hostile;
 pub(crate) mod reachability;

@@ -1,4 +1,5 @@
-//! Nodes that others cannot reach: behind a closed port, at a new address, or not started yet.
+//! Tests with nodes that their peers cannot reach, because a port is closed, the address has
+//! changed, or the node has not started yet.
 
 use std::fs;
 
@@ -7,88 +8,116 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::move_all;
-use crate::support::rejoining::told;
+use crate::support::rejoining::try_status;
 
-/// F111: of four nodes three must agree; alpha is told of bravo, then of charlie.
+/// F111: all four nodes move to new addresses, and a majority needs three of them. The operator
+/// gives alpha the new address of bravo, and then that of charlie.
 #[test]
-fn after_all_addresses_changed_one_node_is_told_and_the_same_cluster_goes_on() {
+fn a_cluster_recovers_from_a_change_of_all_addresses_by_commands_on_one_node() {
     let mut addresses = loopback_addresses(8);
-    let elsewhere = addresses.split_off(4);
+    let new_addresses = addresses.split_off(4);
     let mut cluster = ClusterBuilder::at(&addresses).start();
-    let (_, term) = cluster.settles();
-    let before = told(cluster.node("alpha")).unwrap();
-    move_all(&mut cluster, &elsewhere);
-    eventually("alpha serves", || told(cluster.node("alpha")));
-    let tell = |cluster: &mut Cluster, name: &str, at: usize, wait: &str| {
-        let address = format!("address={}", elsewhere[at]);
+    let (_, term) = cluster.await_settled();
+    let before = try_status(cluster.node("alpha")).unwrap();
+
+    move_all(&mut cluster, &new_addresses);
+    eventually("alpha's daemon answers", || try_status(cluster.node("alpha")));
+
+    let set_address = |cluster: &mut Cluster, name: &str, index: usize, wait: &str| {
+        let address = format!("address={}", new_addresses[index]);
         cluster.node("alpha").ask(&["node", "set", name, &address, "--wait", wait])
     };
-    let outcome = tell(&mut cluster, "bravo", 1, "1s");
-    let words = format!("alpha now looks for bravo at {}", elsewhere[1]);
-    outcome.refused(75, &[&words, "still no master"]);
-    let outcome = tell(&mut cluster, "charlie", 2, "60s");
+
+    // alpha can reach bravo after this command, but two of four nodes are not a majority. The
+    // command therefore exits with 75 (try again).
+    let outcome = set_address(&mut cluster, "bravo", 1, "1s");
+    let hint = format!("alpha now looks for bravo at {}", new_addresses[1]);
+    outcome.refused(75, &[&hint, "still no master"]);
+
+    // Once alpha also knows charlie's new address, three of the four nodes are connected, which is
+    // a majority.
+    let outcome = set_address(&mut cluster, "charlie", 2, "60s");
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    // There is a master: of delta it is told as ever.
-    assert_eq!(tell(&mut cluster, "delta", 3, "60s").code, 0);
-    let (_, later) = cluster.settles();
-    assert!(later > term);
-    let after = told(cluster.node("delta")).unwrap();
+    // Now that there is a master, delta's address is changed by an ordinary edit.
+    assert_eq!(set_address(&mut cluster, "delta", 3, "60s").code, 0);
+
+    let (_, new_term) = cluster.await_settled();
+    assert!(new_term > term);
+
+    // The cluster keeps its id and generation, so no forced recovery has taken place.
+    let after = try_status(cluster.node("delta")).unwrap();
     assert_eq!((after.cluster_id, after.generation), (before.cluster_id, before.generation));
-    eventually("the document has every new address", || {
+    eventually("cluster.yaml has every new address", || {
         let body = cluster.node("delta").ask(&["show"]).stdout;
-        elsewhere.iter().all(|address| body.contains(address)).then_some(())
+        new_addresses.iter().all(|address| body.contains(address)).then_some(())
     });
 }
 
-/// F111: bravo is told of alpha at an address that cluster.yaml has for bravo itself.
+/// F111: alpha moves to the address that cluster.yaml still lists for bravo. On bravo, the operator
+/// then runs the command that sets alpha's new address.
 #[test]
-fn a_node_is_told_that_another_one_has_its_own_former_address() {
+fn a_node_accepts_its_own_former_address_as_the_new_address_of_a_peer() {
     let mut addresses = loopback_addresses(3);
     let mut cluster = ClusterBuilder::at(&addresses[..2]).start();
-    let (_, term) = cluster.settles();
+    let (_, term) = cluster.await_settled();
+
+    // Each node moves up by one address: alpha takes bravo's, and bravo takes the unused third.
     addresses.remove(0);
     move_all(&mut cluster, &addresses);
-    eventually("bravo serves", || told(cluster.node("bravo")));
+    eventually("bravo's daemon answers", || try_status(cluster.node("bravo")));
+
+    // There is no master yet, so the command exits with 75 (try again).
     let address = format!("address={}", addresses[0]);
-    let words = ["node", "set", "alpha", &address, "--wait"];
-    let outcome = cluster.node("bravo").ask(&[&words[..], &["1ms"]].concat());
+    let args = ["node", "set", "alpha", &address, "--wait"];
+    let outcome = cluster.node("bravo").ask(&[&args[..], &["1ms"]].concat());
     let hint = format!("bravo now looks for alpha at {}", addresses[0]);
     outcome.refused(75, &[&hint, "cluster.yaml is unchanged"]);
-    // Until then the edit would give two nodes one address, and is refused.
+
+    // alpha has moved to bravo's former address. As long as cluster.yaml lists bravo there, it
+    // cannot list alpha there too. So wait until bravo's entry has been updated.
     eventually("bravo has announced its own new address", || {
         cluster.node("bravo").ask(&["show"]).stdout.contains(&addresses[1]).then_some(())
     });
-    let outcome = cluster.node("bravo").ask(&[&words[..], &["60s"]].concat());
+    let outcome = cluster.node("bravo").ask(&[&args[..], &["60s"]].concat());
     assert_eq!(outcome.code, 0, "{outcome:?}");
-    let (_, later) = cluster.settles();
-    assert!(later > term);
-    eventually("the document has both new addresses", || {
+
+    let (_, new_term) = cluster.await_settled();
+    assert!(new_term > term);
+    eventually("cluster.yaml has both new addresses", || {
         let body = cluster.node("alpha").ask(&["show"]).stdout;
         addresses.iter().all(|address| body.contains(address)).then_some(())
     });
 }
 
 #[test]
-fn a_removed_node_is_told_so_and_a_machine_in_its_place_how_it_gets_in() {
+fn a_removed_node_and_its_replacement_both_get_advice_on_how_to_proceed() {
     let mut cluster = Cluster::of(3);
-    let (master, _) = cluster.settles();
-    let other = if master == "alpha" { "bravo" } else { "alpha" };
+    let (master, _) = cluster.await_settled();
+    let removed = if master == "alpha" { "bravo" } else { "alpha" };
+
+    // A reinstalled machine cannot join while the cluster still lists its name.
     let home = cluster.place().join("reinstalled");
     fs::create_dir(&home).unwrap();
-    let reinstalled = Node::new(other, &unused_address(), &home, &[]);
-    reinstalled.settle();
+    let reinstalled = Node::new(removed, &unused_address(), &home, &[]);
+    reinstalled.write_node_yaml();
     let token = cluster.node(&master).ask(&["invite"]).printed();
-    let advice = format!("quorate node remove {other}, there, then join again");
+    let advice = format!("quorate node remove {removed}, there, then join again");
     reinstalled.ask(&["join", token.trim()]).refused(1, &[&advice]);
-    cluster.node(&master).ask(&["node", "remove", other]).printed();
-    let words = format!("{other} was removed from cluster");
-    eventually("it knows that it was removed", || {
-        told(cluster.node(other))
-            .filter(|report| report.identity_problems.iter().any(|d| d.contains(&words)))
+
+    // The removed node must report its removal, and must not claim that it has been cloned.
+    cluster.node(&master).ask(&["node", "remove", removed]).printed();
+    let removal = format!("{removed} was removed from cluster");
+    eventually("the node reports its own removal", || {
+        try_status(cluster.node(removed)).filter(|report| {
+            report.identity_problems.iter().any(|problem| problem.contains(&removal))
+        })
     });
-    let doctor = cluster.node(other).ask(&["doctor", "--all"]).stdout;
+    let doctor = cluster.node(removed).ask(&["doctor", "--all"]).stdout;
     assert!(!doctor.contains("cloned"), "{doctor}");
-    cluster.stop(other);
-    cluster.node(other).ask(&["join", token.trim()]).refused(73, &[&words, "init --renew"]);
+
+    // The removed node cannot join, because it still has its old state (exit code 73). The
+    // reinstalled machine has no state and can join.
+    cluster.stop(removed);
+    cluster.node(removed).ask(&["join", token.trim()]).refused(73, &[&removal, "init --renew"]);
     reinstalled.ask(&["join", token.trim()]).printed();
 }

@@ -1,4 +1,9 @@
-//! What the commands report when a release or a definition is broken, and services that need others.
+//! Tests of what the commands report when a deployed program or a service definition is broken, and
+//! of services that depend on other services.
+//!
+//! `scene.start` defines the service `web` on all three nodes, and returns the index of the master.
+//! `STEP` in a definition is the path of a test script, and `scene.order` creates a file next to
+//! it.
 
 use std::fs::{self, File};
 
@@ -8,11 +13,12 @@ use super::ServiceCluster;
 use crate::support::command::{Outcome, Running};
 use crate::support::polling::eventually;
 
+/// Runs the quorate command `line`, split at spaces, on the node with the given index.
 fn ask(scene: &ServiceCluster, index: usize, line: &str) -> Outcome {
     scene.node(index).ask(&line.split(' ').collect::<Vec<_>>())
 }
 
-/// The text without the line breaks that `status` and `service list` insert.
+/// Returns `text` without the line breaks that `status` and `service list` insert.
 fn unwrapped(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -27,6 +33,7 @@ fn start_and_restart_fail_with_the_cause_if_the_program_crashes_after_a_moment()
     let running = format!("web is running on {}\n", scene.name(master));
     assert_eq!(ask(&scene, master, "service restart web").printed(), running);
 
+    // While the file `step.broken` exists, the program exits with 7 after half a second.
     scene.order("step.broken");
     let restart = ask(&scene, master, "service restart web");
     ask(&scene, master, "service stop web").printed();
@@ -39,15 +46,17 @@ fn start_and_restart_fail_with_the_cause_if_the_program_crashes_after_a_moment()
 }
 
 #[test]
-fn a_restart_by_somebody_else_does_not_fail_a_restart_that_is_still_watching() {
+fn a_concurrent_restart_does_not_fail_a_restart_that_is_watching_the_service() {
     let mut scene = ServiceCluster::new();
     let master = scene.start("run: {command: [STEP, a, stay]}");
-    let before = scene.until(master, "it runs", |web| web.since.is_some()).since;
+    let before = scene.until(master, "web runs", |web| web.since.is_some()).since;
 
+    // Run `service restart` in the background. While that command is still watching the new
+    // process, restart the service again from another node.
     let node = scene.node(master);
     let log = File::create(scene.file("restart.log")).unwrap();
     let mut first = Running::start(&node.prefix, node.line(&["service", "restart", "web"]), log);
-    scene.until(master, "it runs again", |web| {
+    scene.until(master, "web runs again", |web| {
         web.state == ServiceState::Running && web.since != before
     });
     ask(&scene, (master + 1) % 3, "service restart web").printed();
@@ -56,10 +65,13 @@ fn a_restart_by_somebody_else_does_not_fail_a_restart_that_is_still_watching() {
 }
 
 #[test]
-fn a_new_definition_that_fails_is_to_be_corrected_and_not_pulled() {
+fn a_failing_new_definition_leads_to_advice_to_correct_it_instead_of_pulling_it() {
     let mut scene = ServiceCluster::new();
     let old = scene.start("run: {command: [STEP, a, stay]}");
     let source = scene.name(old);
+
+    // Change the service on the master only, so that its command fails. The service must then move
+    // to a node that still has the old definition.
     ask(&scene, old, "service set web run.command=[/bin/false]").printed();
     let web = scene.until(old, "the old definition runs on another node", |web| {
         web.state == ServiceState::Running && web.node.as_deref() != Some(source)
@@ -73,7 +85,8 @@ fn a_new_definition_that_fails_is_to_be_corrected_and_not_pulled() {
     let pull = ask(&scene, master, "service pull --dry-run");
     assert!(pull.stderr.contains("the new definition of web has failed"), "{}", pull.stderr);
 
-    // The printed way back makes the old definition the wanted one again.
+    // Run the command that the advice suggests. It makes the cluster return to the old definition
+    // of the service.
     assert!(advice.contains(&format!("set web --force on {}", scene.name(master))), "{advice}");
     ask(&scene, master, "service set web --force").printed();
     ask(&scene, old, "service pull --yes").printed();
@@ -84,11 +97,14 @@ fn a_new_definition_that_fails_is_to_be_corrected_and_not_pulled() {
 #[test]
 fn a_transfer_succeeds_although_a_service_fails_until_a_slow_one_has_started() {
     let mut scene = ServiceCluster::new();
+    // On each node, the service `web` keeps exiting at once until the service `database` has
+    // started there. The start of `database` blocks for as long as the file `STEP.slow` exists.
     let database = "run: {start: [/bin/sh, -c, 'while test -e STEP.slow; do sleep 0.05; done; \
                     touch STEP.$QUORATE_NODE']}";
     (0..3).for_each(|index| scene.define(index, "database", database));
     let old = scene
         .start("run: {command: [/bin/sh, -c, 'test -e STEP.$QUORATE_NODE && exec sleep 1000']}");
+
     let new = (old + 1) % 3;
     let name = scene.name(new);
     scene.order("step.slow");
@@ -96,7 +112,9 @@ fn a_transfer_succeeds_although_a_service_fails_until_a_slow_one_has_started() {
     let node = scene.node(new);
     let log = File::create(scene.file("transfer.log")).unwrap();
     let mut transfer = Running::start(&node.prefix, node.line(&["transfer", name]), log);
-    eventually("the move away is due, and waits only for the end of the start", || {
+    // `web` fails on the new master, so that node wants to hand mastership on (`to` is set). It
+    // first waits until `database` has started. That wait has no fixed end, so `left_ms` is `None`.
+    eventually("another move is due and waits only for the slow start", || {
         let next_step = scene.status(new)?.ranking.next_step;
         next_step.filter(|step| step.to.is_some() && step.left_ms.is_none())
     });
@@ -108,11 +126,12 @@ fn a_transfer_succeeds_although_a_service_fails_until_a_slow_one_has_started() {
 
 /// R98
 #[test]
-fn a_lag_limit_bars_no_failover_once_the_service_with_the_position_is_removed() {
+fn a_lag_limit_blocks_no_failover_after_the_service_with_the_position_is_removed() {
     let mut scene = ServiceCluster::new();
     (0..3).for_each(|index| scene.define(index, "data", "position: {command: [/bin/echo, '500']}"));
     let master = scene.start("run: {command: [STEP, a, stay]}");
     let followers = [(master + 1) % 3, (master + 2) % 3];
+
     ask(&scene, master, "set election.max_lag=0 election.max_lag_on_failover=0").printed();
     for follower in followers {
         eventually("the position of the master is known", || {
@@ -122,6 +141,7 @@ fn a_lag_limit_bars_no_failover_once_the_service_with_the_position_is_removed() 
         });
     }
 
+    // Remove the only service that has a `position` command.
     ask(&scene, master, "service remove data").printed();
     for follower in followers {
         ask(&scene, follower, "service pull --yes").printed();
@@ -130,6 +150,10 @@ fn a_lag_limit_bars_no_failover_once_the_service_with_the_position_is_removed() 
             status.ranking.lag_blocker.is_none().then_some(())
         });
     }
+
+    // The removed service was the only one that reported a replication position, so no follower's
+    // lag is known. The configured lag limit must not keep a follower from taking over when the
+    // master dies.
     let lost = scene.name(master).to_owned();
     scene.kill_everything(master);
 

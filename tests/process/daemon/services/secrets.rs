@@ -1,37 +1,42 @@
-//! A marked secret in a service file reaches no report, log or stored file of any node.
+//! Tests that a secret in a service file appears in no report, log or state file of any node.
 
 use std::fs;
 use std::path::Path;
 
+use quorate_config::wire::services::ServiceReport;
 use rustix::process::Signal;
 
 use super::{ONE, ServiceCluster};
 use crate::support::command::make_executable;
 use crate::support::polling::eventually;
 
-const CANARY: &str = "c4n4ry";
+/// The marker that every secret in these tests contains.
+const SECRET: &str = "c4n4ry";
 
+/// Asserts that `SECRET` appears in no node's command output, log, state file or history.
 fn assert_nowhere(scene: &ServiceCluster) {
     for node in &scene.cluster.nodes {
         for line in ["status", "service list", "doctor --all", "history"] {
-            let words: Vec<_> = line.split(' ').collect();
-            for words in [words.clone(), [&words[..], &["--json"]].concat()] {
-                let outcome = format!("{:?}", node.ask(&words));
-                assert!(!outcome.contains(CANARY), "{line}: {outcome}");
+            let args: Vec<_> = line.split(' ').collect();
+            for args in [args.clone(), [&args[..], &["--json"]].concat()] {
+                let outcome = format!("{:?}", node.ask(&args));
+                assert!(!outcome.contains(SECRET), "{line}: {outcome}");
             }
         }
-        assert!(!node.log().contains(CANARY), "{}", node.log());
+
+        assert!(!node.log().contains(SECRET), "{}", node.log());
         for name in ["state", "history.log"] {
             let bytes = fs::read(Path::new(&node.state()).join(name)).unwrap();
-            assert!(!String::from_utf8_lossy(&bytes).contains(CANARY), "{name}");
+            assert!(!String::from_utf8_lossy(&bytes).contains(SECRET), "{name}");
         }
     }
 }
 
 #[test]
-fn only_the_place_and_the_key_of_an_error_leave_the_runner() {
+fn errors_in_a_service_file_are_reported_by_location_and_key_without_the_value() {
     let mut scene = ServiceCluster::new();
     let master = scene.start(ONE);
+    // Each case is a service file with an error, and a part of the message that reports the error.
     let broken = [
         ("run: {command: /bin/db -uroot c4n4ry}", "1:16: there is an error in `run.command`"),
         ("stop: 5s\nrun:\n- a\n- start: [c4n4ry]", "4:11: there is an error in `run.start`"),
@@ -41,53 +46,67 @@ fn only_the_place_and_the_key_of_an_error_leave_the_runner() {
         ("run: {command: [/bin/db, *c4n4ry]}", "there is an error,"),
         ("run: {command: [/bin/db c4n4ry/x]}", "/bin/db … does not exist: put a comma"),
     ];
+
     for (index, (text, _)) in broken.iter().enumerate() {
         scene.define(master, &format!("s{index}"), text);
     }
     scene.node(master).signal(Signal::HUP);
-    for (index, (_, words)) in broken.iter().enumerate() {
-        let mistake = eventually("another node knows the mistake", || {
+
+    for (index, (_, expected)) in broken.iter().enumerate() {
+        let mistake = eventually("another node reports the error", || {
             let services = scene.status((master + 1) % 3)?.services;
-            let service = services.into_iter().find(|it| it.name == format!("s{index}"))?;
-            service.nodes.into_iter().find_map(|it| it.mistake)
+            let service =
+                services.into_iter().find(|service| service.name == format!("s{index}"))?;
+            service.nodes.into_iter().find_map(|node| node.mistake)
         });
-        assert!(mistake.contains(words), "{mistake}");
+        assert!(mistake.contains(expected), "{mistake}");
     }
+
     assert_nowhere(&scene);
-    scene.node(master).ask(&["service", "test", "s0"]).refused(65, &["must be a list", CANARY]);
+    // Only `service test`, which reads the file locally, prints the offending value.
+    scene.node(master).ask(&["service", "test", "s0"]).refused(65, &["must be a list", SECRET]);
+}
+
+/// Returns whether any node reports a problem with `service` in a redacted message. A redacted
+/// message either has `<secret>` in place of the secret, or omits the command and only advises
+/// putting commas between its arguments.
+fn has_redacted_failure(service: &ServiceReport) -> bool {
+    let mut problems =
+        service.nodes.iter().flat_map(|node| node.failure.iter().chain(&node.obstacle));
+    problems.any(|problem| problem.contains("<secret>") || problem.contains("put a comma"))
 }
 
 /// N16
 #[test]
 fn the_output_of_a_step_or_probe_is_reported_without_its_secret_arguments() {
     let mut scene = ServiceCluster::new();
+    // This program fails, and prints all its arguments, including the secrets.
     let echo = scene.file("echo");
     fs::write(&echo, "#!/bin/sh\necho \"refused $*\" >&2; exit 1\n").unwrap();
     make_executable(&echo);
+
     let long = "x".repeat(170);
     let services = [
-        "backup: {start: [ECHO, --password=c4n4ry-1]}".to_owned(),
-        "backup: {start: [/bin/sh, -c, \"ECHO --token 'c4n4ry-2'\"]}".to_owned(),
-        "backup: {start: [ECHO -p c4n4ry-3]}".to_owned(),
-        "health: {command: [ECHO, -a, c4n4ry-4]}".to_owned(),
-        "health: {command: [ECHO -pc4n4ry-5]}".to_owned(),
-        // The line is shortened within the secret.
-        format!("health: {{command: [ECHO, {long}, --token, c4n4ry-6-{long}]}}"),
+        ("web", "backup: {start: [ECHO, --password=c4n4ry-1]}".to_owned()),
+        ("b", "backup: {start: [/bin/sh, -c, \"ECHO --token 'c4n4ry-2'\"]}".to_owned()),
+        ("c", "backup: {start: [ECHO -p c4n4ry-3]}".to_owned()),
+        ("d", "health: {command: [ECHO, -a, c4n4ry-4]}".to_owned()),
+        ("e", "health: {command: [ECHO -pc4n4ry-5]}".to_owned()),
+        // This output is so long that it is truncated in the middle of the secret.
+        ("f", format!("health: {{command: [ECHO, {long}, --token, c4n4ry-6-{long}]}}")),
     ];
-    let names = ["web", "b", "c", "d", "e", "f"];
-    for (index, (name, text)) in
-        (0..3).flat_map(|n| names.iter().zip(&services).map(move |it| (n, it)))
-    {
-        scene.define(index, name, &text.replace("ECHO", echo.to_str().unwrap()));
+    for index in 0..3 {
+        for (name, text) in &services {
+            scene.define(index, name, &text.replace("ECHO", echo.to_str().unwrap()));
+        }
     }
+
     scene.cluster.start();
-    eventually("all have failed", || {
-        let all = scene.status(0)?.services;
-        let is_explained = |why: &String| why.contains("<secret>") || why.contains("put a comma");
-        let failed = all.iter().filter(|service| {
-            service.nodes.iter().any(|it| it.failure.iter().chain(&it.obstacle).any(is_explained))
-        });
-        (failed.count() == names.len()).then_some(())
+    eventually("all services have failed", || {
+        let reports = scene.status(0)?.services;
+        let failed = reports.iter().filter(|service| has_redacted_failure(service));
+        (failed.count() == services.len()).then_some(())
     });
+
     assert_nowhere(&scene);
 }

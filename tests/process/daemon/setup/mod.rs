@@ -1,4 +1,4 @@
-//! Creating, starting and recovering a node.
+//! Tests of creating, starting and recovering a node.
 
 mod earlier_state;
 pub(crate) mod first_start;

@@ -1,6 +1,10 @@
-//! Daemons that must not start: the message says why and what to do, and the exit code is right.
+//! Tests of the conditions under which the daemon refuses to start. The error message must give the
+//! reason and the remedy, and the exit code must match the kind of error.
 //!
-//! A refused daemon changes no file and connects to no peer.
+//! A daemon that refuses to start changes no file and connects to no peer.
+//!
+//! The exit codes follow sysexits.h: 65 (damaged file), 66 (missing file), 73 (cannot create or
+//! listen), 75 (try again), 77 (permissions) and 78 (invalid configuration).
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -16,40 +20,50 @@ use crate::support::command::{QUORATE, Running};
 use crate::support::node::Node;
 
 #[test]
-fn a_directory_without_an_identity_is_not_served() {
+fn the_daemon_refuses_to_start_without_an_identity_or_a_cluster() {
     let place = tempfile::tempdir().unwrap();
     let node = Node::new("alpha", &unused_address(), place.path(), &[]);
     node.fail_to_start().refused(66, &["node.yaml", "quorate init"]);
+
     node.identify(&[]);
     node.fail_to_start().refused(66, &["no cluster yet", "init --from cluster.yaml"]);
 }
 
-/// So that `journalctl -p err` shows the advice with the fault.
+/// Every line of an error message must have the journal's error priority, so that `journalctl -p
+/// err` shows the advice as well as the error itself.
 #[test]
 fn every_line_of_an_error_has_its_priority_in_the_journal() {
     let place = tempfile::tempdir().unwrap();
     let file = |name: &str| place.path().join(name).to_str().unwrap().to_owned();
-    let (line_writer, config, socket) = (file("journal"), file("node.yaml"), file("sock"));
+    let journal = file("journal");
+    let config = file("node.yaml");
+    let socket = file("sock");
     fs::write(&config, "id: alpha\nlsiten: x\n").unwrap();
-    let said = |words: &[&str]| {
-        let stderr = File::create(&line_writer).unwrap();
-        let found = stderr.metadata().unwrap();
-        let stream = format!("JOURNAL_STREAM={}:{}", found.dev(), found.ino());
-        let line = [QUORATE, words[0], "--socket", &socket, "--config", &config];
-        let line = line.iter().chain(&words[1..]);
+
+    // Runs a command that fails, and returns the number of lines in its standard error. Asserts
+    // that each line begins with `<3>`, the journal's error priority. `JOURNAL_STREAM` makes the
+    // command believe that it writes to the journal.
+    let error_line_count = |args: &[&str]| {
+        let stderr = File::create(&journal).unwrap();
+        let metadata = stderr.metadata().unwrap();
+        let stream = format!("JOURNAL_STREAM={}:{}", metadata.dev(), metadata.ino());
+        let line = [QUORATE, args[0], "--socket", &socket, "--config", &config];
+        let line = line.iter().chain(&args[1..]);
         assert_ne!(Running::start(&["env".to_owned(), stream], line, stderr).wait(), 0);
-        let text = fs::read_to_string(&line_writer).unwrap();
+
+        let text = fs::read_to_string(&journal).unwrap();
         assert!(!text.is_empty() && text.lines().all(|line| line.starts_with("<3>")), "{text}");
         text.lines().count()
     };
-    assert!(said(&["serve"]) > 1, "the advice has a line of its own");
-    assert!(said(&["status"]) > 0);
-    assert!(said(&["run", "--", "true"]) > 0);
+
+    assert!(error_line_count(&["serve"]) > 1, "the advice has a line of its own");
+    assert!(error_line_count(&["status"]) > 0);
+    assert!(error_line_count(&["run", "--", "true"]) > 0);
 }
 
 /// F63
 #[test]
-fn a_removed_state_file_is_not_made_up_again() {
+fn a_missing_state_file_is_not_recreated() {
     let cluster = Cluster::founded(1);
     fs::remove_file(cluster.nodes[0].state().join("state")).unwrap();
     cluster.nodes[0].fail_to_start().refused(66, &["does not exist"]);
@@ -64,6 +78,8 @@ fn a_truncated_or_damaged_state_file_is_refused_and_left_as_it_is() {
     let mut damaged = whole.clone();
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
+
+    // The file lacks its end, is empty, or has one flipped bit.
     for bytes in [&whole[..whole.len() - 7], &whole[..0], &damaged] {
         fs::write(&path, bytes).unwrap();
         cluster.nodes[0].fail_to_start().refused(65, &["votes are lost", "new storage id"]);
@@ -75,8 +91,10 @@ fn a_truncated_or_damaged_state_file_is_refused_and_left_as_it_is() {
 #[test]
 fn a_state_file_of_another_node_is_refused() {
     let cluster = Cluster::founded(2);
-    let [ours, others] = [0, 1].map(|index| cluster.nodes[index].state().join("state"));
+    let ours = cluster.nodes[0].state().join("state");
+    let others = cluster.nodes[1].state().join("state");
     fs::copy(others, ours).unwrap();
+
     cluster.nodes[0].fail_to_start().refused(78, &["that of node bravo"]);
 }
 
@@ -88,6 +106,7 @@ fn a_state_file_behind_a_symbolic_link_is_refused() {
     let elsewhere = cluster.place().join("elsewhere");
     fs::rename(&path, &elsewhere).unwrap();
     std::os::unix::fs::symlink(&elsewhere, &path).unwrap();
+
     cluster.nodes[0].fail_to_start().refused(65, &["symbolic link"]);
 }
 
@@ -104,24 +123,26 @@ fn a_key_that_others_can_read_is_refused() {
 #[test]
 fn a_key_that_the_cluster_does_not_know_is_refused() {
     let cluster = Cluster::founded(2);
-    let [ours, others] = [0, 1].map(|index| cluster.nodes[index].state().join("keys"));
+    let ours = cluster.nodes[0].state().join("keys");
+    let others = cluster.nodes[1].state().join("keys");
     fs::remove_dir_all(&ours).unwrap();
     fs::rename(others, &ours).unwrap();
+
     cluster.nodes[0].fail_to_start().refused(78, &["another key"]);
 }
 
 /// F60
 #[test]
-fn a_second_daemon_on_the_same_directory_is_refused_and_the_first_goes_on() {
+fn a_second_daemon_on_the_same_directory_is_refused_and_the_first_keeps_running() {
     let cluster = Cluster::of(1);
-    let (_, term) = cluster.settles();
+    let (_, term) = cluster.await_settled();
     cluster.nodes[0].fail_to_start().refused(75, &["another quorate", "uses"]);
-    assert_eq!(cluster.settles().1, term);
+    assert_eq!(cluster.await_settled().1, term);
 }
 
 /// F110
 #[test]
-fn a_port_in_use_is_refused_by_its_address() {
+fn the_daemon_refuses_to_start_if_its_port_is_in_use_and_names_the_address() {
     let cluster = Cluster::founded(1);
     let address = cluster.nodes[0].address.clone();
     let _taken = std::net::TcpListener::bind(&address).unwrap();
@@ -129,12 +150,13 @@ fn a_port_in_use_is_refused_by_its_address() {
 }
 
 #[test]
-fn a_cluster_yaml_that_does_not_list_the_node_founds_nothing() {
+fn init_rejects_a_cluster_yaml_that_does_not_list_the_node() {
     let cluster = Cluster::founded(1);
     let home = cluster.place().join("stranger");
     fs::create_dir(&home).unwrap();
     let stranger = Node::new("zulu", &unused_address(), &home, &[]);
     stranger.identify(&[]);
+
     let file = cluster.place().join("cluster.yaml");
     let refused = stranger.ask(&["init", "--from", file.to_str().unwrap()]);
     refused.refused(78, &["does not list node zulu", "Its line must be"]);
@@ -145,29 +167,34 @@ fn a_cluster_yaml_that_does_not_list_the_node_founds_nothing() {
 #[test]
 fn a_node_of_another_cluster_at_a_members_address_is_kept_out() {
     let mut cluster = Cluster::of(3);
-    let (master, term) = cluster.settles();
-    let place = if master == "charlie" { "bravo" } else { "charlie" };
-    cluster.crash(place);
-    // The same names at the same addresses, with another cluster's id and keys.
+    let (master, term) = cluster.await_settled();
+    let follower = if master == "charlie" { "bravo" } else { "charlie" };
+    cluster.crash(follower);
+
+    // Create a second cluster with the same node names and addresses, but its own id and keys.
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address.clone()).collect();
     let mut foreign = ClusterBuilder::at(&addresses).found();
-    foreign.node(place).start();
-    cluster.until("the master says that another key answers there", |view| {
+    foreign.node(follower).start();
+    cluster.until("the master reports an unknown key at that address", |view| {
         let peers = &acting(view, &master)?.peers;
-        let peer = peers.iter().find(|peer| peer.id == place)?;
+        let peer = peers.iter().find(|peer| peer.id == follower)?;
         (!peer.heard && peer.link.contains("key")).then_some(())
     });
-    foreign.stop(place);
-    cluster.node(place).start();
-    assert_eq!(cluster.settles(), (master, term));
+
+    foreign.stop(follower);
+    cluster.node(follower).start();
+    assert_eq!(cluster.await_settled(), (master, term));
 }
 
 /// F58
 #[test]
-fn a_refusal_that_nobody_can_read_still_ends_with_its_code() {
+fn a_refused_start_exits_with_its_code_even_if_stderr_is_not_writable() {
     let place = tempfile::tempdir().unwrap();
     let node = Node::new("alpha", &unused_address(), place.path(), &[]);
     assert_eq!(node.start_another(Path::new("/dev/full")).wait(), 66);
+
+    // Start the daemon with its standard error on a full, blocking pipe that is never read. It must
+    // still exit.
     let (_unread, mut full) = std::io::pipe().unwrap();
     fcntl_setfl(&full, OFlags::NONBLOCK).unwrap();
     while full.write(&[b'x'; 4096]).is_ok() {}
@@ -177,7 +204,7 @@ fn a_refusal_that_nobody_can_read_still_ends_with_its_code() {
 
 /// F61, F109
 #[test]
-fn too_few_files_are_refused_with_the_way_to_more() {
+fn a_low_limit_on_open_files_is_refused_with_advice_on_raising_it() {
     let mut cluster = Cluster::founded(1);
     let script = "ulimit -n 32; exec \"$@\"";
     cluster.nodes[0].prefix = ["sh", "-c", script, "sh"].map(str::to_owned).to_vec();
@@ -186,16 +213,19 @@ fn too_few_files_are_refused_with_the_way_to_more() {
 
 /// H66
 #[test]
-fn a_document_may_come_through_a_pipe() {
+fn init_reads_cluster_yaml_from_a_pipe() {
     let place = tempfile::tempdir().unwrap();
     let address = &unused_address();
     let file = place.path().join("cluster.yaml");
     let mut node = Node::new("alpha", address, place.path(), &[]);
     fs::write(&file, node.identify(&["--cluster", "shop"])).unwrap();
+
+    // Each command gets cluster.yaml through a pipe on its standard input.
     let script = format!("(cat; cat {}) | \"$@\"", file.display());
     node.prefix = ["sh", "-c", &script, "sh"].map(str::to_owned).to_vec();
     for name in ["-", "/dev/stdin"] {
         node.ask(&["init", "--from", name]).printed();
     }
+
     assert!(node.state().join("state").exists());
 }

@@ -1,3 +1,3 @@
-//! The state directory, and disks that fail.
+//! Tests of the state directory on disks that fail.
 
 pub(crate) mod disk_faults;

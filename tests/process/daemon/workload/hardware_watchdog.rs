@@ -1,4 +1,6 @@
-//! The hardware watchdog of a node, with a FIFO in the place of the device.
+//! Tests of a node's hardware watchdog. A FIFO stands in for the watchdog device.
+//!
+//! The daemon writes `.` to arm the watchdog or to keep it from firing, and `V` to disarm it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read};
@@ -11,30 +13,33 @@ use rustix::process::Signal;
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::node::Node;
 
-/// Makes the node's stand-in, which nobody has open.
-fn equip(node: &Node) -> PathBuf {
+/// Creates a FIFO, configures it as the watchdog device in node.yaml, and returns its path. The
+/// FIFO has no reader yet.
+fn add_watchdog(node: &Node) -> PathBuf {
     let path = node.home.join("watchdog");
     mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
+
     let settings = node.home.join("node.yaml");
     let text = fs::read_to_string(&settings).unwrap();
     fs::write(&settings, format!("{text}watchdog: {path:?}\n")).unwrap();
     path
 }
 
-/// What a device would see.
-struct Seen(File);
+/// The read end of the FIFO, which receives the bytes that the daemon writes to its watchdog.
+struct WatchdogReader(File);
 
-impl Seen {
+impl WatchdogReader {
     fn of(path: &PathBuf) -> Self {
         let flags = i32::try_from(OFlags::NONBLOCK.bits()).unwrap();
         Self(OpenOptions::new().read(true).custom_flags(flags).open(path).unwrap())
     }
 
-    /// The bytes since the last call.
+    /// Returns the bytes that the daemon has written since the last call.
     fn bytes(&self) -> String {
         let mut bytes = Vec::new();
         match (&self.0).read_to_end(&mut bytes) {
             Ok(_) => {}
+            // The FIFO is empty, but the daemon still has it open.
             Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
         }
         String::from_utf8(bytes).unwrap()
@@ -42,64 +47,82 @@ impl Seen {
 }
 
 #[test]
-fn a_watchdog_is_armed_while_its_node_acts_and_disarmed_at_the_end() {
+fn the_watchdog_is_armed_while_the_node_is_master_and_disarmed_on_shutdown() {
     let mut cluster = Cluster::founded(1);
-    let seen = Seen::of(&equip(cluster.node("alpha")));
+    let reader = WatchdogReader::of(&add_watchdog(cluster.node("alpha")));
     cluster.start();
-    cluster.settles_on("alpha", &[]);
-    assert!(seen.bytes().starts_with('.'), "armed before it acts");
-    let pets = cluster.until("it is petted", |_| {
-        let bytes = seen.bytes();
+    cluster.await_settled_on("alpha", &[]);
+
+    assert!(
+        reader.bytes().starts_with('.'),
+        "the watchdog must be armed before the node acts as master"
+    );
+    let pings = cluster.until("the daemon pings the watchdog", |_| {
+        let bytes = reader.bytes();
         (!bytes.is_empty()).then_some(bytes)
     });
-    assert!(!pets.contains('V'), "{pets}");
+    assert!(!pings.contains('V'), "{pings}");
     let status = cluster.node("alpha").ask(&["status"]).printed();
     assert!(status.contains("watchdog   armed; "), "{status}");
+
     cluster.stop("alpha");
-    let bytes = seen.bytes();
+    let bytes = reader.bytes();
     assert!(bytes.ends_with('V') && bytes.matches('V').count() == 1, "{bytes}");
 }
 
 /// R31, F36
 /// Promises: P6
 #[test]
-fn a_watchdog_is_not_petted_for_a_daemon_that_stands_still_nor_disarmed_by_its_death() {
+fn a_frozen_or_killed_daemon_neither_pings_nor_disarms_its_watchdog() {
     let mut cluster = Cluster::founded(3);
-    let seen: Vec<_> =
-        cluster.nodes.iter().map(|node| (node.name.clone(), Seen::of(&equip(node)))).collect();
+    let readers: Vec<_> = cluster
+        .nodes
+        .iter()
+        .map(|node| (node.name.clone(), WatchdogReader::of(&add_watchdog(node))))
+        .collect();
     cluster.start();
-    let (master, _) = cluster.settles();
-    let seen = &seen.iter().find(|(name, _)| *name == master).unwrap().1;
-    assert!(seen.bytes().starts_with('.'));
+    let (master, _) = cluster.await_settled();
+    let (_, reader) = readers.iter().find(|(name, _)| *name == master).unwrap();
+    assert!(reader.bytes().starts_with('.'));
+
     cluster.node(&master).signal(Signal::STOP);
-    seen.bytes();
-    cluster.until("another node acts", |view| {
-        view.values()
-            .flatten()
-            .find(|other| other.role.as_str() == "master" && other.node != master)
-            .map(drop)
+    // Discard the bytes that the daemon wrote to the watchdog before it was frozen.
+    reader.bytes();
+    cluster.until("another node is master", |view| {
+        let mut reports = view.values().flatten();
+        reports.any(|other| other.role.as_str() == "master" && other.node != master).then_some(())
     });
-    assert_eq!(seen.bytes(), "");
+    assert_eq!(reader.bytes(), "");
+
     cluster.crash(&master);
-    assert_eq!(seen.bytes(), "");
+    assert_eq!(reader.bytes(), "");
 }
 
 #[test]
-fn a_node_that_cannot_arm_its_watchdog_does_not_act_and_says_why() {
+fn a_node_that_cannot_arm_its_watchdog_does_not_become_master_and_reports_why() {
     let mut cluster = Cluster::founded(1);
-    let device = equip(cluster.node("alpha"));
+    let device = add_watchdog(cluster.node("alpha"));
     cluster.start();
-    // Nobody reads from the FIFO: it cannot be opened.
-    cluster.until("it objects", |view| {
+
+    // The daemon cannot open the FIFO for writing while the FIFO has no reader.
+    cluster.until("the node reports the watchdog error", |view| {
         let objections = &report(view, "alpha")?.objections;
-        objections.iter().any(|one| one.contains("watchdog cannot be armed: ")).then_some(())
+        objections
+            .iter()
+            .any(|objection| objection.contains("watchdog cannot be armed: "))
+            .then_some(())
     });
-    assert!(acting(&cluster.until("it answers", |view| Some(view.clone())), "alpha").is_none());
+    let view = cluster.until("the node answers", |view| Some(view.clone()));
+    assert!(acting(&view, "alpha").is_none());
+
     let events = cluster.node("alpha").ask(&["events", "--json"]).printed();
     assert_eq!(events.matches("\"watchdog-unusable\"").count(), 1, "{events}");
     let checked = cluster.node("alpha").ask(&["config", "check"]).printed();
     assert!(checked.contains("the timeout of the watchdog is unknown"), "{checked}");
-    let seen = Seen::of(&device);
-    cluster.settles_on("alpha", &[]);
-    assert!(seen.bytes().starts_with(".V."), "tried, undone, and armed before it acts");
+
+    // Once the FIFO has a reader, the node can arm the watchdog and becomes master. It first tests
+    // the watchdog by arming (`.`) and disarming it (`V`), and then arms it for real (`.`).
+    let reader = WatchdogReader::of(&device);
+    cluster.await_settled_on("alpha", &[]);
+    assert!(reader.bytes().starts_with(".V."), "expected a trial, a disarm, and then arming");
 }

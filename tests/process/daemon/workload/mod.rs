@@ -1,3 +1,3 @@
-//! Programs under mastership, and the hardware watchdog.
+//! Tests of the programs that run on the master, and of the hardware watchdog.
 
 pub(crate) mod hardware_watchdog;

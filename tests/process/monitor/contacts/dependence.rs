@@ -1,4 +1,8 @@
-//! Contacts that need what a check watches, and secret files whose file system fails.
+//! Tests of alerts that depend on the very thing that has failed.
+//!
+//! quorate warns if all contacts of a check need the host that the check monitors, because an
+//! outage of that host could not be reported. It also keeps using a secret file's last content
+//! while the file system is failing.
 
 use std::io;
 use std::path::Path;
@@ -13,10 +17,19 @@ use rustix::io::Errno;
 
 use super::{Sender, document};
 
+/// The name and the address of two voters.
 const PAIR: &[(&str, &str)] = &[("alpha", "10.0.0.1"), ("bravo", "10.0.0.2")];
 
-/// What is found about the check `it` and the default contact `ops`, which have these keys.
-fn found(voters: &[(&str, &str)], check: &str, contact: &str, more: &str) -> String {
+/// Returns the warnings about outages that could not be reported, as one string.
+///
+/// `check` holds the YAML settings of a check named `it`, and `contact` those of the default
+/// contact `ops`. `more` is appended to cluster.yaml.
+///
+/// The cluster also has:
+/// - the check `box`, which pings 10.0.0.5 and alerts `far`,
+/// - the contacts `far` (on an unrelated host), `idle` (paused) and `near` (on 10.0.0.5),
+/// - the service `front`, with the address 10.0.0.100.
+fn warnings(voters: &[(&str, &str)], check: &str, contact: &str, more: &str) -> String {
     let text = document(&format!(
         "checks: [{{name: it, {check}}}, {{name: box, ping: 10.0.0.5, notify: [far]}}]\n\
          notify: [ops]\ncontacts:\n- {{name: ops, {contact}}}\n\
@@ -26,6 +39,8 @@ fn found(voters: &[(&str, &str)], check: &str, contact: &str, more: &str) -> Str
     ));
     let settings = &settings::parse(&text).unwrap().unwrap();
     assert!(settings.check("it").is_some(), "{text}");
+
+    // A stand-in for DNS. Two names lead to 10.0.0.5 alone, and `pool.test` has a second address.
     let resolve = &|host: &str| {
         let addresses: &[&str] = match host {
             "nas.test" | "ntfy.test" => &["10.0.0.5"],
@@ -33,15 +48,22 @@ fn found(voters: &[(&str, &str)], check: &str, contact: &str, more: &str) -> Str
             "localhost" => &["127.0.0.1", "::1"],
             _ => &["192.0.2.1"],
         };
-        addresses.iter().map(|it| it.parse().unwrap()).collect()
+        addresses.iter().map(|address| address.parse().unwrap()).collect()
     };
+
     Sender::of("", "").with_context(|context| {
-        let routes = |contact| routes::of_contact(contact, NoticeKind::Down, context).unwrap();
-        let contacts = settings.active_contacts().map(|it| (it.name.clone(), routes(it))).collect();
-        let heartbeat =
-            settings.heartbeat.iter().flat_map(|it| routes::of_heartbeat(it, context).unwrap());
-        let (heartbeat, voters, services) =
-            (heartbeat.collect(), voters.to_vec(), vec![("front", "10.0.0.100")]);
+        let routes_of = |contact| routes::of_contact(contact, NoticeKind::Down, context).unwrap();
+        let contacts = settings
+            .active_contacts()
+            .map(|contact| (contact.name.clone(), routes_of(contact)))
+            .collect();
+        let heartbeat = settings
+            .heartbeat
+            .iter()
+            .flat_map(|heartbeat| routes::of_heartbeat(heartbeat, context).unwrap())
+            .collect();
+        let voters = voters.to_vec();
+        let services = vec![("front", "10.0.0.100")];
         AlertTopology { settings, contacts, heartbeat, voters, services, resolve }
             .unreportable_outages()
             .concat()
@@ -49,7 +71,10 @@ fn found(voters: &[(&str, &str)], check: &str, contact: &str, more: &str) -> Str
 }
 
 #[test]
-fn an_outage_is_named_if_every_contact_needs_its_host() {
+fn a_warning_names_an_outage_if_every_contact_needs_the_failing_host() {
+    // Each case has the settings of a check named `it`, the settings of its contact, and the name
+    // that the warning must mention. That name is the check, node or service whose outage would
+    // also cut off the contact.
     for (check, contact, subject) in [
         ("ping: 10.0.0.5", "ntfy: 'http://10.0.0.5:8080/a'", "it"),
         ("http: 'http://nas.test'", "ntfy: 'https://ntfy.test/a', otherwise: near", "it"),
@@ -61,22 +86,28 @@ fn an_outage_is_named_if_every_contact_needs_its_host() {
         ("tcp: '10.0.0.5:80', needs: box", "ntfy: 'http://nas.test/a'", "it"),
         ("beat: 1h", "ntfy: 'http://10.0.0.100/a'", "service front"),
     ] {
-        let found = found(PAIR, check, contact, "");
-        assert!(found.contains(&format!("of {subject} ")), "{check}, {contact}: {found}");
+        let warnings = warnings(PAIR, check, contact, "");
+        assert!(warnings.contains(&format!("of {subject} ")), "{check}, {contact}: {warnings}");
     }
+
+    // In a one-node cluster, the check `it` probes a local port, and its contact is on the same
+    // port. An outage could then not be reported, so there must be a warning about that check.
     assert!(
-        found(&PAIR[..1], "tcp: '127.0.0.1:81'", "ntfy: 'http://localhost:81/a'", "")
+        warnings(&PAIR[..1], "tcp: '127.0.0.1:81'", "ntfy: 'http://localhost:81/a'", "")
             .contains("of it ")
     );
+
+    // The setting `heartbeat` makes the cluster call an outside service regularly. Here its URL has
+    // the address of the cluster's own service `front`, so the warning must name that service.
     assert!(
-        found(PAIR, "beat: 1h", "command: [/a]", "heartbeat: 'http://10.0.0.100/'")
+        warnings(PAIR, "beat: 1h", "command: [/a]", "heartbeat: 'http://10.0.0.100/'")
             .contains("front")
     );
 }
 
 #[test]
-fn nothing_is_found_while_one_route_is_independent() {
-    for (voters, check, contact) in [
+fn there_is_no_warning_if_at_least_one_route_is_independent() {
+    for (voter_count, check, contact) in [
         (2, "ping: 10.0.0.5", "ntfy: 'http://10.0.0.5/a', otherwise: far"),
         (2, "ping: 10.0.0.5, notify: [+far]", "ntfy: 'http://10.0.0.5/a'"),
         (2, "ping: 10.0.0.5, paused: true", "ntfy: 'http://10.0.0.5/a'"),
@@ -88,12 +119,12 @@ fn nothing_is_found_while_one_route_is_independent() {
         (1, "tcp: '127.0.0.1:5432'", "ntfy: 'http://localhost/a'"),
         (1, "tcp: '10.0.0.1:5432'", "ntfy: 'http://10.0.0.1/a'"),
     ] {
-        assert_eq!(found(&PAIR[..voters], check, contact, ""), "", "{check}, {contact}");
+        assert_eq!(warnings(&PAIR[..voter_count], check, contact, ""), "", "{check}, {contact}");
     }
 }
 
 #[test]
-fn a_program_needs_the_server_of_its_innermost_mount() {
+fn a_program_depends_on_the_file_server_of_its_innermost_mount() {
     let mounts = "/dev/sda1 / ext4 rw 0 0\nnas:/x /opt nfs4 rw,clientaddr=10.0.0.1,addr=10.0.0.5 0 0\n\
                   /dev/sda2 /opt/local ext4 rw 0 0\n";
     let hosts = ["/opt/sms", "/opt/local/sms", "/options/sms"]
@@ -102,14 +133,20 @@ fn a_program_needs_the_server_of_its_innermost_mount() {
 }
 
 #[test]
-fn a_secret_outlasts_its_file_system_but_not_its_removal() {
-    let (files, path) = (KnownFiles::default(), Path::new("/mnt/token"));
+fn a_secret_stays_available_if_its_file_system_fails_but_not_if_it_is_deleted() {
+    let files = KnownFiles::default();
+    let path = Path::new("/mnt/token");
     let text = |text: &str| Some(text.to_owned());
+    // Reads the secret through `files`, simulating a file system whose read returns `outcome`.
     let read = |outcome: io::Result<_>| files.read(path, || outcome).ok().flatten();
+
     assert_eq!(read(Ok(text("old"))), text("old"));
     assert_eq!(read(Err(Errno::STALE.into())), text("old"));
     assert_eq!(read(Err(Errno::NOENT.into())), None);
     assert_eq!((read(Ok(text("new"))), files.outage(path)), (text("new"), None));
+
+    // Start a read that hangs. While it hangs, the previously read content is returned, and no
+    // second read is started.
     let (_release, hanging) = mpsc::channel();
     assert_eq!(files.read(path, move || Ok(hanging.recv().ok())).unwrap(), text("new"));
     assert_eq!(read(Ok(text("from a second thread"))), text("new"));
@@ -117,8 +154,8 @@ fn a_secret_outlasts_its_file_system_but_not_its_removal() {
 }
 
 #[test]
-fn several_names_of_one_host_are_one_finding() {
+fn several_names_of_one_host_cause_a_single_warning() {
     let voters = [("alpha", "10.0.0.1"), ("bravo", "10.0.0.5")];
-    let found = found(&voters, "http: 'http://nas.test'", "ntfy: 'https://ntfy.test/a'", "");
-    assert!(found.contains("of it and node bravo "), "{found}");
+    let warnings = warnings(&voters, "http: 'http://nas.test'", "ntfy: 'https://ntfy.test/a'", "");
+    assert!(warnings.contains("of it and node bravo "), "{warnings}");
 }

@@ -1,4 +1,5 @@
-//! What follows from each way in which a request fails (N3), and from the end of the lease (N2).
+//! Tests of how each kind of failed request to a provider is handled (N3), and of what happens when
+//! the master's lease expires during sending (N2).
 
 use std::fs;
 
@@ -10,32 +11,54 @@ use crate::support::cluster::unused_address;
 use crate::support::polling::eventually;
 use crate::support::stub_server::{SILENCE, StubServer, response};
 
+// Indices into `PROVIDERS`.
+const SLACK: usize = 0;
+const TELEGRAM: usize = 2;
+const PUSHOVER: usize = 6;
+const WEBHOOK: usize = 9;
+
 #[test]
-fn a_status_decides_whether_to_try_again_and_no_reason_quotes_a_credential() {
-    let kinds = [(302, Rejected), (400, Rejected), (401, Rejected), (429, Temporary)];
-    for (status, kind) in
-        kinds.into_iter().chain([(503, Temporary), (504, Unanswered), (524, Unanswered)])
-    {
-        let mock = StubServer::http(move |it| {
-            let echo = format!("bad token {TOKEN} {} {}", it.header("authorization"), it.line());
+fn the_http_status_decides_about_a_retry_and_no_error_quotes_a_credential() {
+    for (status, kind) in [
+        (302, Rejected),
+        (400, Rejected),
+        (401, Rejected),
+        (429, Temporary),
+        (503, Temporary),
+        (504, Unanswered),
+        (524, Unanswered),
+    ] {
+        // The server quotes the credentials in its response.
+        let mock = StubServer::http(move |request| {
+            let authorization = request.header("authorization");
+            let echo = format!("bad token {TOKEN} {authorization} {}", request.line());
             response(status, "Location: /elsewhere\r\nRetry-After: 7\r\n", &echo)
         });
+
         for provider in &PROVIDERS {
             let failure = provider.sender(&mock).failure();
             assert_eq!((failure.kind, failure.retry_after_ms), (kind, Some(7000)));
             assert_has(&failure.reason, &["127.0.0.1", &status.to_string()]);
+            // The reason quotes the response body, except for a redirect.
             assert_eq!(failure.reason.contains("bad token"), status != 302);
+
+            // The reason must not contain the token, which begins with `c4n4ry`. Nor may it contain
+            // the Base64-encoded credentials of the `Authorization` header, which begin with
+            // `dTpjNG40`.
             assert!(
-                !["c4n4ry", "dTpjNG40"].iter().any(|it| failure.reason.contains(it)),
+                !["c4n4ry", "dTpjNG40"].iter().any(|secret| failure.reason.contains(secret)),
                 "{failure:?}"
             );
+
+            // `only` asserts that exactly one request was sent: no redirect was followed, and
+            // nothing was retried at once.
             mock.only();
         }
     }
 }
 
 #[test]
-fn the_pause_is_read_in_the_form_of_each_provider() {
+fn the_retry_delay_is_parsed_in_the_format_of_each_provider() {
     let dates =
         "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\nRetry-After: Sun, 06 Nov 1994 08:51:37 GMT\r\n";
     for (headers, body, pause_ms) in [
@@ -49,7 +72,7 @@ fn the_pause_is_read_in_the_form_of_each_provider() {
     ] {
         let mock = StubServer::http(move |_| response(429, headers, body));
         assert_eq!(
-            PROVIDERS[0].sender(&mock).failure().retry_after_ms,
+            PROVIDERS[SLACK].sender(&mock).failure().retry_after_ms,
             pause_ms,
             "{headers}{body}"
         );
@@ -58,34 +81,56 @@ fn the_pause_is_read_in_the_form_of_each_provider() {
 
 #[test]
 fn only_a_request_that_was_sent_may_have_been_delivered() {
+    // The server closes the connection, answers with something other than HTTP, or never answers.
     for answer in ["", "no HTTP\r\n\r\n", SILENCE] {
         let mock = StubServer::http(move |_| answer.to_owned());
         let sender = Sender::to(&mock.at("webhook: \"URL\", timeout: 300ms"));
-        // On a busy machine the time can be over before the request is sent.
-        eventually("it is unanswered", || (sender.failure().kind == Unanswered).then_some(()));
+        // On a busy machine the timeout can expire before the request is sent, so retry.
+        eventually("the failure is classified as unanswered", || {
+            (sender.failure().kind == Unanswered).then_some(())
+        });
     }
+
+    // A refused connection proves that nothing was sent, so the failure is `Temporary` and not
+    // `Unanswered`.
     let closed = Sender::to(&format!("webhook: \"http://{}\"", unused_address()));
     assert_eq!(closed.failure().kind, Temporary);
 }
 
 #[test]
-fn a_failed_notice_holds_up_only_the_later_ones_of_its_incident() {
-    let mock =
-        StubServer::http(|it| response(if it.body.contains("shop/3") { 500 } else { 200 }, "", ""));
+fn a_failed_notice_delays_only_later_notices_of_the_same_incident() {
+    // The server fails only for incident 3.
+    let mock = StubServer::http(|request| {
+        let status = if request.body.contains("shop/3") { 500 } else { 200 };
+        response(status, "", "")
+    });
     let notices = [down(3), super::up(3), down(4)];
+
     let outcome = Sender::to(&mock.at("webhook: \"URL\"")).send(&message(&notices));
+
+    // The request for `down(3)` fails, so `up(3)` of the same incident is not sent. The second
+    // request delivers `down(4)`. `delivered(n)` is the number of delivered notices among the first
+    // `n`.
     assert_eq!((outcome.delivered(2), outcome.delivered(3), mock.all().len()), (0, 1, 2));
 }
 
 #[test]
-fn whenever_the_lease_ends_the_outcome_counts_exactly_what_arrived() {
+fn the_outcome_counts_exactly_the_delivered_notices_whenever_the_lease_expires() {
     let mock = StubServer::accepting();
     let sender = Sender::to(&mock.at("webhook: \"URL\""));
+
+    // `lease` is the number of lease checks that succeed before the lease expires.
     for lease in 0.. {
         sender.lease.set(lease);
         let outcome = sender.send(&message(&[down(1), down(2)]));
         assert_eq!(outcome.delivered(2), mock.all().len());
-        let Some(failure) = outcome.failure() else { return assert!(lease >= 4) };
+
+        let Some(failure) = outcome.failure() else {
+            // Nothing failed, so `lease` lease checks were enough to deliver both notices. The
+            // sender must check the lease at least twice per notice, which makes four checks.
+            assert!(lease >= 4);
+            return;
+        };
         assert_eq!(failure.kind, LeaseEnded);
     }
 }
@@ -93,76 +138,95 @@ fn whenever_the_lease_ends_the_outcome_counts_exactly_what_arrived() {
 #[test]
 fn a_secret_is_only_read_from_a_directory_that_the_node_allows() {
     let mock = StubServer::accepting();
-    let with = |path: &str, own: &str| {
+    // Returns a sender that reads its token from the file `path`. Unless `node_yaml` says
+    // otherwise, secrets may only be read from the directory `secrets`.
+    let sender_reading = |path: &str, node_yaml: &str| {
         let keys = mock.at(&format!("webhook: {{url: \"URL\", token: {{file: HOME/{path}}}}}"));
-        let sender = Sender::of(&format!("contacts: [{{name: ops, {keys}}}]"), own);
+        let sender = Sender::of(&format!("contacts: [{{name: ops, {keys}}}]"), node_yaml);
         let home = sender.home.path();
         fs::write(home.join("secrets/token"), "allowed\r\n").unwrap();
         fs::write(home.join("secrets-not"), "private").unwrap();
         std::os::unix::fs::symlink("../secrets-not", home.join("secrets/link")).unwrap();
         sender
     };
+
     for path in ["secrets-not", "secrets/../secrets-not", "secrets/link"] {
-        assert_has(&with(path, "").failure().reason, &["node.yaml"]);
+        assert_has(&sender_reading(path, "").failure().reason, &["node.yaml"]);
     }
-    assert_has(&with("secrets/token", "secrets: []").failure().reason, &["node.yaml"]);
-    assert_eq!(with("secrets/missing", "").failure().kind, Temporary);
-    with("secrets/token", "").delivers(&[down(1)]);
+    assert_has(&sender_reading("secrets/token", "secrets: []").failure().reason, &["node.yaml"]);
+    assert_eq!(sender_reading("secrets/missing", "").failure().kind, Temporary);
+
+    sender_reading("secrets/token", "").assert_delivers(&[down(1)]);
     assert_eq!(mock.only().header("authorization"), "Bearer allowed");
 }
 
 #[test]
-fn a_heartbeat_reports_a_refusal_and_an_ntfy_that_cannot_replace_messages() {
-    let mock = StubServer::http(|it| match it.line() {
+fn a_heartbeat_fails_on_an_http_error_or_an_ntfy_too_old_to_replace_messages() {
+    let mock = StubServer::http(|request| match request.line() {
         "GET /ping" | "POST /old" => response(200, "", r#"{"id":"a","event":"message"}"#),
         _ => response(404, "", ""),
     });
     let beat = |value: &str| Sender::of(&mock.at(&format!("heartbeat: {value}")), "").heartbeat();
+
     assert_eq!(beat("URL/ping"), Ok(()));
     assert_has(&beat("URL/other").unwrap_err(), &["404"]);
+    // `/old` answers like an outdated ntfy server. The error must name 2.16, the oldest version of
+    // ntfy that works.
     assert_has(&beat("{ntfy: \"URL/old\"}").unwrap_err(), &["2.16"]);
 }
 
 /// N15
 #[test]
-fn an_answer_that_does_not_confirm_the_message_is_no_delivery() {
+fn a_response_that_does_not_confirm_the_message_is_not_a_delivery() {
     let denial = r#"{"ok":false,"status":0,"success":false,"error":"no"}"#;
     for body in ["<html>Sign in</html>", denial, "Welcome"] {
         let mock = StubServer::http(move |_| response(200, "", body));
-        for provider in PROVIDERS[..9].iter().chain(PROVIDERS.last()) {
+        // Test every provider except the generic webhook, which is skipped because it checks the
+        // response body only if it has an `expect` setting.
+        for provider in PROVIDERS[..WEBHOOK].iter().chain(&PROVIDERS[WEBHOOK + 1..]) {
             let failure = provider.sender(&mock).failure();
             assert_eq!(failure.kind, Rejected);
             assert_has(&failure.reason, &["did not confirm"]);
         }
+
         let expecting =
             |text| Sender::to(&mock.at(&format!("webhook: {{url: URL, expect: '{text}'}}")));
         assert_eq!(expecting("queued").failure().kind, Rejected);
-        expecting(&body[..5]).delivers(&[down(1)]);
+        // If the body contains the expected text, the message counts as delivered.
+        expecting(&body[..5]).assert_delivers(&[down(1)]);
     }
-    let cut = StubServer::http(|_| "HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{\"ok".to_owned());
-    assert_eq!(PROVIDERS[2].sender(&cut).failure().kind, Unanswered);
+
+    // After a truncated response from Telegram, it is unknown whether the message arrived.
+    let truncated =
+        StubServer::http(|_| "HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{\"ok".to_owned());
+    assert_eq!(PROVIDERS[TELEGRAM].sender(&truncated).failure().kind, Unanswered);
+
+    // Rocket.Chat accepts Slack's format, but confirms a message in its own way.
     let rocket_chat = StubServer::http(|_| response(200, "", r#"{"success":true}"#));
-    PROVIDERS[0].sender(&rocket_chat).delivers(&[down(1)]);
+    PROVIDERS[SLACK].sender(&rocket_chat).assert_delivers(&[down(1)]);
 }
 
 #[test]
-fn pushover_is_left_alone_for_five_seconds_after_a_failure_of_its_own() {
+fn pushover_is_not_retried_for_five_seconds_after_a_server_side_failure() {
     for (answer, pause_ms) in [
         (response(500, "", ""), Some(5000)),
         (String::new(), Some(5000)),
         (response(400, "", ""), None),
     ] {
         let mock = StubServer::http(move |_| answer.clone());
-        assert_eq!(PROVIDERS[6].sender(&mock).failure().retry_after_ms, pause_ms);
+        assert_eq!(PROVIDERS[PUSHOVER].sender(&mock).failure().retry_after_ms, pause_ms);
     }
 }
 
 /// N15
 #[test]
 #[cfg(debug_assertions)]
-fn trust_in_the_status_alone_would_be_caught() {
+fn the_tests_detect_a_sender_that_trusts_the_http_status_alone() {
     let rule = quorate_alerting::mutant::MonitorRule::ConfirmedAnswer;
-    assert!(super::misses(rule, an_answer_that_does_not_confirm_the_message_is_no_delivery));
+    assert!(super::fails_without_rule(
+        rule,
+        a_response_that_does_not_confirm_the_message_is_not_a_delivery
+    ));
 }
 
 /// N16
@@ -176,7 +240,10 @@ fn a_token_that_a_provider_quotes_is_removed_from_the_failure() {
 /// N16
 #[test]
 #[cfg(debug_assertions)]
-fn a_failure_without_redaction_would_be_caught() {
+fn the_tests_detect_a_failure_message_that_is_not_redacted() {
     let rule = quorate_alerting::mutant::MonitorRule::Redaction;
-    assert!(super::misses(rule, a_token_that_a_provider_quotes_is_removed_from_the_failure));
+    assert!(super::fails_without_rule(
+        rule,
+        a_token_that_a_provider_quotes_is_removed_from_the_failure
+    ));
 }

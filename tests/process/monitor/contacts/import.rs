@@ -1,4 +1,7 @@
-//! `quorate import` on a sample for each tool. `UPDATE_DOCUMENTS=1` writes the expected output.
+//! Tests of `quorate import`, with a sample configuration for each supported tool.
+//!
+//! A rejected input makes the command exit with 65. Run the tests with `UPDATE_DOCUMENTS=1` to
+//! regenerate the files with the expected output.
 
 use quorate_config::settings::config_check;
 use quorate_monitor::settings::Probe;
@@ -7,8 +10,11 @@ use super::{assert_has, document};
 use crate::support::command::make_executable;
 use crate::support::importing::{assert_expected, directory_with, import, import_in};
 
+const QUPTIME_SAMPLE: &str = include_str!("samples/quptime.yaml");
+
+/// The name of each supported tool, with a sample of its configuration.
 const SAMPLES: [(&str, &str); 6] = [
-    ("quptime", include_str!("samples/quptime.yaml")),
+    ("quptime", QUPTIME_SAMPLE),
     ("kuma", include_str!("samples/kuma.json")),
     ("gatus", include_str!("samples/gatus.yaml")),
     ("healthchecks", include_str!("samples/healthchecks.json")),
@@ -17,7 +23,7 @@ const SAMPLES: [(&str, &str); 6] = [
 ];
 
 #[test]
-fn each_tool_is_recognized_and_what_is_lost_is_named() {
+fn each_tool_is_recognized_and_unconverted_settings_are_reported() {
     for (tool, sample) in SAMPLES {
         assert_expected(tool, import(sample));
     }
@@ -25,12 +31,16 @@ fn each_tool_is_recognized_and_what_is_lost_is_named() {
 
 #[test]
 fn the_name_servers_of_quptime_apply_to_every_check_without_its_own() {
-    let sample = format!("{}\nresolvers: [\" 192.0.2.1 \", \"\"]\n", SAMPLES[0].1);
+    let sample = format!("{QUPTIME_SAMPLE}\nresolvers: [\" 192.0.2.1 \", \"\"]\n");
     let lines = import(sample).printed();
     assert_has(&lines, &["\nresolvers: [192.0.2.1]\n"]);
+
+    // Add the check `own`, which overrides the global name servers with an empty list. The sample's
+    // check `gateway` overrides them too, with one server.
     let lines =
         lines.replacen("checks:\n", "checks:\n  - {name: own, ping: a, resolvers: []}\n", 1);
     let settings = quorate_monitor::settings::parse(&document(&lines)).unwrap().unwrap();
+
     let servers = |name| {
         format!("{:?}", settings.check(name).unwrap().probe.as_ref().unwrap().transport.resolvers)
     };
@@ -41,6 +51,7 @@ fn the_name_servers_of_quptime_apply_to_every_check_without_its_own() {
 #[test]
 fn the_encoding_of_a_file_does_not_change_what_is_imported() {
     for (_, sample) in SAMPLES {
+        // The same text as UTF-8 with a byte order mark and CRLF, as UTF-16, and as Latin-1.
         let windows = format!("\u{feff}{}", sample.replace('\n', "\r\n"));
         let wide = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let latin = sample.chars().map(|c| u8::try_from(c).unwrap()).collect();
@@ -51,7 +62,7 @@ fn the_encoding_of_a_file_does_not_change_what_is_imported() {
 }
 
 #[test]
-fn a_file_of_no_known_tool_is_refused_with_the_reason() {
+fn a_file_in_an_unknown_format_is_rejected_with_the_reason() {
     import("").refused(65, &["is empty"]);
     import("a: b").refused(65, &["QUptime", "uptime-kuma", "gatus"]);
     import("```\nendpoints: &a []\n```").refused(65, &["Markdown"]);
@@ -63,28 +74,34 @@ fn a_file_of_no_known_tool_is_refused_with_the_reason() {
     import("modules: {icmp: {prober: icmp}}").refused(65, &["name prometheus.yml"]);
     import("endpoints:\n- {name: a, url: 'http://a', conditions: [}").refused(65, &["not YAML"]);
     import("endpoints: [{name: a, url: \"udp://a:1\"}]").refused(65, &["`udp`", "no check or"]);
+
     let huge = format!("[BODY] == {}", "x".repeat(2000));
     import(format!("endpoints: [{{name: a, url: 'http://a', conditions: ['{huge}']}}]"))
         .refused(65, &["`a`: left out", "regular expression"]);
+
     import("[".repeat(1000)).refused(65, &["not YAML"]);
     import("a: &a [*a]").refused(65, &["not YAML"]);
 }
 
 #[test]
-fn a_backup_beyond_the_limit_of_checks_names_those_that_are_left_out() {
+fn checks_beyond_the_limit_are_left_out_and_reported_by_name() {
+    // One monitor more than the limit of 1,000. The padding makes the file about 3 MB large.
     let padding = " ".repeat(3000);
     let monitor = |n| format!(r#"{{"name": "m{n}", "type": "ping", "hostname": "a"{padding}}}"#);
     let monitors: Vec<_> = (0..=1000).map(monitor).collect();
+
     let outcome = import(format!("{{\"monitorList\": [{}]}}", monitors.join(",")));
     assert_has(&outcome.stderr, &["`m1000`: left out", "1000 checks"]);
     config_check(&document(&outcome.printed()), "f").unwrap();
 }
 
 #[test]
-fn a_missing_or_old_sqlite3_is_named_with_the_remedy() {
+fn a_missing_or_old_sqlite3_is_reported_with_the_remedy() {
     let old = "#!/bin/sh\necho 'sqlite3: Error: unknown option: -json' >&2; exit 1";
     let directory = directory_with(&[("kuma.db", "SQLite format 3\0"), ("old/sqlite3", old)]);
     make_executable(directory.path().join("old/sqlite3"));
+
+    // The exit code 69 means that something the command needs is unavailable.
     for (path, why) in [("PATH=none", "sqlite3 cannot run"), ("PATH=old", "has no -json")] {
         import_in(directory.path(), &[path], &["kuma.db"])
             .refused(69, &[why, "install sqlite3 3.33"]);
@@ -92,7 +109,7 @@ fn a_missing_or_old_sqlite3_is_named_with_the_remedy() {
 }
 
 #[test]
-fn variables_of_gatus_are_expanded_and_those_that_are_not_set_are_named() {
+fn gatus_variables_are_expanded_and_unset_ones_are_reported() {
     let text = r#"
 storage: {path: $UNUSED}
 alerting:
@@ -104,16 +121,21 @@ endpoints:
 "#;
     let variables = ["DOMAIN=example.net", "CHAT=-100", "EMPTY=", "SECRET=s3cret"];
     let outcome = import_in(directory_with(&[("f", text)]).path(), &variables, &["f"]);
-    let named =
-        ["`b`: left out: set WORD and KEY in", "environment: CHAT, DOMAIN, EMPTY and SECRET;"];
+
     assert_has(
         &outcome.stderr,
-        &[named[0], named[1], "`matrix`: left out", "$BOT, which is not set"],
+        &[
+            "`b`: left out: set WORD and KEY in",
+            "environment: CHAT, DOMAIN, EMPTY and SECRET;",
+            "`matrix`: left out",
+            "$BOT, which is not set",
+        ],
     );
     assert!(
         !outcome.stderr.contains("s3cret") && !outcome.stderr.contains("UNUSED"),
         "{outcome:?}"
     );
+
     let telegram = r#"{token: {file: "/etc/quorate/secrets/BOT"}, chat: "-100"}"#;
     let check = ["\"https://a.example.net/\"", "every: 5m", "\"$HOME $ 5$\"", "{X-Key: s3cret}"];
     assert_has(&outcome.printed(), &[&check[..], &[telegram]].concat());
@@ -131,8 +153,11 @@ fn a_directory_of_gatus_is_merged_as_gatus_does() {
         ("f.yaml", &endpoint("second")),
         ("..data/f.yaml", &endpoint("copy")),
         ("f.yaml.bak", &endpoint("backup")),
-        ("quptime", SAMPLES[0].1),
+        ("quptime", QUPTIME_SAMPLE),
     ]);
+
+    // Only the endpoints `first` and `second` are imported. The hidden directory and the files
+    // without a YAML extension are skipped.
     let lines = import_in(directory.path(), &[], &["."]).printed();
     assert_has(
         &lines,
@@ -143,12 +168,14 @@ fn a_directory_of_gatus_is_merged_as_gatus_does() {
             "02:00-03:00 UTC\"\n    checks: [first, second]",
         ],
     );
+
+    // Files of different tools cannot be imported together.
     import_in(directory.path(), &[], &["f.yaml", "quptime"])
         .refused(65, &["of QUptime", "not of gatus"]);
 }
 
 #[test]
-fn the_targets_of_prometheus_are_read_from_its_files_and_probed_by_their_modules() {
+fn prometheus_targets_are_read_from_its_files_and_probed_by_their_modules() {
     let job = "scrape_configs:\n- {job_name: web, metrics_path: /probe, \
         file_sd_configs: [{files: [a.json, /no/container/more/*.yml, lost.json]}], \
         relabel_configs: [{source_labels: [__address__], target_label: __param_target}]}";
@@ -158,6 +185,7 @@ fn the_targets_of_prometheus_are_read_from_its_files_and_probed_by_their_modules
         ("p/a.json", r#"[{"targets": ["a.example.net"]}]"#),
         ("p/more/b.yml", "- targets:\n  - https://b.example.net"),
     ]);
+
     for operands in [&["blackbox.yml", "p/prometheus.yml"][..], &["."]] {
         let outcome = import_in(directory.path(), &[], operands);
         assert_has(&outcome.stderr, &["`lost.json`: left out", "2 checks"]);
@@ -165,6 +193,9 @@ fn the_targets_of_prometheus_are_read_from_its_files_and_probed_by_their_modules
         let lines = urls.map(|url| format!("{url}\"\n    expect: {{status: [\"401\"]}}"));
         assert_has(&outcome.printed(), &[&lines[0], &lines[1]]);
     }
+
+    // Without blackbox.yml, the checks are still imported. A hint tells the user to pass that file
+    // too.
     assert_has(&import_in(directory.path(), &[], &["p"]).stderr, &["2 checks", "name it too"]);
 }
 
@@ -181,14 +212,20 @@ fn calendar_events_of_systemd_become_cron_schedules() {
         let text = format!(r#"[{{"name": "a", "grace": 60, "schedule": "{event}", "tz": "UTC"}}]"#);
         let lines = import(text).printed();
         assert_has(&lines, &[&format!("beat: \"{cron}\"")]);
+        // cron and systemd run a schedule differently only when daylight saving time begins or
+        // ends. That cannot happen in UTC, so only the schedule in another time zone (Tokyo) gets
+        // `scheduler: systemd`.
         assert_eq!(lines.contains("scheduler: systemd"), event.ends_with("Tokyo"), "{lines}");
     }
 }
 
 #[test]
-fn a_check_that_could_be_up_on_less_evidence_is_paused_and_has_a_comment() {
+fn a_check_that_is_less_strict_than_its_original_is_paused_with_a_comment() {
     let gatus = |keys| format!("endpoints: [{{name: a, url: 'https://a', {keys}}}]");
     let kuma = |keys| format!("monitorList: [{{name: a, url: 'https://a', hostname: a, {keys}}}]");
+
+    // `lost` is the setting that cannot be converted. A YAML comment in the imported check must
+    // mention it.
     for (text, lost) in [
         (gatus("conditions: ['[BODY].a == [BODY].b']"), "[BODY].a == [BODY].b"),
         (gatus("conditions: ['[CONNECTED] == false', '[IP] == 192.0.2.1']"), "[IP]"),
@@ -210,11 +247,14 @@ fn a_check_that_could_be_up_on_less_evidence_is_paused_and_has_a_comment() {
         let lines = import(&text).printed();
         let settings = quorate_monitor::settings::parse(&document(&lines)).unwrap().unwrap();
         assert!(settings.config.checks["a"].is_paused, "{lines}");
-        assert!(lines.lines().any(|it| it.starts_with("    # ") && it.contains(lost)), "{lines}");
+        assert!(
+            lines.lines().any(|line| line.starts_with("    # ") && line.contains(lost)),
+            "{lines}"
+        );
     }
 }
 
-/// What is probed for the only check of `text`.
+/// Imports `text`, which must define a single check, and returns the probe settings of that check.
 fn imported_probe(text: &str) -> Probe {
     let lines = document(&import(text).printed());
     let settings = quorate_monitor::settings::parse(&lines).unwrap().unwrap();
@@ -236,10 +276,12 @@ fn a_check_that_expects_only_a_redirect_follows_it_as_its_original_does() {
 }
 
 #[test]
-fn conditions_of_uptime_kuma_on_json_reject_what_it_rejects() {
+fn imported_json_conditions_reject_the_same_responses_as_uptime_kuma() {
     let expect = |keys: &str| {
         imported_probe(&format!("monitorList: [{{name: a, url: 'http://a', {keys}}}]")).expect
     };
+
+    // The keyword must be found however the response formats or escapes its JSON.
     let down = expect(r#"type: keyword, invertKeyword: true, keyword: '{"db":"gestört"}'"#);
     for (answer, is_found) in [
         (r#"{"db":"gestört"}"#, true),
@@ -249,18 +291,26 @@ fn conditions_of_uptime_kuma_on_json_reject_what_it_rejects() {
     ] {
         assert_eq!(down.not_matches.iter().any(|it| it.is_in(answer)), is_found, "{answer}");
     }
-    let other = expect("type: json-query, jsonPath: a, jsonPathOperator: '!=', expectedValue: x");
-    let excluded = &other.json[0].1.not_matches[0];
+
+    // The imported check for `!= x` must fail for the value `x`, and also for null, an array or an
+    // object. `excluded` is the pattern that matches these values.
+    let not_equal =
+        expect("type: json-query, jsonPath: a, jsonPathOperator: '!=', expectedValue: x");
+    let (_, value_test) = &not_equal.json[0];
+    let excluded = &value_test.not_matches[0];
     assert_eq!(
-        ["null", "[1]", "{}", "[ok] y"].map(|it| excluded.is_in(it)),
+        ["null", "[1]", "{}", "[ok] y"].map(|value| excluded.is_in(value)),
         [true, true, true, false]
     );
+
+    // `$count` counts the elements of an array, not the characters of a string.
     let count = expect("type: json-query, jsonPath: $count(a), expectedValue: '2'");
-    assert_eq!(["[1,2]", "ab"].map(|it| count.json[0].1.matches[0].is_in(it)), [true, false]);
+    let (_, value_test) = &count.json[0];
+    assert_eq!(["[1,2]", "ab"].map(|value| value_test.matches[0].is_in(value)), [true, false]);
 }
 
 #[test]
-fn names_that_differ_only_in_case_get_a_number_and_a_lost_contact_is_named() {
+fn names_that_differ_only_in_case_are_numbered_and_a_lost_contact_is_reported() {
     let monitor = "type: ping, hostname: a, notificationIDList: {'4': true}";
     let outcome = import(format!(
         "notificationList: [{{id: 4, name: pigeon, config: {{type: bird}}}}]\n\
@@ -270,11 +320,12 @@ fn names_that_differ_only_in_case_get_a_number_and_a_lost_contact_is_named() {
 }
 
 #[test]
-fn many_entries_share_their_notes_and_windows_and_fit_into_a_cluster() {
-    let (window, body) =
-        ("maintenance-windows: [{start: '02:00', duration: 1h}]", "x".repeat(1200));
+fn a_large_import_merges_notes_and_maintenance_windows_and_fits_the_size_limit() {
+    let window = "maintenance-windows: [{start: '02:00', duration: 1h}]";
+    let body = "x".repeat(1200);
     let endpoint =
         format!("- {{name: a, url: 'http://a', body: {body}, extra-labels: {{a: b}}, {window}}}\n");
+
     let outcome = import(format!("endpoints:\n{}", endpoint.repeat(400)));
     assert_has(&outcome.stderr, &["`a 5` and ", "more: not converted: extra-labels", "too large"]);
     assert!(outcome.stderr.lines().count() < 6, "{}", outcome.stderr);
@@ -287,8 +338,10 @@ fn the_connectivity_of_gatus_becomes_the_uplink() {
     let text = "connectivity: {checker: {target: '192.0.2.1:53', interval: 20s}}\n\
                 alerting: {slack: {webhook-url: 'https://example.net/hook'}}\n\
                 endpoints: [{name: connectivity, url: 'icmp://a', alerts: [{type: slack}]}]";
+
     let lines = import(text).printed();
     let settings = quorate_monitor::settings::parse(&document(&lines)).unwrap().unwrap();
+
     let uplink = settings.config.uplink.as_ref().unwrap();
     assert_eq!(settings.check(uplink).unwrap().target(), "192.0.2.1:53");
     let policy = &settings.config.checks[uplink];

@@ -1,4 +1,5 @@
-//! `quorate import` on spreadsheets, and whom the imported checks alert.
+//! Tests of `quorate import` for spreadsheets and plain lists, and of which contacts the imported
+//! checks alert.
 
 use quorate_monitor::settings::{self, Monitoring};
 
@@ -11,11 +12,13 @@ fn parsed(lines: &str) -> Monitoring {
 
 #[test]
 fn a_spreadsheet_gives_the_same_checks_with_any_separator_quotes_and_columns() {
+    // `$1` and `$2` in the tables stand for the two URLs.
     let with_urls = |text: &str| {
         text.replace("$1", "https://shop.example.net/up").replace("$2", "https://b.example.net/")
     };
     let expected = import(with_urls("Shop front $1\nBlog $2\n")).printed();
     assert_has(&expected, &["name: \"Shop front\"\n    http: \"https://shop.example.net/up\"\n"]);
+
     for table in [
         "url,name\n$1,Shop front\n$2,Blog",
         "$1,Shop front\n$2,Blog",
@@ -33,19 +36,26 @@ fn a_spreadsheet_gives_the_same_checks_with_any_separator_quotes_and_columns() {
 }
 
 #[test]
-fn a_separator_stays_in_a_url_that_is_quoted_or_in_no_table() {
+fn a_separator_is_part_of_a_url_if_the_url_is_quoted_or_not_in_a_table() {
     for text in ["a,\"https://a.example/?ids=1,2\"", "https://a.example/?ids=1,2"] {
         assert_has(&import(text).printed(), &["http: \"https://a.example/?ids=1,2\""]);
     }
 }
 
 #[test]
-fn a_list_in_which_only_some_rows_have_a_name_is_read_or_the_doubtful_row_is_named() {
+fn a_list_with_names_in_only_some_rows_is_imported_and_ambiguous_rows_are_reported() {
+    // Imports three URLs. `first` is appended to the first row, and `end` to the other two.
     let list = |first: &str, end: &str| {
         import(format!(
             "https://a.example/up{first}\nhttps://b.example{end}\nhttps://c.example{end}"
         ))
     };
+
+    // A name may follow a URL after a semicolon or a comma. Each case must be imported just as if
+    // the name followed after a space.
+    //
+    // `first` is appended to the first row, and `end` to the other rows. `name` is the equivalent
+    // of `first` with a space.
     for (first, end, name) in [
         (";Shop front", "", " Shop front"),
         (",Shop front", "", " Shop front"),
@@ -54,12 +64,17 @@ fn a_list_in_which_only_some_rows_have_a_name_is_read_or_the_doubtful_row_is_nam
     ] {
         assert_eq!(list(first, end).printed(), list(name, "").printed(), "{first}");
     }
-    let doubtful = list(";Shop", "");
-    assert_has(&doubtful.stderr, &["line `1`", "may begin a name"]);
-    assert!(!doubtful.stdout.contains("a.example"), "{doubtful:?}");
+
+    // `;Shop` could be a name or a part of the URL, so the row is left out.
+    let ambiguous = list(";Shop", "");
+    assert_has(&ambiguous.stderr, &["line `1`", "may begin a name"]);
+    assert!(!ambiguous.stdout.contains("a.example"), "{ambiguous:?}");
+
+    // These suffixes clearly belong to the URL.
     for end in [";jsessionid=1", "/1,2", "?fields=a,b"] {
         assert_has(&list(end, "").printed(), &[&format!("https://a.example/up{end}\"")]);
     }
+
     let quoted = import("\"https://a.example/Paris,Texas\"\nhttps://b.example\nhttps://c.example");
     assert_has(&quoted.printed(), &["Paris,Texas\""]);
 }
@@ -76,31 +91,34 @@ fn a_column_of_types_selects_the_kind_of_each_check() {
     ] {
         assert_eq!(import(table).printed(), expected, "{table}");
     }
+
     let imported = import(
         "Type,URL\nPort,a.example\nDNS,b.example\nSMTP,c.example\nKeyword,d.example\nAPI,https://e.example",
     );
     assert_has(&imported.stderr, &["needs a port", "more settings", "is not HTTP", "`Type`"]);
     let checks = parsed(&imported.stdout).config.checks;
-    let checks = checks.iter().map(|(name, it)| (&**name, it.is_paused));
+    let checks = checks.iter().map(|(name, check)| (&**name, check.is_paused));
     assert_eq!(Vec::from_iter(checks), [("d.example", true), ("e.example", false)]);
 }
 
 #[test]
-fn a_row_with_a_type_becomes_no_other_check_than_it_describes() {
+fn a_row_with_a_type_becomes_the_check_that_it_describes_or_is_left_out() {
     let ports = import(
         "Type,URL,Port\nPort,a.example,\"22,80\"\nPort,b.example:80,22\nPort,2001:db8::1,22",
     );
     assert_has(&ports.stderr, &["not one number", "different ports"]);
     assert_has(&ports.stdout, &["1 check ", "tcp: \"[2001:db8::1]:22\""]);
+
     let rare = import("Nas,Ping,192.0.2.1\nMail,SMTP,mail.example\nDb,MySQL,db.example");
     assert_has(&rare.stderr, &["lines `2` and `3`", "is not HTTP"]);
     assert_has(&rare.stdout, &["1 check ", "ping: 192.0.2.1"]);
+
     let unnamed = "\tPing\t192.0.2.1\nNas\tPing\t192.0.2.2\n\tHTTP\tc.example\n";
     assert_eq!(import(unnamed).printed(), import(unnamed.replace('\t', ",")).printed());
 }
 
 #[test]
-fn a_column_of_passwords_does_not_become_the_public_names() {
+fn a_column_of_passwords_is_not_used_for_the_names_of_checks() {
     for heading in ["Password", "Site password", "API key", "Credentials"] {
         let imported = import(format!("URL,{heading}\nhttps://a.example,hunter2"));
         assert!(imported.code == 0 && !format!("{imported:?}").contains("hunter2"), "{imported:?}");
@@ -108,7 +126,7 @@ fn a_column_of_passwords_does_not_become_the_public_names() {
 }
 
 #[test]
-fn a_column_with_a_meaning_is_not_taken_for_the_name() {
+fn a_column_with_another_known_heading_is_not_used_for_the_names_of_checks() {
     for heading in ["Keyword", "Must contain", "Status code"] {
         let lines = import(format!("URL,Group,{heading}\nhttps://a.example,web,OK")).printed();
         assert_has(&lines, &["name: a.example", "group: web", "paused: true"]);
@@ -116,23 +134,30 @@ fn a_column_with_a_meaning_is_not_taken_for_the_name() {
 }
 
 #[test]
-fn rows_and_columns_that_are_not_converted_are_named() {
+fn rows_and_columns_that_are_not_converted_are_reported() {
     let imported = import(
         "Name,URL,Interval,Keyword,Group\na,https://a.example,60,,web\n\n\
          b,https://b.example/1,2,60,,web\nc,none,60,,\nd,https://d.example,60,Welcome,\n\
          \"e,https://e.example,60,,\nf,https://f.example,60,,\n",
     );
+
     assert_has(&imported.stderr, &["`Interval`", "line `4`", "line `5`", "line `7`", "quote"]);
     let checks = parsed(&imported.stdout).config.checks;
-    let checks = checks.iter().map(|(name, it)| (&**name, it.is_paused, it.group.as_deref()));
+    let checks =
+        checks.iter().map(|(name, check)| (&**name, check.is_paused, check.group.as_deref()));
     assert_eq!(Vec::from_iter(checks), [("a", false, Some("web")), ("d", true, None)]);
 }
 
 #[test]
-fn a_default_contact_gets_no_alerts_about_what_alerted_nobody() {
+fn a_check_that_had_no_contacts_does_not_alert_the_default_contact_after_import() {
     let gatus = "endpoints: [{name: a, url: 'tcp://a:1', conditions: ['[CONNECTED] == true']}]";
     let kuma = r#"{"version": "1.23.0", "notificationList": [],
         "monitorList": [{"id": 1, "name": "a", "type": "ping", "hostname": "a"}]}"#;
+
+    // `is_alerted` says whether the imported check alerts the default contact. It does, unless the
+    // input shows that the original check had no contact.
+    //
+    // The inputs come from gatus, uptime-kuma, QUptime, healthchecks (three) and a plain list.
     for (text, is_alerted) in [
         (gatus, false),
         (kuma, false),
@@ -150,21 +175,26 @@ fn a_default_contact_gets_no_alerts_about_what_alerted_nobody() {
 
 #[test]
 fn a_check_of_healthchecks_that_waits_for_a_ping_is_paused_with_a_note() {
-    for (keys, expected) in [
-        (r#""new""#, [true, true]),
-        (r#""paused""#, [true, true]),
-        (r#""paused", "manual_resume": true"#, [true, false]),
-        (r#""down""#, [false, false]),
+    // Each case is the status in healthchecks, whether the imported check is paused, and whether a
+    // note advises `quorate check resume`.
+    for (keys, expects_pause, expects_note) in [
+        (r#""new""#, true, true),
+        (r#""paused""#, true, true),
+        (r#""paused", "manual_resume": true"#, true, false),
+        (r#""down""#, false, false),
     ] {
         let imported =
             import(format!(r#"[{{"slug": "a", "grace": 60, "timeout": 60, "status": {keys}}}]"#));
         let is_paused = parsed(&imported.stdout).config.checks["a"].is_paused;
-        assert_eq!([is_paused, imported.stderr.contains("check resume")], expected, "{keys}");
+        let has_note = imported.stderr.contains("check resume");
+        assert_eq!((is_paused, has_note), (expects_pause, expects_note), "{keys}");
     }
 }
 
 #[test]
 fn deep_nesting_is_refused_before_it_is_parsed() {
+    // Each `unit` opens one level of nesting. Some also contain a closing bracket inside a string,
+    // a comment or a tag, which must not count as closing a level.
     for unit in ["[", "{a: ", "[\"]\", ", "[ # ]\n", "[!<]> "] {
         let text = format!("endpoints:\n  - {}", unit.repeat(300_000));
         import(text).refused(65, &["line", "too many brackets"]);

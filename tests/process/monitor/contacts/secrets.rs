@@ -1,4 +1,11 @@
-//! Secrets in the document: a canary appears in no output, and survives every way of editing.
+//! Tests of secrets in cluster.yaml. A secret must never appear in any output, and must survive
+//! every way of editing the file.
+//!
+//! In output, quorate replaces each secret by a *mask* of the form `REDACTED-…`. When a text with
+//! masks is applied, the masks are replaced by the stored secrets again.
+//!
+//! `refused(CODE, WORDS)` checks the exit code and the standard error of a command. The code 65
+//! means invalid input.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -16,9 +23,11 @@ use crate::support::command::{Outcome, QUORATE, run};
 use crate::support::polling::eventually;
 use crate::support::stub_server::{StubServer, response};
 
+/// The marker that every test secret contains, so that a leak is easy to detect.
 const CANARY: &str = "c4n4ry";
 
-/// A secret in every place that takes one, and in every style of YAML.
+/// Checks and contacts for cluster.yaml, with a secret in every key that accepts one. The secrets
+/// are written in all the styles that YAML allows.
 const SECRETS: &str = r#"checks:
   - {name: shop, http: "URL/h?page=1&api_key=c4n4ry-01", user: u, password: 'c4n4ry-''02',
      every: 1s, fails: 1, public: true, notify: [hook, chat]}
@@ -53,27 +62,39 @@ heartbeat: URL/ping/c4n4ry-25
 fn a_masked_document_is_valid_and_is_restored_byte_for_byte() {
     let text = document(&SECRETS.replace("URL", "http://a"));
     let tree: serde_yaml::Value = serde_yaml::from_str(&text).unwrap();
-    let block = format!("---\n{}", serde_yaml::to_string(&tree).unwrap());
-    let odd = text.replace("fails: 1", "?fails: 1, true: each");
-    for text in
-        [odd, text.replace('\n', "\r\n"), serde_json::to_string(&tree).unwrap(), block, text]
-    {
+
+    // Write the document in several styles. `with_odd_keys` adds two unusual keys: `?fails`, and
+    // `true`, which is what some YAML tools make of the key `on`.
+    let block_style = format!("---\n{}", serde_yaml::to_string(&tree).unwrap());
+    let with_odd_keys = text.replace("fails: 1", "?fails: 1, true: each");
+    let with_crlf = text.replace('\n', "\r\n");
+    let as_json = serde_json::to_string(&tree).unwrap();
+
+    for text in [with_odd_keys, with_crlf, as_json, block_style, text] {
         let shown = masked(&text);
         assert!(!shown.contains(CANARY), "{shown}");
         assert_has(&shown, &["http://a/h?page=1&api_key=REDACTED-", "text/html"]);
+        // A mask does not depend on the value of its secret.
         assert_eq!(shown, masked(&text.replace(CANARY, "another")));
         assert_eq!(restored(&shown, &text), text);
+
+        // A text with masks can be parsed. However, `usual_spelling`, which prepares a text for
+        // being stored, rejects it.
         cluster::parse(&shown, "f").unwrap();
         assert_has(&cluster::usual_spelling(&shown, "f").unwrap_err().message, &["mask"]);
     }
 }
 
 #[test]
-fn no_valid_variation_of_a_document_defeats_the_search_for_its_secrets() {
+fn masks_are_restored_correctly_in_every_valid_variation_of_the_yaml_syntax() {
     let text = document(&SECRETS.replace("URL", "http://a"));
-    let parts =
+    let insertions =
         ["-", "- ", "? ", "?", ":", "\n", "\n   ", "#", " # a\n", "\t", "'", "\"", "é", ",", "~"];
-    for (at, part) in (0..text.len()).step_by(7).zip(parts.iter().cycle()) {
+
+    // Insert a piece of YAML syntax at every seventh byte, using the pieces in turn. Test the
+    // variants that still parse.
+    for (round, at) in (0..text.len()).step_by(7).enumerate() {
+        let part = insertions[round % insertions.len()];
         let varied = [&text[..at], part, &text[at..]].concat();
         if cluster::parse(&varied, "f").is_ok() {
             assert_eq!(restored(&masked(&varied), &varied), varied);
@@ -84,7 +105,7 @@ fn no_valid_variation_of_a_document_defeats_the_search_for_its_secrets() {
 /// N16
 #[test]
 fn no_error_of_the_parser_quotes_a_secret_or_a_part_of_one() {
-    for (entry, words) in [
+    for (entry, expected) in [
         ("http: \"http://a\", user: u, password: a,c4n4ry", "needs quotes"),
         ("http: \"http://a\", user: u, password: a, c4n4ry", "needs quotes"),
         ("http: \"http://a\", user: u, password: a,c4n4ry: b", "needs quotes"),
@@ -100,25 +121,32 @@ fn no_error_of_the_parser_quotes_a_secret_or_a_part_of_one() {
     ] {
         let text = document(&format!("checks: [{{name: a, {entry}}}]"));
         let problem = cluster::parse(&text, "f").unwrap_err().to_string();
-        assert_has(&problem, &["f:4:", words]);
+        // `f:4:` is the file name and the line of the mistake.
+        assert_has(&problem, &["f:4:", expected]);
         assert!(!problem.contains(CANARY), "{problem}");
     }
 }
 
 #[test]
-fn every_key_that_takes_a_secret_declares_it_and_a_key_of_a_later_release_is_masked() {
+fn every_secret_key_is_declared_as_secret_and_unknown_keys_are_masked() {
+    // `files()[1]` describes the keys of cluster.yaml.
     let keys = files()[1].mappings().into_iter().flat_map(|mapping| mapping.keys());
-    let secret: Vec<_> = keys.filter(|key| key.takes().contains("secret")).collect();
-    assert!(secret.len() > 15);
-    for key in secret {
+    // Select the keys whose description in the manual (`takes`) mentions a secret. None of them may
+    // be declared `Plain` or `Public`, because such values are shown unmasked.
+    let secret_keys: Vec<_> = keys.filter(|key| key.takes().contains("secret")).collect();
+    assert!(secret_keys.len() > 15);
+    for key in secret_keys {
         assert!(![Secrecy::Plain, Secrecy::Public].contains(&key.secrecy), "{key:?}");
     }
+
+    // A key from a later release may hold a secret, so its value is masked.
     let later = document("contacts: [{name: a, pigeon: {loft: c4n4ry}}]");
     assert_has(&masked(&later), &["name: a, pigeon: {loft: \"REDACTED-"]);
 }
 
 #[test]
 fn a_password_in_a_short_option_is_masked_and_redacted_but_a_port_or_a_path_is_not() {
+    // Each case has a command line, and the secrets that must be found in it.
     for (line, secrets) in [
         ("/p/check_mysql -P 3306 -p c4n4ry", &["c4n4ry"][..]),
         ("/bin/sudo /p/check_mysql -p 12345 -P 3306", &["12345"]),
@@ -132,6 +160,7 @@ fn a_password_in_a_short_option_is_masked_and_redacted_but_a_port_or_a_path_is_n
     ] {
         let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
         assert_eq!(in_words(&words), secrets, "{line}");
+
         for list in ["checks", "contacts"] {
             let text = document(&format!("{list}: [{{name: a, command: {words:?}}}]"));
             let shown = masked(&text);
@@ -152,215 +181,295 @@ fn a_failure_does_not_quote_the_secret_in_a_body() {
 
 /// N16
 #[test]
-fn a_probe_on_request_that_reads_a_secret_file_is_logged_by_every_node() {
-    let (cluster, target) = (Cluster::of(2), StubServer::accepting());
-    cluster.settles();
+fn every_node_logs_a_manual_probe_that_reads_a_secret_file() {
+    let cluster = Cluster::of(2);
+    let target = StubServer::accepting();
+    cluster.await_settled();
+
     let file = cluster.place().join("draft.yaml");
     let draft = "- {name: draft, http: URL/in, body: {file: /nowhere/token}}\n\
                  - {name: harmless, http: URL/in}";
     fs::write(&file, target.at(draft)).unwrap();
     cluster.nodes[0].ask(&["check", file.to_str().unwrap(), "--now"]);
-    let words = target.at("requests a probe of draft at URL/in, which reads [\"/nowhere/token\"]");
+
+    let expected =
+        target.at("requests a probe of draft at URL/in, which reads [\"/nowhere/token\"]");
     for node in &cluster.nodes {
-        eventually("it is logged", || node.log().contains(&words).then_some(()));
+        eventually("the node logs the probe", || node.log().contains(&expected).then_some(()));
         assert!(!node.log().contains("harmless"));
     }
 }
 
-/// One node with the secrets, and a server that quotes every request in its refusal.
+/// A one-node cluster that is configured with `SECRETS`. All checks and contacts point to a server
+/// that rejects every request and quotes the request in its response.
 struct CanaryCluster {
     cluster: Cluster,
+    /// The applied cluster.yaml, with its secrets in plain text.
     text: String,
     _echo: StubServer,
 }
 
 impl CanaryCluster {
     fn new() -> Self {
-        let _echo = StubServer::http(|it| response(400, "", &format!("{}{}", it.head, it.body)));
+        let echo = StubServer::http(|it| response(400, "", &format!("{}{}", it.head, it.body)));
+
+        // The node uses one address for its peers, and the other for HTTP.
         let addresses = loopback_addresses(2);
         let mut cluster = ClusterBuilder::at(&addresses[..1]).found_after(|nodes| {
             nodes[0].http.clone_from(&addresses[1]);
         });
         cluster.start();
-        cluster.settles();
-        let text = cluster.nodes[0].ask(&["show"]).printed() + &_echo.at(SECRETS);
-        let scene = Self { cluster, text, _echo };
-        scene.apply(&scene.text, &[]).printed();
-        scene.stores(&scene.text);
-        scene
+        cluster.await_settled();
+
+        let text = cluster.nodes[0].ask(&["show"]).printed() + &echo.at(SECRETS);
+        let fixture = Self { cluster, text, _echo: echo };
+        fixture.apply(&fixture.text, &[]).printed();
+        fixture.await_stored(&fixture.text);
+        fixture
     }
 
+    /// Runs a quorate command, and asserts that the command line is valid (exit code 2 is a usage
+    /// error) and that the output contains no secret.
     #[track_caller]
-    fn ask(&self, words: &[&str]) -> Outcome {
-        let outcome = self.cluster.nodes[0].ask(words);
+    fn ask(&self, args: &[&str]) -> Outcome {
+        let outcome = self.cluster.nodes[0].ask(args);
         assert!(
             outcome.code != 2 && !format!("{outcome:?}").contains(CANARY),
-            "{words:?}: {outcome:?}"
+            "{args:?}: {outcome:?}"
         );
         outcome
     }
 
-    fn apply(&self, text: &str, more: &[&str]) -> Outcome {
+    /// Runs `quorate apply` on a file with the content `text`.
+    fn apply(&self, text: &str, flags: &[&str]) -> Outcome {
         let path = self.cluster.place().join("applied.yaml");
         fs::write(&path, text).unwrap();
-        self.ask(&[&["apply", path.to_str().unwrap()], more].concat())
+        self.ask(&[&["apply", path.to_str().unwrap()], flags].concat())
     }
 
-    fn stores(&self, text: &str) {
+    /// Waits until the node's copy of cluster.yaml is equal to `text`.
+    fn await_stored(&self, text: &str) {
         let path = self.cluster.nodes[0].state().join("cluster.yaml");
         eventually(text, || (fs::read_to_string(&path).ok()? == text).then_some(()));
     }
 }
 
+/// Asserts that every file at or below `path` that contains a secret has mode 0600.
 fn assert_private(path: &Path) {
     if path.is_dir() {
         fs::read_dir(path).unwrap().for_each(|entry| assert_private(&entry.unwrap().path()));
-    } else if let (Ok(bytes), Ok(found)) = (fs::read(path), fs::metadata(path)) {
+    } else if let (Ok(bytes), Ok(metadata)) = (fs::read(path), fs::metadata(path)) {
         let has_secret = String::from_utf8_lossy(&bytes).contains(CANARY);
-        assert!(!has_secret || found.permissions().mode() & 0o777 == 0o600, "{}", path.display());
+        assert!(
+            !has_secret || metadata.permissions().mode() & 0o777 == 0o600,
+            "{}",
+            path.display()
+        );
     }
 }
 
 #[test]
-fn a_text_from_show_or_edit_keeps_its_secrets_and_an_old_revision_brings_back_its_own() {
-    let scene = CanaryCluster::new();
-    let shown = scene.ask(&["show"]).printed();
-    scene.apply(&shown, &[]).refused(0, &["nothing to change"]);
-    let file = scene.cluster.place().join("applied.yaml");
-    assert_has(&scene.ask(&["check", file.to_str().unwrap(), "--now"]).stdout, &["400"]);
+fn applying_masked_text_keeps_the_secrets_and_an_old_revision_restores_its_own() {
+    let fixture = CanaryCluster::new();
+    let shown = fixture.ask(&["show"]).printed();
+    fixture.apply(&shown, &[]).refused(0, &["nothing to change"]);
+
+    // Probe the checks in `applied.yaml`, the masked file that was just applied. The status 400
+    // shows that a request has reached the test server, which rejects everything.
+    let file = fixture.cluster.place().join("applied.yaml");
+    assert_has(&fixture.ask(&["check", file.to_str().unwrap(), "--now"]).stdout, &["400"]);
+
+    // A mask still resolves after its contact is renamed or its URL is edited.
     let renamed = |text: &str| text.replace("name: c,", "name: games,").replace("page=1", "page=2");
-    scene.apply(&renamed(&shown), &[]).printed();
-    scene.stores(&renamed(&scene.text));
-    scene.apply(&renamed(&shown), &[]).refused(0, &["nothing to change"]);
-    let rotated = |new| scene.text.replace("c4n4ry-07", new);
-    assert_has(&scene.apply(&rotated("c4n4ry-a"), &[]).printed(), &["-changed"]);
-    scene.apply(&rotated("c4n4ry-b"), &["--revision", "2", "--rebase"]).refused(1, &["-theirs"]);
+    fixture.apply(&renamed(&shown), &[]).printed();
+    fixture.await_stored(&renamed(&fixture.text));
+    fixture.apply(&renamed(&shown), &[]).refused(0, &["nothing to change"]);
+
+    // Change one secret twice. The output must show only its mask, with a suffix that marks the
+    // change.
+    //
+    // The first `apply` prints a diff, with the suffix `-changed`. The second is based on the same
+    // revision as the first, so it prints a merge conflict, with the suffix `-theirs`.
+    let rotated = |new| fixture.text.replace("c4n4ry-07", new);
+    assert_has(&fixture.apply(&rotated("c4n4ry-a"), &[]).printed(), &["-changed"]);
+    fixture.apply(&rotated("c4n4ry-b"), &["--revision", "2", "--rebase"]).refused(1, &["-theirs"]);
+
+    // A mask that stands for no stored secret is rejected.
     let foreign = shown.replace("user: u,", "user: REDACTED-0123456789ab,");
-    scene.apply(&foreign, &[]).refused(65, &["mask"]);
-    scene.ask(&["apply", "--revision", "2"]).printed();
-    scene.stores(&scene.text);
-    let (socket, editor) = (scene.cluster.nodes[0].socket(), "VISUAL=cat \"$1\"; sed -i s/1h/2h/");
+    fixture.apply(&foreign, &[]).refused(65, &["mask"]);
+
+    // Rolling back to revision 2 restores the secrets of that revision.
+    fixture.ask(&["apply", "--revision", "2"]).printed();
+    fixture.await_stored(&fixture.text);
+
+    // The editor of `quorate edit` only sees masks.
+    let socket = fixture.cluster.nodes[0].socket();
+    let editor = "VISUAL=cat \"$1\"; sed -i s/1h/2h/";
     let edited = run(&[], ["env", editor, QUORATE, "edit", "--socket", socket.to_str().unwrap()]);
     assert!(!edited.printed().contains(CANARY));
-    scene.stores(&scene.text.replace("1h", "2h"));
+    fixture.await_stored(&fixture.text.replace("1h", "2h"));
 }
 
 #[test]
-fn a_hand_edit_may_have_masks_and_its_file_becomes_private() {
-    let scene = CanaryCluster::new();
-    let state = scene.cluster.nodes[0].state();
+fn a_hand_edited_cluster_yaml_may_contain_masks_and_is_made_private() {
+    let fixture = CanaryCluster::new();
+    let state = fixture.cluster.nodes[0].state();
+    // This closure replaces cluster.yaml by a world-readable file that contains `text` and the YAML
+    // comment `remark`. It then checks that the daemon puts the real secrets in place of the masks,
+    // and makes the file private.
     let save = |text: String, remark: &str| {
         fs::write(state.join("new"), text + remark).unwrap();
         fs::set_permissions(state.join("new"), fs::Permissions::from_mode(0o644)).unwrap();
         fs::rename(state.join("new"), state.join("cluster.yaml")).unwrap();
-        eventually("it is committed", || {
-            scene.ask(&["show"]).stdout.ends_with(remark).then_some(())
+
+        eventually("the edit is committed", || {
+            fixture.ask(&["show"]).stdout.ends_with(remark).then_some(())
         });
-        scene.stores(&(scene.text.clone() + remark));
+        fixture.await_stored(&(fixture.text.clone() + remark));
         assert_private(&state);
     };
-    save(scene.ask(&["show"]).printed(), "# with masks\n");
-    save(scene.text.clone(), "# with secrets\n");
+
+    save(fixture.ask(&["show"]).printed(), "# with masks\n");
+    save(fixture.text.clone(), "# with secrets\n");
 }
 
 #[test]
 fn no_command_page_or_log_shows_a_secret_although_servers_quote_them() {
-    let mut scene = CanaryCluster::new();
-    let is_failing = || scene.ask(&["incidents"]).stdout.contains("chat").then_some(());
+    let mut fixture = CanaryCluster::new();
+    let is_failing = || fixture.ask(&["incidents"]).stdout.contains("chat").then_some(());
     eventually("a contact has failed", is_failing);
+
+    // The server rejects every test message, and quotes it. `ask` asserts for each command that its
+    // output has no secret.
     for contact in ["hook", "chat", "c", "d", "e", "f", "g", "h", "i", "j"] {
-        assert_has(&scene.ask(&["notify", "test", contact]).stderr, &["400"]);
+        assert_has(&fixture.ask(&["notify", "test", contact]).stderr, &["400"]);
     }
+
     let lines = "show, show --revision 2, status, doctor, events, history, history --documents -p, \
                  checks, checks shop, checks api, checks job, checks sql, check api --now, \
                  checks sh, checks commas, check sh --now, check commas --now, \
                  incidents";
     for line in lines.split(", ") {
-        let words: Vec<_> = line.split(' ').collect();
-        scene.ask(&words);
-        scene.ask(&[&words[..], &["--json"]].concat());
+        let args: Vec<_> = line.split(' ').collect();
+        fixture.ask(&args);
+        fixture.ask(&[&args[..], &["--json"]].concat());
     }
-    scene.ask(&["config", "check"]).printed();
-    let node = &scene.cluster.nodes[0];
+    fixture.ask(&["config", "check"]).printed();
+
+    let node = &fixture.cluster.nodes[0];
     for path in
         "/ /config /status /history /metrics /checks /checks/shop /incidents /public".split(' ')
     {
         let page = get(&node.http, path).unwrap();
         assert!(!page.contains(CANARY), "{path}: {page}");
     }
+
     assert!(!node.log().contains(CANARY), "{}", node.log());
     assert_private(&node.state());
-    scene.cluster.stop("alpha");
-    assert_has(&scene.ask(&["history", "--documents", "-p"]).printed(), &["REDACTED-"]);
+
+    // Without a daemon, `history` reads the node's files itself, and must mask the secrets too.
+    fixture.cluster.stop("alpha");
+    assert_has(&fixture.ask(&["history", "--documents", "-p"]).printed(), &["REDACTED-"]);
 }
 
 #[test]
-fn a_check_that_gets_another_host_sends_its_secrets_there_only_if_the_command_names_them() {
-    let (scene, other) = (CanaryCluster::new(), StubServer::accepting());
+fn changing_the_host_of_a_check_requires_repeating_its_secrets_in_the_command() {
+    let fixture = CanaryCluster::new();
+    // The check `shop` moves from the host 127.0.0.1 to the host localhost.
+    let other = StubServer::accepting();
     let port = other.at("URL").rsplit(':').next().unwrap().to_owned();
     let url = format!("http=http://localhost:{port}/moved");
-    scene.ask(&["check", "set", "shop", &url]).refused(65, &["`password`", "localhost"]);
-    scene.stores(&scene.text);
-    let shown = scene.ask(&["show"]).printed();
+
+    fixture.ask(&["check", "set", "shop", &url]).refused(65, &["`password`", "localhost"]);
+    fixture.await_stored(&fixture.text);
+
+    // The change of host is accepted if the command also sets the password again. Passing the
+    // password's mask (`REDACTED-…`) is enough.
+    let shown = fixture.ask(&["show"]).printed();
     let mask = shown.split("password: \"").nth(1).unwrap().split('"').next().unwrap();
-    scene.ask(&["check", "set", "shop", &url, &format!("password={mask}"), "--no-probe"]).printed();
+    fixture
+        .ask(&["check", "set", "shop", &url, &format!("password={mask}"), "--no-probe"])
+        .printed();
     eventually("the password is kept", || {
-        let text = fs::read_to_string(scene.cluster.nodes[0].state().join("cluster.yaml")).ok()?;
+        let text =
+            fs::read_to_string(fixture.cluster.nodes[0].state().join("cluster.yaml")).ok()?;
+        // Within single quotes, YAML writes the password's apostrophe twice.
         (text.contains("/moved") && text.replace("''", "'").contains("c4n4ry-'02")).then_some(())
     });
 }
 
 #[test]
-fn no_edited_text_takes_a_masked_secret_to_another_host() {
-    let scene = CanaryCluster::new();
-    let (node, words) =
-        (&scene.cluster.nodes[0], ["has a secret that was not meant for localhost"]);
-    let moved = scene.ask(&["show"]).printed().replace("http://127.0.0.1", "http://localhost");
-    scene.apply(&moved, &[]).refused(65, &words);
-    let file = scene.cluster.place().join("applied.yaml");
-    scene.ask(&["check", "test", file.to_str().unwrap()]).refused(65, &words);
-    let (socket, editor) = (node.socket(), format!("VISUAL=cp {}", file.display()));
-    let drafts = format!("TMPDIR={}", scene.cluster.place().display());
+fn an_edit_cannot_redirect_a_masked_secret_to_another_host() {
+    let fixture = CanaryCluster::new();
+    let node = &fixture.cluster.nodes[0];
+    let expected = ["has a secret that was not meant for localhost"];
+    let moved = fixture.ask(&["show"]).printed().replace("http://127.0.0.1", "http://localhost");
+
+    // The file with the changed host is rejected by `apply` and by `check test`.
+    fixture.apply(&moved, &[]).refused(65, &expected);
+    let file = fixture.cluster.place().join("applied.yaml");
+    fixture.ask(&["check", "test", file.to_str().unwrap()]).refused(65, &expected);
+
+    // The same file is rejected when it comes from `quorate edit`, and when it is put into the
+    // state directory by hand.
+    let socket = node.socket();
+    let editor = format!("VISUAL=cp {}", file.display());
+    let drafts = format!("TMPDIR={}", fixture.cluster.place().display());
     run(&[], ["env", &editor, &drafts, QUORATE, "edit", "--socket", socket.to_str().unwrap()])
-        .refused(65, &words);
+        .refused(65, &expected);
+
     fs::write(node.state().join("new"), &moved).unwrap();
     fs::rename(node.state().join("new"), node.state().join("cluster.yaml")).unwrap();
-    eventually("the hand edit is rejected", || node.log().contains(words[0]).then_some(()));
-    assert!(!scene.ask(&["show"]).printed().contains("http://localhost"));
+    eventually("the hand edit is rejected", || node.log().contains(expected[0]).then_some(()));
+    assert!(!fixture.ask(&["show"]).printed().contains("http://localhost"));
 }
 
 #[test]
-fn neither_an_old_file_nor_a_merge_takes_a_secret_to_another_host() {
-    let scene = CanaryCluster::new();
+fn neither_an_old_file_nor_a_merge_redirects_a_secret_to_another_host() {
+    let fixture = CanaryCluster::new();
+    // `check` returns the YAML of one check, and `with_checks` returns cluster.yaml with such
+    // checks added.
     let check = |name, host, more| {
         format!(
             "  - name: {name}\n    http: http://{host}:1/\n    paused: true\n    fails: 3\n{more}"
         )
     };
-    let with =
-        |checks: &[String]| scene.text.replace("contacts:", &(checks.concat() + "contacts:"));
-    let (first, second) = ("    bearer: c4n4ry-a\n", "    bearer: c4n4ry-b\n");
-    let stored = with(&[check("one", "127.0.0.2", first), check("two", "127.0.0.3", second)]);
-    scene.apply(&stored, &[]).printed();
-    let old = scene.ask(&["show"]).printed();
+    let with_checks =
+        |checks: &[String]| fixture.text.replace("contacts:", &(checks.concat() + "contacts:"));
+
+    let first = "    bearer: c4n4ry-a\n";
+    let second = "    bearer: c4n4ry-b\n";
+    let stored =
+        with_checks(&[check("one", "127.0.0.2", first), check("two", "127.0.0.3", second)]);
+    fixture.apply(&stored, &[]).printed();
+
+    // `show` prints masks in place of secrets, and `apply` looks each secret up again by the name
+    // of its check. Save the masked text as `old`, and then swap the names of the two checks.
+    // Applying `old` after that would give each host the other host's secret, so it must be
+    // rejected.
+    let old = fixture.ask(&["show"]).printed();
     let swapped = |text: &str| {
         text.replace(": one", ": other").replace(": two", ": one").replace(": other", ": two")
     };
-    scene.apply(&swapped(&old), &[]).printed();
-    scene.stores(&swapped(&stored));
-    scene.apply(&old, &[]).refused(65, &["`checks.one.bearer`", "127.0.0.2"]);
+    fixture.apply(&swapped(&old), &[]).printed();
+    fixture.await_stored(&swapped(&stored));
+    fixture.apply(&old, &[]).refused(65, &["`checks.one.bearer`", "127.0.0.2"]);
 
-    scene.apply(&with(&[check("one", "127.0.0.2", "")]), &[]).printed();
-    let theirs = with(&[check("one", "127.0.0.2", first)]);
-    scene.apply(&theirs, &[]).printed();
-    let mine = with(&[check("one", "127.0.0.3", "")]);
-    scene.apply(&mine, &["--revision", "5", "--rebase"]).refused(1, &["not meant for 127.0.0.3"]);
-    scene.stores(&theirs);
+    // One edit adds a secret to a check, and a concurrent edit changes that check's host. Merging
+    // them must fail, because the secret would go to a host for which it was not meant. Both edits
+    // are based on revision 5, which the next line creates.
+    fixture.apply(&with_checks(&[check("one", "127.0.0.2", "")]), &[]).printed();
+    let theirs = with_checks(&[check("one", "127.0.0.2", first)]);
+    fixture.apply(&theirs, &[]).printed();
+    let mine = with_checks(&[check("one", "127.0.0.3", "")]);
+    fixture.apply(&mine, &["--revision", "5", "--rebase"]).refused(1, &["not meant for 127.0.0.3"]);
+    fixture.await_stored(&theirs);
 }
 
 #[test]
-fn a_password_with_a_slash_is_hidden_although_it_reads_as_a_path() {
+fn a_password_with_a_slash_is_hidden_although_it_looks_like_a_path() {
     use quorate_probe::settings::url::Url;
+
     for url in
         ["http://admin:12/c4n4ry@db/", "http://admin:/c4n4ry@db/", "http://cd/c4n4ry@db.test"]
     {
@@ -368,6 +477,8 @@ fn a_password_with_a_slash_is_hidden_although_it_reads_as_a_path() {
         let target = Url::parse(url).unwrap().without_query();
         assert!(!shown.contains("c4n4ry") && !target.contains("c4n4ry"), "{shown} {target}");
     }
+
+    // In these URLs, the `@` really is a part of the path.
     for url in ["https://a.test/react@18/x", "http://a.test:8080/@name"] {
         assert_eq!(Url::parse(url).unwrap().without_query(), url);
     }

@@ -1,4 +1,5 @@
-//! The commands that a mail server gets: with several recipients, odd names and slow replies.
+//! Tests of the SMTP dialog of mail contacts: several recipients, misleading server names and slow
+//! replies.
 
 use std::io::{BufRead, BufReader, Write};
 use std::time::Duration;
@@ -11,25 +12,39 @@ use super::{Sender, assert_has, down, message};
 use crate::support::polling::eventually;
 use crate::support::stub_server::StubServer;
 
-/// A server that records each command, and accepts those for which `special` has no reply.
-fn server(special: fn(&str) -> Option<&'static str>) -> StubServer<String> {
+/// Starts a mock SMTP server that records each command. `custom_reply` may return the reply to a
+/// command. If it returns `None`, the server accepts the command.
+fn server(custom_reply: fn(&str) -> Option<&'static str>) -> StubServer<String> {
     StubServer::start(move |mut stream, record| {
-        let (mut lines, mut command) = (BufReader::new(stream).lines(), "greeting".to_owned());
+        let mut lines = BufReader::new(stream).lines();
+        // The server sends a greeting before the client's first command. The loop treats it as the
+        // reply to a pseudo-command named `greeting`.
+        let mut command = "greeting".to_owned();
         loop {
             let usual = if command == "DATA" { "354 go on" } else { "250 ok" };
-            write!(stream, "{}\r\n", special(&command).unwrap_or(usual)).ok()?;
-            let is_data = command == "DATA";
-            command = lines.by_ref().map_while(Result::ok).find(|it| !is_data || it == ".")?;
+            write!(stream, "{}\r\n", custom_reply(&command).unwrap_or(usual)).ok()?;
+
+            let mut received = lines.by_ref().map_while(Result::ok);
+            command = if command == "DATA" {
+                // Skip the body of the mail. The line with the final dot is then treated as the
+                // next command.
+                received.find(|line| line == ".")?
+            } else {
+                received.next()?
+            };
             record.send(command.clone()).ok()?;
         }
     })
 }
 
-fn sender(mock: &StubServer<String>, inner: &str, outer: &str) -> Sender {
-    Sender::to(&format!("email: {{server: \"{}\", {inner}}}, {outer}", mock.address))
+/// Returns a sender for a mail contact on `mock`. `email_keys` are YAML settings inside the
+/// contact's `email` mapping, and `contact_keys` are settings next to that mapping.
+fn sender(mock: &StubServer<String>, email_keys: &str, contact_keys: &str) -> Sender {
+    Sender::to(&format!("email: {{server: \"{}\", {email_keys}}}, {contact_keys}", mock.address))
 }
 
-fn picky(command: &str) -> Option<&'static str> {
+/// Returns a temporary error for the recipient `full`, and a permanent error for `gone`.
+fn recipient_errors(command: &str) -> Option<&'static str> {
     match command {
         "RCPT TO:<full@b.test>" => Some("450 4.2.2 mailbox full"),
         "RCPT TO:<gone@b.test>" => Some("550 5.1.1 unknown"),
@@ -39,15 +54,18 @@ fn picky(command: &str) -> Option<&'static str> {
 
 /// N15
 #[test]
-fn a_deferred_or_refused_recipient_is_reported_and_keeps_the_mail_from_nobody() {
-    let mock = server(picky);
+fn a_deferred_or_refused_recipient_is_reported_and_the_others_get_the_mail() {
+    let mock = server(recipient_errors);
     let sender = sender(&mock, "to: [full@b.test, ops@b.test, gone@b.test]", "");
+
     let outcome = sender.send(&message(&[down(1)]));
     let refused: Vec<_> =
         outcome.refused.iter().map(|it| (&*it.address, it.failure.kind)).collect();
     assert_eq!(refused, [("full@b.test", Temporary), ("gone@b.test", Rejected)]);
     assert_eq!(outcome.delivered(1), 1);
     assert!(mock.all().contains(&".".to_owned()));
+
+    // A retry is only addressed to the deferred recipient.
     let retry = ContactMessage { only: Some("full@b.test".into()), ..message(&[down(1)]) };
     assert_eq!(sender.send(&retry).delivered(1), 0);
     let commands = mock.all();
@@ -56,50 +74,66 @@ fn a_deferred_or_refused_recipient_is_reported_and_keeps_the_mail_from_nobody() 
 }
 
 #[test]
-fn a_mail_that_nobody_gets_ends_with_quit_and_is_tried_again_if_one_was_deferred() {
-    let mock = server(picky);
+fn a_mail_with_no_accepted_recipient_ends_with_quit_and_is_retried_if_deferred() {
+    let mock = server(recipient_errors);
     assert_eq!(sender(&mock, "to: [gone@b.test, full@b.test]", "").failure().kind, Temporary);
     eventually("QUIT arrives", || mock.all().pop().filter(|last| last == "QUIT"));
 }
 
 #[test]
-fn the_name_of_a_server_is_not_taken_for_an_extension() {
+fn the_name_of_a_server_is_not_mistaken_for_an_extension() {
+    // The sender must use the last line of this reply, which is the only usable `AUTH` extension.
+    // The first line is the server's name, and the two middle lines only resemble `AUTH`.
     let mock = server(|command| {
         command.starts_with("EHLO").then_some(
             "250-authsmtp.example.net\r\n250-AUTHOR LOGIN\r\n250-AUTH=CRAM-MD5\r\n250 auth plain",
         )
     });
-    sender(&mock, "to: a@b.test, user: u, password: p", "").delivers(&[down(1)]);
+    sender(&mock, "to: a@b.test, user: u, password: p", "").assert_delivers(&[down(1)]);
+    // The first command is `EHLO`. The second has the user `u` and the password `p` in Base64.
     assert_eq!(mock.all()[1], "AUTH PLAIN AHUAcA==");
 }
 
 #[test]
 fn the_reply_to_the_final_dot_may_take_longer_than_the_timeout() {
     let mock = server(|command| {
-        (command == ".").then(|| pause(Duration::from_millis(700))).map(|()| "250 scanned")
+        if command != "." {
+            return None;
+        }
+        pause(Duration::from_millis(700));
+        Some("250 scanned")
     });
     let sender = sender(&mock, "to: a@b.test", "timeout: 500ms");
-    // On a busy machine the time can be over before the mail is sent.
-    eventually("it is delivered", || {
+
+    // On a busy machine the timeout can expire before the mail is sent, so retry.
+    eventually("the mail is delivered", || {
         sender.send(&message(&[down(1)])).failure().is_none().then_some(())
     });
+
     let default = &self::sender(&mock, "to: a@b.test", "").settings.contacts[0];
     assert_eq!(default.timeout, Duration::from_secs(60));
 }
 
 #[test]
-fn a_server_that_is_not_reached_costs_only_the_shorter_limit() {
-    let mute = StubServer::<()>::start(|stream, _| {
+fn an_unresponsive_server_fails_after_the_connect_timeout_not_the_full_timeout() {
+    // This server accepts connections, discards all input, and never replies.
+    let silent = StubServer::<()>::start(|stream, _| {
         std::io::copy(&mut &*stream, &mut std::io::sink()).ok().map(drop)
     });
-    let mail = format!("email: {{server: \"{}\", to: a@b.test}}", mute.address);
-    for keys in [mail, format!("webhook: \"https://{}\", insecure: true", mute.address)] {
+    let mail = format!("email: {{server: \"{}\", to: a@b.test}}", silent.address);
+
+    for keys in [mail, format!("webhook: \"https://{}\", insecure: true", silent.address)] {
         let sender = Sender::to(&format!("{keys}, timeout: 2m"));
+        // The connect timeout is far shorter than the contact's timeout of two minutes.
         let reach_within = Some(Duration::from_millis(100));
         let watch = quorate_system::clock::Stopwatch::start();
         let failure = Sender { reach_within, ..sender }.failure();
+
         assert_eq!(failure.kind, Temporary);
         assert_has(&failure.reason, &["timed out"]);
-        assert!(watch.elapsed() < Duration::from_secs(120), "it has waited for its timeout");
+        assert!(
+            watch.elapsed() < Duration::from_secs(120),
+            "the sender waited for the full timeout"
+        );
     }
 }

@@ -18,7 +18,7 @@ macro_rules! target {
     };
 }
 
-/// Panics if `bytes` break what `name` promises.
+/// Runs the fuzz target `name` on the input `bytes`. Panics if the target finds a fault.
 pub fn check(name: &str, bytes: &[u8]) {
     (find(name).check)(bytes);
 }

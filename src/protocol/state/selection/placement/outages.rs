@@ -1,9 +1,13 @@
-//! The outages that a node has seen, and on which masters (R200).
+//! The history of outages that this node has seen, and of the masters on which they occurred
+//! (R200).
 //!
-//! The master reports what is down in every heartbeat, and each node keeps its own history, by its
-//! own clocks. A node that has restarted learns from the master how old an outage is, and which
-//! nodes have had their second chance. It does not learn which other nodes were tried. That can cost
-//! one more try of each.
+//! The master reports what is down in every heartbeat. Each node keeps its own history, measured by
+//! its own clocks. A node that has failed gets one "second chance" per outage: its failures are
+//! forgotten when it restarts or receives a new service file.
+//!
+//! The history is lost in a restart. The node then learns from the master how old an outage is, and
+//! which nodes have had their second chance. It does not learn which other nodes were tried, so
+//! each of them may be tried once more than necessary.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -11,13 +15,16 @@ use core::time::Duration;
 use crate::data::fitness::Suitability;
 use crate::data::types::{Label, Moment, NodeId};
 
-/// The room in a heartbeat for the names of the services that are down or starting.
+/// The maximum number of bytes in a heartbeat for the names of the services that are down or
+/// starting.
 pub const DOWN_NAMES_BYTES_MAX: usize = 256;
 /// How long a service has to work for its outage to end.
 pub(crate) const RECOVERED_AFTER: Duration = Duration::from_secs(60);
-/// A hook or a program that keeps failing shows that within this time: its longest pause, and a run.
+/// The longest expected time between two failures of a hook or program that keeps failing. It
+/// covers the longest pause between retries, plus one run.
 pub(super) const PROGRAMS_FAIL_WITHIN: Duration = Duration::from_secs(75);
-/// A probe that still fails this long after a mastership did not fail because of the traffic.
+/// How long a probe may keep failing on a former master merely because of the load that the node
+/// had as master. A probe that fails for longer indicates a fault of the node itself.
 const AFTERMATH: Duration = Duration::from_secs(120);
 
 /// Something that can be down on a master.
@@ -26,40 +33,56 @@ pub(crate) enum Workload {
     Service(Label),
     /// The hooks, and the programs of `quorate run`.
     Programs,
-    /// The node as a whole, as by the `health` of node.yaml.
+    /// The node as a whole, as checked by the `health` command in node.yaml, for example.
     Node,
 }
 
+/// The ongoing outages, and the failures that this node has seen on each master.
+///
+/// | field | entries are added by | entries are removed by |
+/// |---|---|---|
+/// | `open` | `note_master`, when a workload is down | `note_master`, when it has worked for long enough since `last_doubt` |
+/// | `failures` | `note_try`, for the master or an intended successor | `note_follower` (repaired), `note_renewal` (second chance), `prune` (all but each voter's last) |
+/// | `seen_failing`, `seen_leading` | `note_master` | `prune`, when no outage is left |
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct OutageHistory {
+    /// The ongoing outages.
     open: BTreeMap<Workload, Outage>,
+    /// When each workload last failed on each node. A handover that did not complete is also
+    /// recorded as a failure on the intended successor.
     failures: BTreeMap<NodeId, BTreeMap<Workload, Failure>>,
-    /// When something was last down on each master. `failures` also has the handovers that came to
-    /// nothing.
+    /// When a workload was last seen down on each node while that node was master. Unlike
+    /// `failures`, this excludes handovers that did not complete.
     seen_failing: BTreeMap<NodeId, Moment>,
     /// When each node was last master during an outage.
     seen_leading: BTreeMap<NodeId, Moment>,
 }
 
+/// An ongoing outage of one workload.
 #[derive(Clone, Hash, Debug)]
 pub(crate) struct Outage {
-    /// When this node first saw it, and how old it was then.
+    /// When this node first saw the outage.
     pub(crate) began: Moment,
+    /// How long the outage had already lasted when this node first saw it.
     unseen: Duration,
-    /// The last master on which the workload was down, and since when.
+    /// The last master on which the workload was down.
     master: NodeId,
+    /// When the workload was first seen down on `master`.
     pub(crate) on_master_since: Moment,
-    /// When the workload was last not known to work.
+    /// The last time at which the workload was down (`note_master`), starting (`note_starts`) or in
+    /// an unknown state (`note_uncertainty`). Its recovery is timed from here.
     last_doubt: Moment,
-    /// The nodes whose failures were forgotten after a restart or a new service file.
+    /// The nodes that have used their one second chance in this outage: their failures were
+    /// forgotten after a restart or a new service file.
     second_chances: BTreeSet<NodeId>,
 }
 
-/// The last time that a workload was down on a master.
+/// The most recent failure of one workload on one node.
 #[derive(Clone, Copy, Hash, Debug)]
 struct Failure {
     at: Moment,
-    /// Whether the node has gone on reporting it as a follower. The end of that report is a repair.
+    /// Whether the node still reported the failure as a follower. If so, the load on a master was
+    /// not the cause, and the failure counts as repaired once the node stops reporting it.
     is_lasting: bool,
 }
 
@@ -72,10 +95,12 @@ impl OutageHistory {
         self.open.get(workload)
     }
 
+    /// Returns when `workload` last failed on `node`.
     pub(crate) fn failure(&self, node: &NodeId, workload: &Workload) -> Option<Moment> {
         Some(self.failures.get(node)?.get(workload)?.at)
     }
 
+    /// Returns the workloads whose last failure on `node` was at or after `since`.
     pub(crate) fn failed_since(
         &self,
         node: &NodeId,
@@ -83,19 +108,23 @@ impl OutageHistory {
     ) -> impl Iterator<Item = &Workload> {
         let failures = self.failures.get(node).into_iter().flatten();
         failures
-            .filter(move |(_, it)| it.at.has_surely_reached(since))
+            .filter(move |(_, failure)| failure.at.has_surely_reached(since))
             .map(|(workload, _)| workload)
     }
 
+    /// Returns whether a workload was seen down on `node`, as master, at or after `since`.
     pub(crate) fn was_seen_failing(&self, node: &NodeId, since: Moment) -> bool {
         self.seen_failing.get(node).is_some_and(|at| at.has_surely_reached(since))
     }
 
+    /// Returns when any workload last failed on `node`.
     pub(crate) fn last_failure_on(&self, node: &NodeId) -> Option<Moment> {
         self.failures.get(node)?.values().map(|it| it.at).reduce(Moment::latest)
     }
 
-    /// When any node other than `master` last led or was tried.
+    /// Returns when mastership last moved during an outage, counting failed attempts too. This is
+    /// the last time at which any node other than `master` was seen as master, or was the target of
+    /// a handover.
     pub(crate) fn last_move(&self, master: &NodeId) -> Option<Moment> {
         let others = self.failures.keys().filter(|node| *node != master);
         let tries = others.filter_map(|node| self.last_failure_on(node));
@@ -103,7 +132,8 @@ impl OutageHistory {
         tries.chain(predecessors.map(|(_, at)| *at)).reduce(Moment::latest)
     }
 
-    /// `down` does not work on `master`, and everything else does.
+    /// Records that the workloads in `down` are down on `master`, and that all other workloads
+    /// work. Closes the outages of workloads that have worked for long enough.
     pub(crate) fn note_master(&mut self, master: &NodeId, down: &BTreeSet<Workload>, now: Moment) {
         for workload in down {
             let outage = self.open.entry(workload.clone()).or_insert_with(|| Outage {
@@ -122,6 +152,8 @@ impl OutageHistory {
             self.seen_failing.insert(master.clone(), now);
         }
         self.note_try(master, down, now);
+
+        // Close the outages of the workloads that have recovered.
         self.open.retain(|workload, outage| {
             now.waited_since(outage.last_doubt) < workload.recovered_after()
         });
@@ -130,14 +162,16 @@ impl OutageHistory {
         }
     }
 
-    /// It is not known what works, so this time ends no outage.
+    /// Restarts the recovery timer of every ongoing outage. That timer measures how long the
+    /// workload has been working again. Called while it is unknown which workloads work.
     pub(crate) fn note_uncertainty(&mut self, now: Moment) {
         for outage in self.open.values_mut() {
             outage.last_doubt = now;
         }
     }
 
-    /// It is not known yet whether these services work, so this time does not end their outages.
+    /// Restarts the timers that measure how long each of `services` has been working. These
+    /// services are still starting, so they are not known to work yet.
     pub(crate) fn note_starts(&mut self, services: &BTreeSet<Label>, now: Moment) {
         for service in services {
             if let Some(outage) = self.open.get_mut(&Workload::Service(service.clone())) {
@@ -146,6 +180,7 @@ impl OutageHistory {
         }
     }
 
+    /// Returns the age of the youngest outage among the workloads in `down`.
     pub(crate) fn least_age(&self, down: &BTreeSet<Workload>, now: Moment) -> Duration {
         let ages = down.iter().map(|workload| match self.outage(workload) {
             Some(outage) => outage.age_at(now),
@@ -154,15 +189,20 @@ impl OutageHistory {
         ages.min().unwrap_or_default()
     }
 
-    /// The outages of `down` have lasted for at least `age`. Without this, two nodes that fence each
-    /// other at every move would never wait longer.
+    /// Raises the recorded age of each outage in `down` to at least `age`, the age that the master
+    /// has reported.
+    ///
+    /// The wait between moves grows with the age of the outage, but a node forgets the age when it
+    /// reboots. If two nodes reboot each other by fencing at every move, only the master's report
+    /// keeps the wait growing.
     pub(crate) fn adopt_age(&mut self, down: &BTreeSet<Workload>, age: Duration, now: Moment) {
         for (_, outage) in self.open.iter_mut().filter(|(workload, _)| down.contains(workload)) {
-            outage.unseen = outage.unseen.max(age.saturating_sub(now.waited_since(outage.began)));
+            let seen = now.waited_since(outage.began);
+            outage.unseen = outage.unseen.max(age.saturating_sub(seen));
         }
     }
 
-    /// Counts `node` as tried for these workloads.
+    /// Records that `node` was tried, without success, for the workloads in `down`.
     pub(crate) fn note_try(&mut self, node: &NodeId, down: &BTreeSet<Workload>, now: Moment) {
         for workload in down {
             let failures = self.failures.entry(node.clone()).or_default();
@@ -170,27 +210,37 @@ impl OutageHistory {
         }
     }
 
-    /// Forgets the failures that the follower `node` shows to be repaired.
+    /// Forgets those failures of the follower `node` that have been repaired, judging by its latest
+    /// report.
+    ///
+    /// A probe may fail only under a master's traffic. So a failure that vanishes as soon as
+    /// mastership moves away may not be repaired at all. It counts as repaired only if the node
+    /// first kept reporting it as a follower, and then stopped.
     pub(crate) fn note_follower(&mut self, node: &NodeId, suitability: &Suitability, now: Moment) {
         let Some(failures) = self.failures.get_mut(node) else { return };
         let past_failures = suitability.past_failures();
+
         failures.retain(|workload, failure| {
-            if past_failures.contains(workload) {
+            let has_failed_run = past_failures.contains(workload);
+            let has_failing_probe = suitability.cannot_run(workload);
+
+            if has_failed_run {
                 failure.is_lasting = true;
-            } else if suitability.cannot_run(workload) {
+            } else if has_failing_probe {
                 failure.is_lasting |= now.waited_since(failure.at) >= AFTERMATH;
-            } else if failure.is_lasting {
-                return false;
             }
-            true
+
+            let is_repaired = failure.is_lasting && !has_failed_run && !has_failing_probe;
+            !is_repaired
         });
     }
 
-    /// The follower `node` restarted or got another service file at `renewed`. If that may have
-    /// repaired one of `down`, its failures are forgotten.
+    /// Handles a follower `node` that restarted or received a new service file at the time
+    /// `renewed`. If this may have repaired a workload in `down`, the node's failures are
+    /// forgotten.
     ///
-    /// A node gets this second chance once in an outage, because a move may itself cause the restart,
-    /// as a fence does.
+    /// A node gets this second chance only once per outage, because a move can itself cause a
+    /// restart, for example through fencing.
     pub(crate) fn note_renewal(
         &mut self,
         node: &NodeId,
@@ -198,11 +248,18 @@ impl OutageHistory {
         down: &BTreeSet<Workload>,
         renewed: Moment,
     ) {
+        // The restart or new service file (at `renewed`) can have repaired the node only if it came
+        // after the node's last failure.
         let Some(failed) = self.last_failure_on(node) else { return };
         if !renewed.has_surely_reached(failed) {
             return;
         }
 
+        // Give the node a second chance by forgetting its failures, if some workload in `down`
+        // meets all of these conditions:
+        // - The node is able to run the workload.
+        // - The node's last failure was during the workload's current outage.
+        // - The node has not had a second chance in that outage yet.
         let runnable = down.iter().filter(|workload| !suitability.cannot_run(workload));
         let deserves_chance = runnable.filter_map(|workload| self.outage(workload)).any(|outage| {
             failed.has_surely_reached(outage.began) && !outage.second_chances.contains(node)
@@ -213,24 +270,28 @@ impl OutageHistory {
         }
     }
 
-    /// `node` has had its second chance in the outages of `down`.
+    /// Records that `node` has used its second chance in the outages of the workloads in `down`. A
+    /// second chance is one extra try after a restart or a new service file.
     pub(crate) fn note_second_chance(&mut self, node: &NodeId, down: &BTreeSet<Workload>) {
         for (_, outage) in self.open.iter_mut().filter(|(workload, _)| down.contains(workload)) {
             outage.second_chances.insert(node.clone());
         }
     }
 
-    /// Whether `node` has had its second chance in every outage of `down`.
+    /// Returns whether `node` has used its second chance (one extra try after a restart or a new
+    /// service file) in the outage of every workload in `down`.
     pub(crate) fn had_second_chance(&self, node: &NodeId, down: &BTreeSet<Workload>) -> bool {
         let had_chance = |outage: &Outage| outage.second_chances.contains(node);
         !down.is_empty() && down.iter().all(|it| self.outage(it).is_some_and(had_chance))
     }
 
-    /// Keeps only what orders the nodes in the next outage: the last failure of each of `voters`.
+    /// Drops the history, except for the last failures of the nodes in `voters`. Those are needed
+    /// to rank the nodes in the next outage.
     pub(crate) fn prune(&mut self, voters: &[NodeId]) {
         self.seen_failing.clear();
         self.seen_leading.clear();
         self.failures.retain(|node, _| voters.contains(node));
+
         for failures in self.failures.values_mut() {
             let last = failures.values().map(|it| it.at).reduce(Moment::latest);
             failures.retain(|_, failure| Some(failure.at) == last);
@@ -239,6 +300,8 @@ impl OutageHistory {
 }
 
 impl Outage {
+    /// Returns how long the outage had lasted at `moment`, including the time before this node saw
+    /// it.
     pub(super) fn age_at(&self, moment: Moment) -> Duration {
         moment.waited_since(self.began).saturating_add(self.unseen)
     }
@@ -252,6 +315,7 @@ impl Workload {
         }
     }
 
+    /// Returns how long the workload has to work before its outage ends.
     fn recovered_after(&self) -> Duration {
         match self {
             Self::Service(_) | Self::Node => RECOVERED_AFTER,

@@ -1,14 +1,18 @@
-//! Whether a service failed on this node for a cause that all nodes shared (R177).
+//! Detects that a service failed on this node for a cause that affected all nodes (R177). Such a
+//! failure is called *shared*, and does not count against this node.
 //!
-//! A share that is away, or a release that crashes, makes the service fail on one node after the
-//! other. If it has failed on the master after it failed here, and has then worked there for a minute,
-//! the cause was not this node. The service runner records that verdict with the failure.
+//! An unavailable network share, or a software version that crashes, makes a service fail on one
+//! node after another. Suppose that the service fails on this node, then fails on a later master,
+//! and then works on that master for a minute. The failure on this node is then judged to be
+//! shared. The service runner records this verdict with the failure.
 //!
-//! Only this node's first failure in an outage counts. The nodes take turns in a long outage, and
-//! the verdict must not depend on whose turn is next when the cause ends.
+//! In a long outage the nodes take turns as master, so the service may fail on this node several
+//! times. The other master's failure only has to come after the *first* of these. Otherwise the
+//! verdict would depend on which node happens to be master when the cause goes away.
 //!
-//! The verdict is a guess, which a failback tests. If the service then fails here again, that failure
-//! is not excused, so the failback is not repeated.
+//! The verdict is only a guess, and allows mastership to move back to this node. If the service
+//! then fails here again, the new failure is not treated as shared, which prevents a second
+//! failback.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -18,26 +22,41 @@ use crate::data::outlook::OutageReport;
 use crate::data::types::{Label, Moment, NodeId};
 use crate::state::node_state::NodeState;
 
+/// Tracks whether each service failure on this node was specific to the node, or had a cause that
+/// affected all nodes.
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct SharedFailures {
     evidence: BTreeMap<Label, Evidence>,
-    /// The services whose last failure on this node was shared.
+    /// The services whose last failure on this node is judged to have had a cause that affected all
+    /// nodes.
     pub(crate) verdicts: BTreeSet<Label>,
 }
 
-/// What this node has seen of one service.
+/// What this node has observed about the failures of one service. A failure is *shared* if its
+/// cause affected all nodes. In the table, "none" means that no evidence is stored.
+///
+/// | state | event | next state |
+/// |---|---|---|
+/// | none | the service is down on this node | `FailedHere` |
+/// | `FailedHere` | the service fails and recovers on another master | none; judged shared |
+/// | none | this node is master, and its last failure was judged shared | `Excused` |
+/// | `Excused` | the service is down on this node | `Disproved` |
 #[derive(Clone, Hash, Debug)]
 enum Evidence {
-    /// This node took over the working service in spite of a shared failure, and the runner reported
-    /// that failure until this time.
+    /// The service failed on this node earlier, but the cause seemed to affect all nodes. This node
+    /// was therefore allowed to become master again.
+    ///
+    /// The value is when the service runner last reported that failure. The entry expires
+    /// `RECOVERED_AFTER` later.
     Excused(Moment),
-    /// The service has failed in such a term.
+    /// The service has failed on this node again, after its earlier failure was blamed on a cause
+    /// that affected all nodes (`Excused`). So the cause is specific to this node after all.
     Disproved,
-    /// The service has failed on this node in its present outage.
+    /// The service has failed on this node during the current outage.
     FailedHere {
-        /// The masters on which it has failed since the first of those failures.
+        /// The masters on which the service has failed since its first failure on this node.
         failed_afterwards: BTreeSet<NodeId>,
-        /// When it was last not known to work.
+        /// The last time at which the service was down, or its state was unknown.
         last_doubt: Moment,
     },
 }
@@ -49,7 +68,8 @@ impl Evidence {
 }
 
 impl SharedFailures {
-    /// No master acts, so this time does not show that a service works.
+    /// Restarts the timers that measure how long each failed service has been working again. Called
+    /// while there is no active master, because no service can be seen to work during that time.
     pub(super) fn note_uncertainty(&mut self, now: Moment) {
         for evidence in self.evidence.values_mut() {
             if let Evidence::FailedHere { last_doubt, .. } = evidence {
@@ -60,7 +80,8 @@ impl SharedFailures {
 }
 
 impl NodeState {
-    /// Takes the `report` of the acting `master`, on which `down` does not work.
+    /// Updates the evidence from the `report` of the active `master`. `down` holds the workloads
+    /// that are down there.
     pub(super) fn watch_shared_failures(
         &mut self,
         master: &NodeId,
@@ -76,32 +97,45 @@ impl NodeState {
         }
     }
 
+    /// Updates the evidence on whether service failures are specific to this node, while this node
+    /// is the master.
     fn watch_own_services(&mut self, down: &BTreeSet<Workload>, now: Moment) {
         let history = &self.placement.history;
         let has_outage = |name: &Label| history.outage(&Workload::Service(name.clone())).is_some();
         let SharedFailures { evidence, verdicts } = &mut self.placement.shared_failures;
+
+        // `verdicts` lists the failures on this node that had a cluster-wide cause. It applies only
+        // while another node is master, so clear it. Also drop expired evidence.
         verdicts.clear();
         evidence.retain(|name, evidence| match evidence {
             Evidence::Excused(at) => now.waited_since(*at) < RECOVERED_AFTER,
             Evidence::Disproved | Evidence::FailedHere { .. } => has_outage(name),
         });
 
+        // Mark a service as `Excused` if it works again, and its earlier failure on this node was
+        // blamed on a cause that affected all nodes.
         for (name, service) in &self.fitness.services {
             if service.is_failure_shared && !has_outage(name) {
                 evidence.insert(name.clone(), Evidence::Excused(now));
             }
         }
 
+        // Record the services that are down. If a service is `Excused`, its earlier failure here
+        // was blamed on a cause that affected all nodes. A new failure here disproves that
+        // explanation.
         for name in down.iter().filter_map(Workload::service) {
-            let known = evidence.entry(name.clone()).or_insert_with(|| Evidence::failed_here(now));
-            match known {
-                Evidence::Excused(_) | Evidence::Disproved => *known = Evidence::Disproved,
+            let observed =
+                evidence.entry(name.clone()).or_insert_with(|| Evidence::failed_here(now));
+            match observed {
+                Evidence::Excused(_) | Evidence::Disproved => *observed = Evidence::Disproved,
                 Evidence::FailedHere { last_doubt, .. } => *last_doubt = now,
             }
         }
     }
 
-    /// A node that has restarted during an outage does not know whether it was tried in it.
+    /// Handles the services in `down` whose outage began before this node last restarted. This node
+    /// may have been master earlier in that outage, and have forgotten its own failure in the
+    /// restart. It therefore assumes that those services have failed here too.
     fn assume_forgotten_failures(&mut self, down: &BTreeSet<Workload>, now: Moment) {
         let uptime = self.age(now);
         for workload in down {
@@ -115,6 +149,9 @@ impl NodeState {
         }
     }
 
+    /// Updates the evidence while another node is the master. A service's failure on this node is
+    /// blamed on a cluster-wide cause once the service has failed on `master` too, and has then
+    /// recovered there.
     fn watch_services_of(
         &mut self,
         master: &NodeId,
@@ -125,40 +162,52 @@ impl NodeState {
         if self.placement.shared_failures.evidence.is_empty() {
             return;
         }
+
         let is_comparable = self.fails_like_this_node(master, report);
         let services = &self.fitness.services;
         let SharedFailures { evidence, verdicts } = &mut self.placement.shared_failures;
 
-        evidence.retain(|name, evidence| {
-            let Evidence::FailedHere { failed_afterwards, last_doubt } = evidence else {
-                return false;
-            };
+        // Another node is master, so keep only the `FailedHere` evidence. The other kinds,
+        // `Excused` and `Disproved`, apply only while this node is master.
+        evidence.retain(|_, observed| matches!(observed, Evidence::FailedHere { .. }));
+
+        let mut recovered = BTreeSet::new();
+        for (name, observed) in evidence.iter_mut() {
+            let Evidence::FailedHere { failed_afterwards, last_doubt } = observed else { continue };
             let is_down = down.contains(&Workload::Service(name.clone()));
             if is_down && is_comparable {
                 failed_afterwards.insert(master.clone());
             }
+
+            // `last_doubt` is the last time at which the service was not known to work on the
+            // master. Its recovery is timed from there.
             let is_stopped = services.get(name).is_some_and(|it| it.is_stopped);
-            if is_down || is_stopped || report.is_waiting || report.starting.contains(name) {
+            let is_starting = report.is_waiting || report.starting.contains(name);
+            if is_down || is_stopped || is_starting {
                 *last_doubt = now;
             }
 
-            let has_recovered = now.waited_since(*last_doubt) >= RECOVERED_AFTER;
-            if has_recovered && failed_afterwards.contains(master) {
-                verdicts.insert(name.clone());
+            if now.waited_since(*last_doubt) >= RECOVERED_AFTER {
+                if failed_afterwards.contains(master) {
+                    verdicts.insert(name.clone());
+                }
+                recovered.insert(name.clone());
             }
-            !has_recovered
-        });
+        }
+
+        evidence.retain(|name, _| !recovered.contains(name));
     }
 
-    /// Whether a failure on `master` may have the same cause as one here. It has another cause if that
-    /// node is shutting down or broken, if the files differ, or if a service there is still starting.
+    /// Returns whether a failure on `master` may have the same cause as a failure on this node.
+    ///
+    /// The cause is assumed to differ if `master` is shutting down or broken, if either node has an
+    /// outdated service file, or if a service on `master` is still starting.
     fn fails_like_this_node(&self, master: &NodeId, report: &OutageReport) -> bool {
-        let theirs = self.suitability(master);
-        let is_outdated = theirs.doubt == Some(Doubt::Outdated)
+        let suitability = self.suitability(master);
+        let is_outdated = suitability.doubt == Some(Doubt::Outdated)
             || self.fitness.services.values().any(|it| it.is_outdated);
-        theirs.ruled_out().is_some()
-            && !is_outdated
-            && !report.is_waiting
-            && report.starting.is_empty()
+        let is_unfit_as_a_whole = suitability.ruled_out().is_none();
+
+        !is_unfit_as_a_whole && !is_outdated && !report.is_waiting && report.starting.is_empty()
     }
 }

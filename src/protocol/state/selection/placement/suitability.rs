@@ -1,46 +1,70 @@
-//! What is known against a node as master, and the order of nodes that follows (R175, R177).
+//! Interprets the known problems of a node, and ranks the nodes by them (R175, R177).
 //!
-//! A follower can observe `health` and its interfaces, but not whether a program would crash: it
-//! learns that only as master. So a probe is true now, and rules the node out. A failed run is
-//! history: it keeps working services away from the node, and only delays one that is down.
+//! There are two kinds of problem:
+//!
+//! - A failing probe, such as the `health` command or a check of a network interface. Probes also
+//!   run on followers, so their results are current. A failing probe rules the node out for that
+//!   service.
+//! - A failed run, such as a crash. Services run only on the master, so a follower's last failed
+//!   run may be long ago and its cause may be gone. A service that works on the master is not moved
+//!   to such a node. A service that is down is moved there, but only after a delay.
 
 use alloc::collections::BTreeSet;
 
 use super::outages::Workload;
 use crate::data::fitness::{Doubt, Suitability, Unfitness};
 
-/// How much speaks against a node. The fields are compared in this order.
+/// How serious a node's problems are; less is better. The fields are compared in the order of their
+/// declaration.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct Severity {
     unfitness: Option<UnfitnessRank>,
+    /// Whether the node reports itself as fit although a service failed when it last ran there.
     has_failed_run: bool,
     pub(super) doubt: Option<Doubt>,
 }
 
+/// The reasons for unfitness, ordered from the mildest to the most serious.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum UnfitnessRank {
-    Failing { by_probes: usize, in_all: usize },
+    /// Some services fail: `in_all` in total, of which `by_probes` fail their probes.
+    Failing {
+        by_probes: usize,
+        in_all: usize,
+    },
     Starting,
     Broken,
     Leaving,
 }
 
 impl Suitability {
-    /// Whether nothing is known against the node, as a failback demands (R41).
+    /// Returns whether the node has no known problem at all, which a failback requires (R41).
     pub(crate) fn is_beyond_doubt(&self) -> bool {
         self.unfitness.is_none() && self.failed_runs.is_empty() && self.doubt.is_none()
     }
 
-    /// Whether the node is ready for one service. A node with a lesser doubt says itself which
-    /// services that concerns.
+    /// Returns whether the node is expected to be able to run `service`. Returns false in these
+    /// cases:
+    ///
+    /// - The node has a current problem with the service.
+    /// - The service failed in its last run on the node.
+    /// - The node gave up mastership because a hook or program kept failing (`Doubt::GaveUp`).
+    ///
+    /// The other `Doubt` values are ignored. They concern individual services, which the node
+    /// reports separately.
     pub fn would_run(&self, service: &str) -> bool {
         !self.cannot_run(&Workload::Service(service.into()))
             && !self.failed_runs.contains(service)
             && !self.has_given_up()
     }
 
-    /// The `backup` steps of all nodes stop when the master is lost, so they decide no order. Neither
-    /// does a stopped service.
+    /// Returns the key by which nodes are ranked.
+    ///
+    /// The key ignores the two mildest kinds of `Doubt`:
+    ///
+    /// - `StoppedAfterFailure`: a service failed on the node, and was then stopped cluster-wide.
+    /// - `AwaitsBackup`: the `backup` steps, which a service runs on followers, are not running.
+    ///   This is true of every node once the master is lost.
     pub(super) fn severity(&self) -> Severity {
         let unfitness = self.unfitness.as_ref().map(|unfitness| match unfitness {
             Unfitness::Failing { services } => UnfitnessRank::Failing {
@@ -51,15 +75,18 @@ impl Suitability {
             Unfitness::Broken => UnfitnessRank::Broken,
             Unfitness::Leaving => UnfitnessRank::Leaving,
         });
+
         Severity {
             unfitness,
-            // A node of 0.10 calls itself fit again some time after a failed run.
+            // A node with a failed run is normally unfit. Only a peer of version 0.10 can be fit
+            // and still list a failed run, because that version reports itself as fit again after a
+            // while.
             has_failed_run: self.unfitness.is_none() && !self.failed_runs.is_empty(),
             doubt: self.doubt.filter(|it| *it > Doubt::AwaitsBackup),
         }
     }
 
-    /// The services that its probes rule out; `None` if the node is unfit as a whole.
+    /// Returns the services whose probes fail on the node, or `None` if the whole node is unfit.
     pub(crate) fn ruled_out(&self) -> Option<BTreeSet<Workload>> {
         match &self.unfitness {
             None => Some(BTreeSet::new()),
@@ -71,18 +98,27 @@ impl Suitability {
         }
     }
 
-    /// Whether something that is true now keeps `workload` from working there.
+    /// Returns whether a current problem, as opposed to a past failure, prevents the node from
+    /// running `workload`.
     pub(super) fn cannot_run(&self, workload: &Workload) -> bool {
         match (&self.unfitness, workload) {
+            // A node without any problem can run every workload. Failing services do not keep a
+            // node from running hooks and programs.
             (None, _) | (Some(Unfitness::Failing { .. }), Workload::Programs) => false,
+            // `services` also lists services that merely failed in their last run. Those are not a
+            // current problem.
             (Some(Unfitness::Failing { services }), Workload::Service(name)) => {
                 services.contains(name) && !self.failed_runs.contains(name)
             }
+            // The node cannot run the workload in the two remaining cases:
+            // - The whole node is unfit.
+            // - Some services fail, and `workload` is `Workload::Node`, which stands for the node
+            //   as a whole.
             (Some(_), _) => true,
         }
     }
 
-    /// What failed when the node last ran it.
+    /// Returns the workloads that failed when the node last ran them.
     pub(super) fn past_failures(&self) -> BTreeSet<Workload> {
         let mut failures: BTreeSet<_> =
             self.failed_runs.iter().cloned().map(Workload::Service).collect();
@@ -92,6 +128,7 @@ impl Suitability {
         failures
     }
 
+    /// Returns whether the node ended its last mastership because a hook or a program kept failing.
     pub(crate) fn has_given_up(&self) -> bool {
         self.doubt == Some(Doubt::GaveUp)
     }

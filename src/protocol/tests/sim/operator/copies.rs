@@ -1,7 +1,9 @@
-//! One disk that lives twice: a machine that was copied while it ran, a disk that a snapshot rolled
-//! back in place, and `confirm-moved` where the state was not moved.
-//! Leaves out what no node could notice ("Limits of recovery" in the manual): whoever hears one
-//! of two copies hears the other, and of a disk that forgot something all others know that.
+//! Simulates the ways in which a node's state gets duplicated: cloning a running machine, rolling a
+//! disk back to a snapshot, and running `confirm-moved` on a state that was only copied.
+//!
+//! The simulation leaves out the cases that no node could detect (see "Limits of recovery" in the
+//! manual). It therefore has two restrictions. A peer that can reach a machine can always reach its
+//! clone too. A disk is rolled back only to a state that all other nodes know to be outdated.
 
 use core::time::Duration;
 
@@ -10,93 +12,111 @@ use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::configs;
 use crate::tests::sim::counters::Count;
 use crate::tests::sim::faults::{Kind, Undo};
-use crate::tests::sim::operator::identity::Marks;
+use crate::tests::sim::operator::marks::Marks;
 use crate::tests::sim::world::{Due, World};
 
-/// Two machines whose daemons use one key and one disk's state.
+/// A machine and its clone, whose daemons run with the same key and started from the same state.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Twins {
     original: usize,
     copy: usize,
-    /// Whose calls the copy answers, a bit each: both have one address.
+    /// The clone and the original have the same address. Bit `i` is set if a connection from
+    /// machine `i` to that address reaches the clone.
     answers: u16,
 }
 
-/// What a hypervisor keeps of a disk.
+/// A hypervisor's snapshot of a node's disk.
 #[derive(Clone)]
 pub(crate) struct Snapshot {
     record: Durable,
+    /// How many writes this node had seen on each peer's disk, as stored when the snapshot was
+    /// taken.
     marks: Marks,
 }
 
 impl Snapshot {
-    /// A disk on which nothing was written since it was founded.
+    /// Returns the snapshot of a disk that has not been written since its node was founded.
     pub(crate) fn of(record: Durable) -> Self {
         Self { record, marks: Marks::new() }
     }
 }
 
 impl World {
-    /// The machine that answers when this one calls that node.
+    /// Returns the machine that answers when machine `from` connects to node `id`. This may be a
+    /// clone of that node.
     pub(crate) fn reached(&self, from: usize, id: &crate::types::NodeId) -> Option<usize> {
         let there = self.at_address(id)?;
-        let twins = self.twins().filter(|twins| twins.original == there);
-        let copy = twins.filter(|twins| twins.answers & 1 << from != 0).map(|twins| twins.copy);
-        Some(copy.unwrap_or(there))
+        if let Some(twins) = self.twins()
+            && twins.original == there
+            && twins.answers & 1 << from != 0
+        {
+            return Some(twins.copy);
+        }
+        Some(there)
     }
 
-    /// The machine whose cables this one uses: whoever hears a copy hears its original.
+    /// Returns the machine whose network links `machine` uses. A clone shares the links of its
+    /// original, so a peer reaches either both or neither.
     pub(crate) fn wire(&self, machine: usize) -> usize {
-        let twins = self.twins().filter(|twins| twins.copy == machine);
-        twins.map_or(machine, |twins| twins.original)
+        match self.twins() {
+            Some(twins) if twins.copy == machine => twins.original,
+            _ => machine,
+        }
     }
 
     fn twins(&self) -> Option<Twins> {
         self.operators.as_ref()?.twins
     }
 
+    /// Returns whether `machine` is the running clone of another machine.
     pub(super) fn is_copy(&self, machine: usize) -> bool {
         self.twins().is_some_and(|twins| twins.copy == machine)
     }
 
-    /// A machine is copied while it runs, its identity included, and both go on.
+    /// Clones a running machine, including its identity. Both machines keep running.
     pub(super) fn copy_machine(&mut self, node: usize) {
         let free = self.free_machines(node);
         let machine = &self.machines[node];
-        let is_there = self.at_address(&machine.id) == Some(node);
-        let is_at_work = is_there && !needs_nobody(machine.disk.record());
-        if free.is_empty() || self.twins().is_some() || !is_at_work {
+        let is_at_its_address = self.at_address(&machine.id) == Some(node);
+        let is_detectable = is_at_its_address && !has_majority_of_one(machine.disk.record());
+        if free.is_empty() || self.twins().is_some() || !is_detectable {
             return;
         }
+
         let copy = self.draw.pick(&free);
         self.copy_state(node, copy);
-        self.live_twice(node, copy);
+        self.run_both(node, copy);
     }
 
-    /// All that is on one machine comes to another.
+    /// Copies the node name and the whole stored state from machine `original` to machine `copy`.
     pub(crate) fn copy_state(&mut self, original: usize, copy: usize) {
         let record = self.machines[original].disk.record().clone();
-        let marks = self.marks_of(original);
+        let marks = self.stored_marks(original);
         self.machines[copy].id = self.machines[original].id.clone();
         self.put_state(copy, record, marks);
     }
 
-    /// Both live until somebody stops the copy. Often people copy what seems to be in trouble.
-    fn live_twice(&mut self, original: usize, copy: usize) {
-        let some = self.draw.below(1 << self.plan.size);
-        let answers = u16::try_from(some).expect("at most nine machines");
+    /// Starts the clone beside its original, and schedules the operator's command that stops the
+    /// clone.
+    fn run_both(&mut self, original: usize, copy: usize) {
+        let mask = self.draw.below(1 << self.plan.size);
+        let answers = u16::try_from(mask).expect("at most nine machines");
         let lasts = self.promise() * 12;
         let lasts = self.draw.between(Duration::from_millis(1), lasts);
+
+        // Operators often clone a machine that seems to be in trouble, so half of the time the
+        // network is also partitioned.
         if self.draw.one_in(2) {
             let links = self.links_of(Kind::Bridge, original);
             self.cut_for(links, lasts);
         }
+
         self.start_copy(original, copy, answers);
         self.follow_up(lasts, Kind::Operator, copy);
     }
 
-    /// A daemon starts from a copied state while the original runs. The machines in `answers`, a
-    /// bit each, reach the copy instead.
+    /// Starts a daemon from a copied state while the original runs. `answers` is a bit mask of the
+    /// machines whose connections reach the copy instead of the original.
     pub(crate) fn start_copy(&mut self, original: usize, copy: usize, answers: u16) {
         if let Some(operators) = self.operators.as_mut() {
             operators.written_at[copy] = copy;
@@ -106,7 +126,8 @@ impl World {
         self.start(copy);
     }
 
-    /// Somebody stops the copy. What it wrote stays there, and is known as a copy from now on.
+    /// Stops the running clone, if there is one. Its state stays on its disk, but is marked as a
+    /// copy, so that no daemon starts from it.
     pub(super) fn stop_copy(&mut self) {
         let Some(operators) = self.operators.as_mut() else { return };
         let Some(twins) = operators.twins.take() else { return };
@@ -114,21 +135,25 @@ impl World {
         self.crash(twins.copy);
     }
 
-    /// A copy is not kept when its original has ended: that would be a disk that forgot something,
-    /// and nobody need have noticed that yet.
+    /// Stops the clone of `node`, if there is one. Called when the original daemon ends.
+    ///
+    /// A clone that kept running alone would replace the original, but lack its latest writes. The
+    /// peers might be unable to detect that, so the simulator leaves this case out.
     pub(crate) fn end_copy_of(&mut self, node: usize) {
         if self.twins().is_some_and(|twins| twins.original == node) {
             self.stop_copy();
         }
     }
 
-    /// The hypervisor keeps the first state of each machine, and a later one.
+    /// Takes a snapshot of the machine's disk. Only the first and the latest snapshot of each
+    /// machine are kept.
     pub(super) fn take_snapshot(&mut self, node: usize) {
-        let is_there = !self.machines[node].is_away && self.is_at_home(node);
-        if !self.plan.has_copies || !is_there {
+        let has_usable_state = !self.machines[node].is_away && self.may_run_daemon(node);
+        if !self.plan.has_copies || !has_usable_state {
             return;
         }
-        let marks = self.marks_of(node);
+
+        let marks = self.stored_marks(node);
         let record = self.machines[node].disk.record().clone();
         if let Some(operators) = self.operators.as_mut() {
             let kept = &mut operators.snapshots[node];
@@ -137,11 +162,13 @@ impl World {
         }
     }
 
-    /// A snapshot is put back, perhaps since the others have not reached each other for a while.
+    /// Rolls the disk back to a snapshot, either at once or after the network has been partitioned
+    /// for a while.
     pub(super) fn roll_back(&mut self, node: usize) {
         if self.draw.one_in(3) {
             return self.put_back(node);
         }
+
         let promise = self.promise();
         let links = self.links_of(Kind::Bridge, node);
         self.cut_for(links, promise * 8);
@@ -149,102 +176,125 @@ impl World {
         self.later(pause, Undo::PutBack(node));
     }
 
-    /// The machine starts with what was on its disk before.
+    /// Restores a random snapshot to the machine's disk, and restarts the machine. Only snapshots
+    /// qualify that every peer would recognize as outdated. Does nothing if there is none.
     pub(crate) fn put_back(&mut self, node: usize) {
         let ours = self.identity(node);
         let Some(operators) = &self.operators else { return };
-        let is_usable = |one: &&Snapshot| {
-            let is_ours = one.record.identity == ours && !needs_nobody(&one.record);
-            is_ours && self.is_known_to_be_old(node, &one.record)
+        let is_usable = |snapshot: &&Snapshot| {
+            let is_ours =
+                snapshot.record.identity == ours && !has_majority_of_one(&snapshot.record);
+            is_ours && self.is_rollback_detectable(node, &snapshot.record)
         };
         let usable: Vec<_> = operators.snapshots[node].iter().filter(is_usable).cloned().collect();
-        if usable.is_empty() || !self.is_at_home(node) {
+        if usable.is_empty() || !self.may_run_daemon(node) {
             return;
         }
+
         let snapshot = self.draw.pick(&usable);
         self.start_from(node, snapshot);
     }
 
-    /// The power goes, and comes back when the snapshot is on the disk.
+    /// Cuts the machine's power, restores `snapshot` to its disk, and starts the daemon again.
     pub(crate) fn start_from(&mut self, node: usize, snapshot: Snapshot) {
         self.lose_power(node);
         self.put_state(node, snapshot.record, snapshot.marks);
-        self.mark_old(node);
+        self.note_rollback(node);
         self.counters.add(Count::DisksRolledBack);
         self.start(node);
     }
 
-    /// `confirm-moved` where the state was copied: its old place lives on, or this is not all that
-    /// was in it at its end.
+    /// Simulates an operator who runs `confirm-moved` on a state that was copied instead of moved.
+    /// That is a mistake: the original may still be running, or may have written more since the
+    /// copy was made.
     pub(super) fn confirm_moved(&mut self, node: usize) {
         let ours = self.identity(node);
         let Some(operators) = &self.operators else { return };
         let is_copied = operators.written_at[node] != node && !operators.is_silenced[node];
-        if !is_copied || needs_nobody(self.machines[node].disk.record()) {
+        if !is_copied || has_majority_of_one(self.machines[node].disk.record()) {
             return;
         }
-        let is_same = |other: &usize| {
+
+        let has_same_identity = |other: &usize| {
             let machine = &self.machines[*other];
             *other != node && !machine.is_away && machine.disk.record().identity == ours
         };
-        let same: Vec<usize> = (0..self.plan.size).filter(is_same).collect();
+        let same_identity: Vec<usize> = (0..self.plan.size).filter(has_same_identity).collect();
+
+        // If the original is still running, the copy runs beside it as a clone.
         let there = self.at_address(&ours.node);
         let original = there.filter(|there| self.machines[*there].node.is_some());
         if let Some(original) = original {
-            if same.contains(&original) && self.twins().is_none() {
+            if same_identity.contains(&original) && self.twins().is_none() {
                 self.counters.add(Count::CopiesConfirmed);
-                self.live_twice(original, node);
+                self.run_both(original, node);
             }
             return;
         }
-        if !self.is_known_to_be_old(node, self.machines[node].disk.record()) {
+
+        // The original is not running, so the copy replaces it permanently. The copy may lack the
+        // original's latest writes, which amounts to a rollback of the disk. Simulate this only if
+        // every peer can detect the rollback.
+        if !self.is_rollback_detectable(node, self.machines[node].disk.record()) {
             return;
         }
-        same.iter().for_each(|other| self.machines[*other].is_gone = true);
+        for other in same_identity {
+            self.machines[other].is_gone = true;
+        }
         if let Some(operators) = self.operators.as_mut() {
             operators.written_at[node] = node;
             operators.addresses[configs::index(&ours.node)] = node;
         }
+
         self.counters.add(Count::CopiesConfirmed);
-        self.mark_old(node);
+        self.note_rollback(node);
         self.start(node);
     }
 
-    fn mark_old(&mut self, node: usize) {
+    /// Records that the disk of `node` has lost writes.
+    fn note_rollback(&mut self, node: usize) {
         if let Some(operators) = self.operators.as_mut() {
-            operators.is_old[node] = true;
+            operators.is_rolled_back[node] = true;
         }
     }
 
-    /// Whether a daemon may use a disk that has forgotten something, since nobody has told it yet.
-    pub(super) fn has_old_disk(&self) -> bool {
+    /// Returns whether some machine has a rolled-back disk from which a daemon can still run. A
+    /// daemon stops for good once a peer tells it of the rollback.
+    pub(super) fn has_rolled_back_disk(&self) -> bool {
         let is_used = |node: usize| {
             let machine = &self.machines[node];
-            !machine.is_away && !machine.is_gone && self.is_at_home(node)
+            !machine.is_away && !machine.is_gone && self.may_run_daemon(node)
         };
         let Some(operators) = &self.operators else { return false };
-        (0..self.plan.size).any(|node| operators.is_old[node] && is_used(node))
+        (0..self.plan.size).any(|node| operators.is_rolled_back[node] && is_used(node))
     }
 
-    fn marks_of(&self, node: usize) -> Marks {
+    /// Returns the write counts of the peers' disks, as stored in the state file of `node`.
+    fn stored_marks(&self, node: usize) -> Marks {
         let operators = self.operators.as_ref();
-        operators.map_or_else(Marks::new, |operators| operators.checks[node].kept.clone())
+        operators.map_or_else(Marks::new, |operators| operators.marks[node].stored.clone())
     }
 
-    /// A machine has this state, with what was kept beside the record, and no daemon yet.
+    /// Installs the state `record` on a machine, without starting a daemon. `marks` is stored with
+    /// it, and holds the number of disk writes that each peer has reported.
     pub(super) fn put_state(&mut self, node: usize, record: Durable, marks: Marks) {
         self.settle_in(node, record);
-        // Sessions ended with the last daemon; what was said to it reaches no other.
-        let is_for_it = |due: &Due| matches!(due, Due::Deliver { to, .. } if *to == node);
-        self.queue.forget_after(TrueTime::default(), is_for_it);
+
+        // The sessions ended with the previous daemon, so messages that are still in flight must
+        // not reach the next one.
+        let is_for_node = |due: &Due| matches!(due, Due::Deliver { to, .. } if *to == node);
+        self.queue.forget_after(TrueTime::default(), is_for_node);
+
         if let Some(operators) = self.operators.as_mut() {
-            operators.checks[node].kept = marks;
+            operators.marks[node].stored = marks;
         }
     }
 }
 
-/// Whether its node could lead without a word to anybody, who might know better.
-fn needs_nobody(record: &Durable) -> bool {
+/// Returns whether a configuration in `record` has only one voter. Such a voter can become master
+/// without contacting any peer. Only peers can detect a cloned or rolled-back disk, so that would
+/// go unnoticed.
+fn has_majority_of_one(record: &Durable) -> bool {
     let documents = [&record.accepted, &record.committed];
     documents.iter().any(|document| document.config.members.majority() == 1)
 }

@@ -1,4 +1,8 @@
-//! Scenes about data positions, with a master that writes until its programs are dead.
+//! Scenarios in which elections depend on how recent each node's copy of a database is (its data
+//! *position*). The master keeps writing until its programs have exited.
+//!
+//! The simulator fails a scenario if a new master lacks confirmed writes, so some scenarios need no
+//! assertion.
 
 use core::time::Duration;
 
@@ -7,15 +11,21 @@ use crate::effects::ClientRequest;
 use crate::tests::sim::configs::{self, Customs};
 use crate::tests::test_cluster::{A, B, C, TestCluster};
 
+/// Settings under which a voter rejects any candidate whose data is older than its own.
 const NO_LAG: Customs = Customs { max_lag: Some(0), ..Customs::PLAIN };
+/// Settings under which a successor's data position may be at most 100 below that of the lost
+/// master.
 const LIMITED: Customs = Customs { max_lag_on_failover: Some(100), ..Customs::PLAIN };
 
+/// Waits until a node other than A is master, and then for one more second.
 fn await_other_master(stage: &mut TestCluster) {
-    stage.await_that("another acts", |stage| stage.acting().is_some_and(|node| node != A));
+    stage
+        .await_that("another node is master", |stage| stage.acting().is_some_and(|node| node != A));
     stage.run_for(SECOND);
 }
 
-/// R96: the last writes reach only c, long before the next periodic sample.
+/// R96: the master's last writes reach only C. The election comes long before the next periodic
+/// measurement of the data positions, but the new master must still have those writes.
 pub(super) fn the_last_writes_reach_one_replica(mut stage: TestCluster) {
     stage.run_database(NO_LAG);
     stage.replica(B).is_stalled = true;
@@ -23,7 +33,11 @@ pub(super) fn the_last_writes_reach_one_replica(mut stage: TestCluster) {
     await_other_master(&mut stage);
 }
 
-/// R96: c loses the master first, and b keeps the lease alive while only c gets the writes.
+/// R96: the master may keep writing after one voter's promise to it has expired. The next master
+/// must have those writes.
+///
+/// C is cut off from the master A first, so its promise expires first. B's promise keeps A's lease
+/// valid a little longer. What A writes in that time reaches only the database replica on C.
 pub(super) fn the_lease_outlasts_a_promise(mut stage: TestCluster) {
     stage.run_database(NO_LAG);
     stage.cut(A, C);
@@ -34,53 +48,70 @@ pub(super) fn the_lease_outlasts_a_promise(mut stage: TestCluster) {
     await_other_master(&mut stage);
 }
 
-/// R96: only e has the newest data, and b could win without its vote.
+/// R96: only E has the newest data. E must win, although B could get a majority without E's vote.
 pub(super) fn a_majority_lacks_the_newest_data(mut stage: TestCluster) {
     stage.run_database(NO_LAG);
-    [B, C, D].into_iter().for_each(|node| stage.replica(node).is_stalled = true);
+    for node in [B, C, D] {
+        stage.replica(node).is_stalled = true;
+    }
     stage.run_for(SECOND);
     stage.crash(A);
     await_other_master(&mut stage);
     assert!(stage.acting() == Some(E), "P8 the newest data of all that are heard wins");
 }
 
-/// R97: the successor stops receiving writes while the master's programs are stopping.
+/// R97: the successor stops receiving writes while the master's programs are stopping. The handover
+/// must be cancelled.
 pub(super) fn the_successor_misses_the_last_writes(mut stage: TestCluster) {
     stage.run_database(Customs::PLAIN);
-    // It applies to programs that start from now on.
+
+    // `work_stubbornly` makes A's programs slow to stop, but it affects only programs that start
+    // later. Move mastership to B and back, so that A starts its programs anew.
     stage.work_stubbornly(A);
     for (from, to) in [(A, B), (B, A)] {
         stage.ask(from, ClientRequest::Transfer { to: Some(configs::name(to)) });
         stage.run_for(SECOND);
     }
+
     stage.client_request(A, ClientRequest::Transfer { to: Some(configs::name(B)) });
-    stage.await_that("it stops", |stage| stage.status(A).acting_until.is_none());
+    stage.await_that("a begins to stop", |stage| stage.status(A).acting_until.is_none());
     stage.replica(B).is_stalled = true;
     stage.run_for(SECOND * 5);
     assert!(stage.acting() == Some(A), "P9 a handover to older data is called off");
 }
 
-/// R98: the only replica is far behind when all daemons are killed. The master stays away.
+/// R98: the replica on B is far behind the master A when all daemons are killed. Only B and C
+/// restart. B must not take over.
 pub(super) fn all_restart_without_the_master(mut stage: TestCluster) {
     stage.run_database(LIMITED);
     stage.run_for(SECOND * 10);
     stage.accept_loss();
     stage.replica(B).is_stalled = true;
     stage.run_for(SECOND * 15);
-    [A, B, C].into_iter().for_each(|node| stage.crash(node));
-    [B, C].into_iter().for_each(|node| stage.restart(node));
+
+    for node in [A, B, C] {
+        stage.crash(node);
+    }
+    for node in [B, C] {
+        stage.restart(node);
+    }
     stage.run_for(SECOND * 10);
     assert!(stage.acting().is_none(), "P8 nobody leads who is far behind the lost master");
 }
 
-/// R99: all replicas keep up with a busy master, and sample at other times than it.
+/// R99: the master writes constantly, and all replicas keep up. Each node reads its data position
+/// at a different moment, so the reported positions differ. Even so, no replica may be reported as
+/// lagging.
 pub(super) fn replicas_keep_up_under_load(mut stage: TestCluster) {
+    // The `position` command takes a different time on each node.
     stage.replica_times(&[10, 700, 1_400].map(Duration::from_millis));
     stage.run_database(NO_LAG);
     stage.run_for(SECOND * 10);
+
     for _ in 0..100 {
         stage.run_for(SECOND / 4);
-        let is_quiet = [A, B, C].into_iter().all(|node| stage.status(node).blockers.is_empty());
-        assert!(is_quiet, "P8 a replica that keeps up is not reported as lagging");
+        let has_no_blockers =
+            [A, B, C].into_iter().all(|node| stage.status(node).blockers.is_empty());
+        assert!(has_no_blockers, "P8 a replica that keeps up is not reported as lagging");
     }
 }

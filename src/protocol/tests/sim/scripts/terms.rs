@@ -1,5 +1,6 @@
-//! A scene about terms that were used elsewhere.
-//! Never decides which rule it is played without; `scripts` does.
+//! A scenario in which an edit of the configuration sets the term far above the current one.
+//!
+//! `SCRIPTS` in the parent module lists the rule that this scenario tests.
 
 use std::sync::Arc;
 
@@ -9,7 +10,9 @@ use crate::tests::sim::configs;
 use crate::tests::test_cluster::{A, B, C, TestCluster};
 use crate::types::{TERM_JUMP_MAX, Term};
 
-/// The document names a term far beyond any that a node believes unasked; c learns of it later.
+/// An edit sets the `term` in the configuration far above the current term. Nodes reject such a
+/// jump in a peer's message, but must accept it in the configuration. That includes C, which is
+/// down during the edit. All nodes must end up in a term above the configured one.
 pub(super) fn the_document_names_a_term(mut stage: TestCluster) {
     let named = Term(TERM_JUMP_MAX * 1_000);
     stage.crash(C);
@@ -19,10 +22,12 @@ pub(super) fn the_document_names_a_term(mut stage: TestCluster) {
     };
     Arc::make_mut(&mut document.config).term = named;
     stage.ask(A, ClientRequest::Propose { revision, document });
+
     stage.run_for(SECOND);
     stage.restart(C);
     stage.run_for(SECOND * 2);
-    assert_eq!(stage.acting(), Some(A), "it goes on where it was");
+
+    assert_eq!(stage.acting(), Some(A), "a is still the master");
     let terms = [A, B, C].map(|node| stage.term(node));
     let is_above = terms.iter().all(|term| *term > named);
     assert!(is_above, "P2 a mastership is above each term that its document names: {terms:?}");

@@ -1,8 +1,13 @@
-//! The simulator of services: three machines with the real election, the real order of stopping, the
-//! real record of holders and the real state machine of the runner. Daemons, runners, records,
-//! fences and the starts, checks, probes and stops of services fail at random, and the three promises
-//! are checked after every event. A quarter of the seeds have no operator: their faults follow a
-//! schedule, and [`availability`] judges the outages and interruptions.
+//! A simulator for services. It runs three machines with the production code for these parts: the
+//! election, the order in which programs are stopped, the record of holders (the nodes that may not
+//! have cleaned up), and the state machine of the service runner.
+//!
+//! Daemons, runners, writes of records and `fence` hooks fail at random, as do the starts, checks,
+//! probes and stops of services. The three guarantees listed in `oracles` are checked after every
+//! event.
+//!
+//! A quarter of the seeds are *unattended*: no operator intervenes, faults follow a schedule, and
+//! [`availability`] checks the outages and interruptions.
 //!
 //! ```text
 //! scenario, schedule ──► host ──┬── daemon    Node, LeaseHolders, Takeover, a job, the fence hook
@@ -11,10 +16,12 @@
 //!                               └── program   a `master` hook, or `quorate run`
 //! ```
 //!
-//! Clocks, the daemon's disk and membership do not fail here; the simulator of the election covers
-//! those. `tests/tools/sim/sweep 1..100001 --services` runs many seeds.
-//! `SERVICE_SEEDS=7..8 cargo test sim::services::every_seed -- --nocapture` traces one.
-//! With `SERVICE_UNATTENDED=1`, only the unattended seeds run.
+//! Clocks, the daemon's disk and membership do not fail here. The election simulator covers those
+//! faults.
+//!
+//! - `tests/tools/sim/sweep 1..100001 --services` runs many seeds.
+//! - `SERVICE_SEEDS=7..8 cargo test sim::services::every_seed -- --nocapture` traces one seed.
+//! - With `SERVICE_UNATTENDED=1`, only the unattended seeds run.
 
 mod world;
 mod host;
@@ -42,12 +49,14 @@ use availability::Harm;
 use plan::Plan;
 use world::World;
 
-/// The seeds of every `cargo test`.
+/// The seeds that a plain `cargo test` runs.
 const SEEDS: Range<u64> = 1..401;
-/// Each mutant has to be noticed within these.
+/// The seeds that are tried while a rule of the runner is disabled. For each rule, at least one of
+/// these seeds must fail.
 const MUTANT_SEEDS: Range<u64> = 1..3001;
 
-/// What has to have happened, so that the seeds show anything.
+/// The names of counted events that must each occur in at least one seed. Otherwise the test could
+/// pass without ever exercising these cases.
 const EXPECTED: [&str; 18] = [
     "a call-off",
     "a confirmation",
@@ -76,16 +85,22 @@ fn every_seed_keeps_the_promises_of_services() {
         let (first, end) = text.split_once("..").expect("SERVICE_SEEDS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     });
+
     let Totals { counts, seconds, harm, broken } = sweep(&seeds);
     println!("seeds {seeds:?}: {counts:?}, {:.1} cluster-hours", seconds as f64 / 3600.0);
     println!("{harm}");
+
     let broken: Vec<_> = broken.iter().map(|(seed, why)| format!("seed {seed}: {why}")).collect();
     assert!(broken.is_empty(), "{} seeds broke a promise:\n{}", broken.len(), broken.join("\n"));
+
+    // A small or filtered set of seeds need not cover every expected event.
     let missing: Vec<_> = EXPECTED.iter().filter(|it| !counts.contains_key(*it)).collect();
     let is_sample = seeds.count() < 100 || are_only_unattended();
     assert!(missing.is_empty() || is_sample, "no seed had {missing:?}");
 }
 
+/// Checks that some seed fails when a rule of the runner is disabled, and that the same seed passes
+/// with the rule.
 #[test]
 fn every_rule_of_the_runner_is_needed() {
     for &rule in RunnerRule::ALL {
@@ -94,8 +109,8 @@ fn every_rule_of_the_runner_is_needed() {
             .into_iter()
             .find_map(|seed| World::new(seed, false).run().err().map(|why| (seed, why)));
         DISABLED.set(None);
-        let (seed, why) =
-            found.unwrap_or_else(|| panic!("no seed notices the absence of {rule:?}"));
+
+        let (seed, why) = found.unwrap_or_else(|| panic!("no seed fails with {rule:?} disabled"));
         assert_eq!(World::new(seed, false).run(), Ok(()), "seed {seed} fails with {rule:?} too");
         println!("without {rule:?}, seed {seed}: {why}");
     }
@@ -105,11 +120,15 @@ fn are_only_unattended() -> bool {
     env::var_os("SERVICE_UNATTENDED").is_some()
 }
 
+/// The combined results of all seeds of a sweep.
 #[derive(Default)]
 struct Totals {
+    /// How often each counted event occurred.
     counts: BTreeMap<&'static str, u64>,
+    /// The total simulated time.
     seconds: u64,
     harm: Harm,
+    /// The violation found in each failing seed.
     broken: BTreeMap<u64, String>,
 }
 
@@ -118,13 +137,18 @@ fn sweep(seeds: &Range<u64>) -> Totals {
     let remaining = Mutex::new(seeds.clone());
     let next = || remaining.lock().unwrap().next();
     let totals = Mutex::new(Totals::default());
+
+    // Each thread takes seeds from `remaining`, and adds its results to `totals`.
     let work = || {
         while let Some(seed) = next() {
             if are_only_unattended() && !Plan::draw(&mut Draw::new(seed)).is_unattended {
                 continue;
             }
-            let mut world = World::new(seed, seeds.end - seeds.start == 1);
+
+            let is_traced = seeds.end - seeds.start == 1;
+            let mut world = World::new(seed, is_traced);
             let verdict = world.run();
+
             let mut totals = totals.lock().unwrap();
             if let Err(why) = verdict {
                 totals.broken.insert(seed, why);
@@ -136,6 +160,7 @@ fn sweep(seeds: &Range<u64>) -> Totals {
             }
         }
     };
+
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(work);

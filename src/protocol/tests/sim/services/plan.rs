@@ -1,4 +1,4 @@
-//! The cluster of one seed: its settings, and what it runs.
+//! The configuration of the simulated cluster for one seed: its settings and its workloads.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -16,31 +16,43 @@ use crate::timing::Timing;
 /// How long a planned stop of a service may take.
 pub(super) const STOP_LIMIT: Duration = seconds(20);
 
+/// Everything about a run that is drawn in advance.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
     pub(super) settings: Settings,
+    /// Whether the nodes have a `fence` hook.
     pub(super) has_fence: bool,
-    /// How long the `start` and the `stop` of the disk take.
+    /// How long the `start` of the `disk` service takes.
     pub(super) start_takes: Duration,
+    /// How long the `stop` of the `disk` service takes.
     pub(super) stop_takes: Duration,
+    /// Whether the run includes faults that can cost the master its lease, such as killed
+    /// processes.
     pub(super) loses_leases: bool,
+    /// Whether the run has no operator, and its faults follow a `Schedule`.
     pub(super) is_unattended: bool,
-    /// How many nodes may lead. The others are witnesses.
+    /// The number of nodes that may become master. The remaining nodes are witnesses.
     pub(super) machines: usize,
+    /// The services and programs that the master runs.
     pub(super) workloads: &'static [Workload],
+    /// The kind of `Workload::Program`, if `workloads` contains it.
     pub(super) program: Option<ProgramKind>,
-    /// The service with `on_fail: alert`. That key does not apply to its `health`.
+    /// The service that has `on_fail: alert`, if any. Its crashes do not move mastership, but a
+    /// failure of its `health` command still does.
     pub(super) only_alerts: Option<Workload>,
-    /// Whether the service of the disk has a `position`, and `backup` steps.
+    /// Whether the `disk` service has a `position` command.
     pub(super) has_position: bool,
+    /// Whether the `disk` service has `backup` steps, which run on followers.
     pub(super) has_backup: bool,
-    /// Whether the program of `web` exits until the disk of its machine has started.
+    /// Whether the command of the `web` service fails until the disk has started on the same
+    /// machine.
     pub(super) web_needs_disk: bool,
+    /// Whether the `disk` service has an IP address.
     has_address: bool,
 }
 
 impl Plan {
-    /// The plan of a scripted test: no failback, fence or address.
+    /// Returns the plan for scripted tests, which has no failback, `fence` hook or address.
     pub(super) fn plain(stop_takes: Duration) -> Self {
         let timing = Timing::new(seconds(1), seconds(6), seconds(1), 10_000, millis(50)).unwrap();
         Self {
@@ -61,10 +73,12 @@ impl Plan {
         }
     }
 
+    /// Draws a random plan. One plan in four has no operator.
     pub(super) fn draw(draw: &mut Draw) -> Self {
         if draw.one_in(4) { Self::unattended(draw) } else { Self::attended(draw) }
     }
 
+    /// Draws a plan for a run in which an operator intervenes.
     pub(super) fn attended(draw: &mut Draw) -> Self {
         let mut plan = Self::plain(draw.pick(&[millis(50), seconds(3), seconds(12)]));
         plan.settings.failback = draw.pick(&[Failback::Never, Failback::After(seconds(12))]);
@@ -74,9 +88,11 @@ impl Plan {
         plan
     }
 
+    /// Draws a plan for a run without an operator.
     fn unattended(draw: &mut Draw) -> Self {
         let mut plan = Self { is_unattended: true, loses_leases: false, ..Self::attended(draw) };
         plan.machines = draw.pick(&[NODES, NODES, NODES - 1]);
+
         plan.workloads = match draw.below(8) {
             0 => &[Workload::Disk],
             1 => &[Workload::Web],
@@ -84,15 +100,19 @@ impl Plan {
             3 => &[Workload::Web, Workload::Program],
             _ => &SERVICES,
         };
+
         if plan.workloads.contains(&Workload::Program) {
             plan.program = Some(draw.pick(&[ProgramKind::Hook, ProgramKind::Run]));
         }
         if plan.workloads == SERVICES && draw.one_in(8) {
             plan.only_alerts = Some(draw.pick(&SERVICES));
         }
+
+        // The remaining settings apply only to the `disk` service.
         if !plan.workloads.contains(&Workload::Disk) {
             return Self { stop_takes: QUICK, ..plan };
         }
+
         plan.start_takes = draw.pick(&[QUICK, QUICK, QUICK, seconds(45)]);
         plan.web_needs_disk =
             plan.workloads == SERVICES && plan.start_takes > QUICK && draw.one_in(3);
@@ -111,11 +131,17 @@ impl Plan {
         roles
     }
 
+    /// Returns the service definitions on `node`, by name. A witness has none.
     pub(super) fn services(&self, node: usize) -> BTreeMap<String, Definition> {
         let mut disk = definition(vec![script("attach", "detach")]);
-        disk.addresses.extend(self.has_address.then(|| "192.0.2.10".to_owned()));
-        disk.backup.extend(self.has_backup.then(|| command(REPLICATE)));
+        if self.has_address {
+            disk.addresses.push("192.0.2.10".to_owned());
+        }
+        if self.has_backup {
+            disk.backup.push(command(REPLICATE));
+        }
         disk.has_position = self.has_position;
+
         let unit = Step::Unit { name: "web".into(), timeout: START_TIMEOUT };
         let web = definition(vec![unit, command("worker")]);
 
@@ -131,13 +157,16 @@ impl Plan {
     }
 }
 
+/// Returns the definition of a service that consists of the steps `run`.
 pub(super) fn definition(run: Vec<Step>) -> Definition {
     let digest = format!("{run:?}");
     Definition { digest, run, stop: STOP_LIMIT, moves_on_failure: true, ..Definition::default() }
 }
 
+/// Returns a script step with these `start` and `stop` commands.
 pub(super) fn script(start: &str, stop: &str) -> Step {
-    let [start, stop] = [start, stop].map(|it| Some(vec![it.to_owned()]));
+    let start = Some(vec![start.to_owned()]);
+    let stop = Some(vec![stop.to_owned()]);
     Step::Script(ScriptStep { start, stop, check: None, user: None, timeout: START_TIMEOUT })
 }
 

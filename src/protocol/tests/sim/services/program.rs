@@ -1,7 +1,7 @@
-//! A `master` hook, or a program of `quorate run --restart`. Neither has a probe: when it keeps
-//! failing, it asks the daemon to step down.
+//! Simulates a `master` hook, or a program under `quorate run --restart`. Neither has a health
+//! probe. Instead, each asks the daemon to step down after repeated failures.
 //!
-//! The pauses are those of `node/hooks/scheduler.rs` and `cli/commands/run/restarts.rs`.
+//! The pauses between restarts mirror `node/hooks/scheduler.rs` and `cli/commands/run/restarts.rs`.
 
 use core::time::Duration;
 
@@ -15,22 +15,31 @@ use crate::takeover::HOOK_RETRIES;
 use crate::tests::sim::clock::TrueTime;
 use crate::types::Term;
 
-/// The first run of a hook, and the default of `hooks.retries`.
+/// The number of failed runs after which a hook gives up: the first run, plus the default number of
+/// `hooks.retries`.
 const HOOK_RUNS: u32 = 3;
+/// How long a node does not run for election after it has stepped down because of a failing hook.
 const HOOK_HOLD_OFF: Duration = seconds(60);
-/// `quorate run` gives up after this many exits in a row that came sooner than `QUICK`.
+/// `quorate run` gives up after this many consecutive runs that were shorter than `QUICK_EXIT`.
 const QUICK_EXITS: u32 = 5;
-const QUICK: Duration = seconds(10);
+/// A run that ends sooner than this counts as a failure to start.
+const QUICK_EXIT: Duration = seconds(10);
+/// How long a node stays out of elections after `quorate run` has made it step down. The pause
+/// starts at 60 s, and grows to at most 600 s with repeated step-downs.
 const RUN_HOLD_OFF: Backoff = Backoff::from_secs(60, 600);
 
+/// The way in which a program is run on the master.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ProgramKind {
+    /// A `master` hook.
     Hook,
+    /// A program under `quorate run --restart`.
     Run,
 }
 
 impl ProgramKind {
-    /// The longest time between two starts, and between two requests to step down.
+    /// Returns the longest time that a failing program may pause. This bounds both the time between
+    /// two of its starts, and the time between two of its requests to step down.
     pub(super) fn pause_max(self) -> Duration {
         match self {
             Self::Hook => HOOK_RETRIES.max,
@@ -39,15 +48,22 @@ impl ProgramKind {
     }
 }
 
+/// The state of the hook or program on one machine.
 pub(super) struct Program {
     kind: ProgramKind,
     pub(super) is_running: bool,
+    /// The end of the pause before the next start, if a pause is in progress.
     pub(super) paused_until: Option<TrueTime>,
-    /// Whether it has asked to step down in its last term, and has not run since.
+    /// Whether the program asked the daemon to step down in its last term, and has not run
+    /// successfully since.
     pub(super) has_given_up: bool,
+    /// The term in which this node is serving as master, if any.
     term: Option<Term>,
     started: TrueTime,
+    /// The number of consecutive failures.
     failures: u32,
+    /// The number of consecutive requests to step down. Each one keeps the node out of elections
+    /// for longer than the one before.
     step_downs: u32,
 }
 
@@ -56,14 +72,18 @@ impl Host {
         self.program.as_ref().is_some_and(|it| it.has_given_up)
     }
 
+    /// Starts the program if this node is master and no pause is pending. A defective program fails
+    /// immediately.
     pub(super) fn run_program(&mut self, bus: &mut Bus) {
         let is_defective = self.defect(Workload::Program).is_some();
         let Some(program) = &mut self.program else { return };
+
         program.follow(self.daemon.as_ref().and_then(Daemon::serving_term));
         program.paused_until.take_if(|end| *end <= bus.now);
         if program.term.is_none() || program.paused_until.is_some() {
             return;
         }
+
         if !program.is_running {
             program.is_running = true;
             program.started = bus.now;
@@ -72,6 +92,7 @@ impl Host {
             program.has_given_up = false;
             return;
         }
+
         self.steps.resources.failures.push(Workload::Program);
         if let (Some(request), Some(daemon)) = (program.fail(bus.now), &mut self.daemon) {
             bus.count("a request to step down");
@@ -99,11 +120,16 @@ impl Program {
         *self = Self { has_given_up: self.has_given_up, ..Self::new(self.kind) };
     }
 
+    /// Updates the term in which the node is master. A change of term stops the program.
     fn follow(&mut self, term: Option<Term>) {
-        if std::mem::replace(&mut self.term, term) == term {
+        if self.term == term {
             return;
         }
-        // Only the pause of `quorate run` after a request to step down outlasts the term.
+        self.term = term;
+
+        // The program may be in one of two pauses. A change of term cancels the pause before a
+        // restart. It does not cancel the pause that `quorate run` makes after it has asked the
+        // master to step down. That request resets `failures` to zero, which tells the two apart.
         if self.failures > 0 {
             self.paused_until = None;
         }
@@ -114,6 +140,8 @@ impl Program {
         self.failures = 0;
     }
 
+    /// Records a failure and schedules the restart. Returns a request to step down if the program
+    /// has failed too often.
     fn fail(&mut self, now: TrueTime) -> Option<ClientRequest> {
         self.is_running = false;
         let lived = now.since(self.started);
@@ -123,27 +151,36 @@ impl Program {
         }
     }
 
+    /// Handles the failure of a hook that had run for `lived`.
     fn fail_hook(&mut self, lived: Duration, now: TrueTime) -> Option<ClientRequest> {
+        // If the hook had been working before this failure, count its consecutive failures from
+        // zero again.
         if !lived.is_zero() {
             self.failures = 0;
         }
         self.paused_until = Some(now.after(HOOK_RETRIES.pause(self.failures)));
         self.failures += 1;
+
         let reason = StepDownReason::HookFailed;
         let request = ClientRequest::StepDown { hold_off: HOOK_HOLD_OFF, reason };
         (self.failures >= HOOK_RUNS).then_some(request)
     }
 
+    /// Handles the failure of a program under `quorate run` that had run for `lived`.
     fn fail_run(&mut self, lived: Duration, now: TrueTime) -> Option<ClientRequest> {
         self.failures += 1;
-        if lived >= QUICK {
+        if lived >= QUICK_EXIT {
             self.failures = 0;
             self.step_downs = 0;
         }
+
         if self.failures < QUICK_EXITS {
             self.paused_until = Some(now.after(restart_pause(self.failures)));
             return None;
         }
+
+        // The program has failed too often, so ask the master to step down. Each consecutive
+        // step-down keeps the node out of elections for longer.
         let hold_off = RUN_HOLD_OFF.pause(self.step_downs);
         self.failures = 0;
         self.step_downs += 1;

@@ -1,9 +1,12 @@
-//! What operators do and what goes wrong, for one seed.
+//! Generates the operator actions and the faults for one seed.
 //!
-//! In half of the attended seeds no lease is ever lost: operators move, restart and reboot, stops
-//! fail, and services break, one thing at a time. Then no service may be on two machines, whatever
-//! happens. In the other half processes are also killed and machines cut off, at any time. An
-//! unattended seed has no operator, and follows its [`Schedule`].
+//! A seed is *attended* if it has an operator. There are three kinds of seeds:
+//!
+//! - In half of the attended seeds, no lease is ever lost. Operators move mastership, restart
+//!   processes and reboot machines, stops fail, and services break, one at a time. In these seeds a
+//!   service must never be on two machines.
+//! - In the other half, processes are also killed and machines isolated, at any time.
+//! - An *unattended* seed has no operator. Its faults follow a [`Schedule`].
 
 use core::time::Duration;
 
@@ -23,48 +26,164 @@ use crate::runner::effects::Input as RunnerInput;
 use crate::runner::record::FoundRecord;
 use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::configs;
+use crate::types::NodeId;
 
-/// How often operators look, and faults may strike.
+/// The typical time between two turns. In each turn, an operator may act or a fault may be
+/// injected.
 const TURN: Duration = millis(1100);
-/// For how long new faults are drawn.
+/// The length of the initial phase in which new faults are injected.
 const STORM: Duration = seconds(80);
-/// The `--grace` of a job.
+/// The index of the node to which mastership fails back.
+const PREFERRED: usize = 0;
+/// The `--grace` of a job, which is how long a planned stop waits for the job to finish.
 const JOB_GRACE: Duration = seconds(10);
 
-/// The end of a fault.
+/// A scheduled action that ends a fault, or continues an operation of several steps. A `usize`
+/// field is the index of a node.
 #[derive(Clone, Copy, Debug)]
 enum Repair {
+    /// The defect of this workload ends.
     Defect(usize, Workload),
+    /// The `health` command of this node stops failing.
     Sick(usize),
+    /// The node's disk stops being busy, so that it can be detached again.
     Busy(usize),
+    /// The node's isolation from the network ends.
     Network(usize),
-    /// The heartbeats that a cut has lost can no longer cost a lease or a vote.
+    /// A placeholder that repairs nothing. It stays pending for a while after an isolation has
+    /// ended, because the missed heartbeats can still cost a lease or a vote. Until it is due, the
+    /// cluster does not count as recovered.
     Heartbeats,
+    /// The runner on this node can write its record of started steps to disk again.
     Disk(usize),
+    /// The machine is switched on.
     Power(usize),
+    /// An operator stops the master's unit during maintenance.
     StopByHand,
+    /// An operator ends maintenance.
     Maintenance,
-    /// The next machine of an orderly stop of all.
+    /// This machine shuts down, as part of an orderly shutdown of the whole cluster.
     ShutDown(usize),
+    /// All machines are switched on again, once all have finished shutting down.
     StartAll,
 }
 
+/// The scope of a restart that an operator requests.
+#[derive(Clone, Copy)]
+enum Restart {
+    Runner,
+    BothProcesses,
+    /// The machine is rebooted.
+    Machine,
+    /// All machines are shut down, and switched on again.
+    Cluster,
+}
+
+/// An operator action or a fault that cannot cause the loss of a lease.
+#[derive(Clone, Copy)]
+enum Operation {
+    /// A job starts on the master.
+    RunJob,
+    /// Mastership is transferred to a follower.
+    Transfer,
+    Restart(Restart),
+    /// A service gets a defect, on one node or on all.
+    BreakService,
+    /// The master's `stop` fails, and the master gets a reason to hand over.
+    BlockHandover,
+    /// The `stop` command in the master's service file is misspelled.
+    MisspellStop,
+    /// The unit is started by hand on a follower.
+    StartStrayUnit,
+    /// Maintenance begins, and the unit is stopped by hand while it lasts.
+    Maintenance,
+}
+
+/// The operations to choose from, with equal probability for each entry. The trace shows the index
+/// of the chosen entry. Changing this list changes the runs of the seeds.
+const OPERATIONS: [Operation; 16] = [
+    Operation::RunJob,
+    Operation::RunJob,
+    Operation::RunJob,
+    Operation::RunJob,
+    Operation::Transfer,
+    Operation::Transfer,
+    Operation::Restart(Restart::Runner),
+    Operation::Restart(Restart::BothProcesses),
+    Operation::Restart(Restart::Machine),
+    Operation::Restart(Restart::Cluster),
+    Operation::BreakService,
+    Operation::BlockHandover,
+    Operation::MisspellStop,
+    Operation::BreakService,
+    Operation::StartStrayUnit,
+    Operation::Maintenance,
+];
+
+/// A fault on one machine that may cause the loss of a lease, or of the runner's record.
+#[derive(Clone, Copy)]
+enum Fault {
+    Kill(Process),
+    /// The daemon, the runner and the step supervisors are killed.
+    KillAll,
+    /// Like `KillAll`, and the runner's record of started steps is deleted or damaged.
+    LostRecord,
+    PowerCut,
+    Isolation,
+    /// The disk of the `disk` service is busy, so that its `stop` fails.
+    BusyDisk,
+    /// The runner cannot write its record of started steps.
+    ReadOnlyRecord,
+    /// The `fence` hook fails from now on.
+    FailingFence,
+    /// Both processes are restarted in an orderly way, even if other faults are pending.
+    Restart,
+}
+
+/// The faults to choose from. The trace shows the index of the chosen entry. Changing this list
+/// changes the runs of the seeds.
+const FAULTS: [Fault; 10] = [
+    Fault::Kill(Process::Daemon),
+    Fault::Kill(Process::Runner),
+    Fault::KillAll,
+    Fault::LostRecord,
+    Fault::PowerCut,
+    Fault::Isolation,
+    Fault::BusyDisk,
+    Fault::ReadOnlyRecord,
+    Fault::FailingFence,
+    Fault::Restart,
+];
+
+/// A misspelled `stop` command in the service file of one node.
+#[derive(Clone, Copy)]
+struct Typo {
+    node: usize,
+    /// Whether the operator corrects the typo by replacing the whole step with unrelated steps.
+    replaces_step: bool,
+}
+
+/// The generator of actions and faults, and the facts about them that the checks need.
 pub(super) struct Scenario {
     pub(super) plan: Plan,
     pub(super) next_turn: TrueTime,
-    /// Whether anything has happened that excuses an outage, since the cluster was last whole.
+    /// Whether a recent disturbance excuses an outage, so that the checks do not report one. Faults
+    /// and most operations set this (see `justifies_outage`). `take_attended_turn` clears it once
+    /// the cluster has recovered fully.
     pub(super) is_disturbed: bool,
-    /// Whether an operator has asked for a move since the present job began.
+    /// Whether the running job may be killed, because an operator has intervened since it began.
     pub(super) may_kill_job: bool,
     /// The master on which an operator has stopped the unit during maintenance.
     pub(super) stopped_by_hand: Option<usize>,
-    /// The follower on which somebody has started the unit, and when.
+    /// The follower on which the unit was started by hand, and the time of that start.
     pub(super) stray: Option<(usize, TrueTime)>,
-    /// When the last fault was drawn, or ended.
+    /// The last time that a fault was injected or repaired.
     pub(super) last_fault: TrueTime,
+    /// The pending repairs, each with the time at which it is due.
     repairs: Vec<(TrueTime, Repair)>,
-    /// The node whose file has a typo, and whether its correction replaces the whole step.
-    typo: Option<(usize, bool)>,
+    /// The typo in a `stop` command that the operator has yet to correct, if any.
+    typo: Option<Typo>,
+    /// The schedule of faults, in an unattended run.
     schedule: Option<Schedule>,
     is_over: bool,
 }
@@ -91,6 +210,7 @@ impl Scenario {
         self.is_over
     }
 
+    /// Performs the actions and faults of one turn, and sets the time of the next turn.
     pub(super) fn take_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) {
         hosts.iter_mut().for_each(Host::crash_if_defective);
         let Some(schedule) = &mut self.schedule else { return self.take_attended_turn(hosts, bus) };
@@ -99,111 +219,184 @@ impl Scenario {
         self.is_over = schedule.end <= bus.now;
     }
 
+    /// Performs the repairs that are due, and then possibly injects a fault or an operator action.
     fn take_attended_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) {
         self.next_turn = bus.now.after(bus.draw.between(TURN / 20, TURN * 2));
+
         while let Some(at) = self.repairs.iter().position(|(due, _)| *due <= bus.now) {
             let (_, repair) = self.repairs.remove(at);
             self.repair(repair, hosts, bus);
         }
+
+        // Forget a unit that was started by hand, once it has been stopped or the runner has taken
+        // it over.
         self.stray.take_if(|(node, _)| {
             let steps = &hosts[*node].steps;
             !steps.holds(Resource::Unit) || steps.serves(Resource::Unit)
         });
         self.follow_advice(hosts, bus);
-        let is_over = self.repairs.is_empty() && self.stray.is_none() && self.last_fault < bus.now;
-        let is_quiet = is_over && is_whole(hosts, bus);
-        self.is_disturbed &= !is_quiet || self.typo.is_some();
-        let master = hosts.iter().position(|it| it.daemon.as_ref().is_some_and(Daemon::has_lease));
+
+        // The cluster is *quiet* if no fault is pending and it has recovered fully. The checks
+        // tolerate outages while `is_disturbed` is set, so clear that flag once the cluster is
+        // quiet and any misspelled `stop` has been corrected.
+        let is_repaired =
+            self.repairs.is_empty() && self.stray.is_none() && self.last_fault < bus.now;
+        let is_quiet = is_repaired && is_whole(hosts, bus);
+        if is_quiet && self.typo.is_none() {
+            self.is_disturbed = false;
+        }
+
         if bus.elapsed() > STORM {
+            // No new faults are injected, and the run ends as soon as the cluster is quiet.
             self.is_over = is_quiet;
-        } else if let Some(master) = master.filter(|_| is_quiet && bus.draw.one_in(12)) {
+        } else {
+            self.maybe_disturb(is_quiet, hosts, bus);
+        }
+    }
+
+    /// Injects at most one fault or operator action. A fault that may cause the loss of a lease can
+    /// happen at any time. Everything else happens only if there is a master and the cluster is
+    /// quiet, which means that it has recovered fully and no fault is pending.
+    fn maybe_disturb(&mut self, is_quiet: bool, hosts: &mut [Host], bus: &mut Bus) {
+        let master = hosts.iter().position(|it| it.daemon.as_ref().is_some_and(Daemon::has_lease));
+        if let Some(master) = master
+            && is_quiet
+            && bus.draw.one_in(12)
+        {
             self.fail_stops(master, hosts, bus);
         } else if self.plan.loses_leases && bus.draw.one_in(7) {
-            let node = master.filter(|_| bus.draw.percent(60));
-            self.strike(&mut hosts[node.unwrap_or_else(|| bus.draw.index(NODES))], bus);
-        } else if let Some(master) = master.filter(|_| is_quiet && bus.draw.one_in(2)) {
+            let node = match master {
+                Some(master) if bus.draw.percent(60) => master,
+                _ => bus.draw.index(NODES),
+            };
+            self.inject_fault(&mut hosts[node], bus);
+        } else if let Some(master) = master
+            && is_quiet
+            && bus.draw.one_in(2)
+        {
             self.last_fault = bus.now;
             self.operate(master, hosts, bus);
         }
     }
 
-    /// Something that costs no lease.
+    /// Performs a random operator action, or injects a random fault, that cannot cause the loss of
+    /// a lease.
     fn operate(&mut self, master: usize, hosts: &mut [Host], bus: &mut Bus) {
         let follower = (master + 1 + bus.draw.index(NODES - 1)) % NODES;
         let node = bus.draw.pick(&[master, master, follower]);
         let has_job = hosts[master].daemon.as_ref().is_some_and(Daemon::has_job);
-        let choice = bus.draw.below(16);
+        let choice = bus.draw.index(OPERATIONS.len());
+        let operation = OPERATIONS[choice];
         bus.trace(node, format_args!("operation {choice}, follower {follower}"));
-        self.may_kill_job = has_job && (self.may_kill_job || choice > 3);
-        let was_disturbed = std::mem::replace(&mut self.is_disturbed, true);
-        let lasting = bus.draw.between(seconds(3), seconds(30));
-        match choice {
-            0..4 => {
-                self.is_disturbed = was_disturbed;
+        let duration = bus.draw.between(seconds(3), seconds(30));
+
+        // If an operator does anything but start a job, the job that is running may get killed.
+        // From then until that job ends, the checks accept this.
+        let intervenes = !matches!(operation, Operation::RunJob);
+        self.may_kill_job = has_job && (self.may_kill_job || intervenes);
+
+        // While a `stop` command has an uncorrected typo, some operations are skipped. The cluster
+        // is still marked as disturbed then, so that the checks tolerate an outage.
+        if self.must_skip(operation) {
+            self.is_disturbed = true;
+            return;
+        }
+        self.is_disturbed |= self.justifies_outage(operation, master);
+
+        match operation {
+            Operation::RunJob => {
                 let takes = bus.draw.between(seconds(1), seconds(25));
-                hosts[master].daemon.iter_mut().for_each(|it| it.run_job(takes, JOB_GRACE, bus));
+                if let Some(daemon) = &mut hosts[master].daemon {
+                    daemon.run_job(takes, JOB_GRACE, bus);
+                }
             }
-            4..6 => {
-                self.is_disturbed = was_disturbed;
-                transfer(&mut hosts[master], follower, bus);
-            }
-            // A daemon that exits beside a `stop` that fails gives up its lease.
-            6..10 if self.typo.is_none() || self.plan.loses_leases => {
-                // A failback may be about to choose the node that goes.
-                self.is_disturbed =
-                    was_disturbed || self.plan.settings.failback != Failback::Never && master != 0;
-                self.restart(choice, node, hosts, bus);
-            }
-            10 | 13 => {
+            Operation::Transfer => transfer(&mut hosts[master], follower, bus),
+            Operation::Restart(scope) => self.restart(scope, node, hosts, bus),
+            Operation::BreakService => {
                 let service = bus.draw.pick(&SERVICES);
                 let defect = Defect::draw(service, &mut bus.draw);
                 let everywhere = bus.draw.one_in(3);
                 for host in hosts.iter_mut().filter(|it| everywhere || it.index == node) {
                     host.set_defect(service, Some(defect), bus);
-                    self.repair_in(lasting, Repair::Defect(host.index, service), bus);
+                    self.repair_in(duration, Repair::Defect(host.index, service), bus);
                 }
             }
-            11 => {
+            Operation::BlockHandover => {
                 hosts[master].steps.resources.is_busy = true;
                 if bus.draw.one_in(2) {
                     transfer(&mut hosts[master], follower, bus);
                 } else {
                     set_sick(&mut hosts[master], true, bus);
-                    self.repair_in(lasting * 2, Repair::Sick(master), bus);
+                    self.repair_in(duration * 2, Repair::Sick(master), bus);
                 }
-                self.repair_in(lasting, Repair::Busy(master), bus);
+                self.repair_in(duration, Repair::Busy(master), bus);
             }
-            12 if self.typo.is_none() => {
-                self.typo = Some((master, bus.draw.one_in(2)));
+            Operation::MisspellStop => {
+                self.typo = Some(Typo { node: master, replaces_step: bus.draw.one_in(2) });
                 edit(&mut hosts[master], vec![script("attach", TYPO)], bus);
+                // Operations wait until no repair is pending, so schedule a dummy repair in order
+                // to delay the next one. The disk is not busy, so `Repair::Busy` has no other
+                // effect.
                 self.repair_in(self.plan.stop_takes + TURN, Repair::Busy(master), bus);
             }
-            14 => {
+            Operation::StartStrayUnit => {
                 bus.count("a stray unit");
                 hosts[follower].steps.set_by_hand(Resource::Unit, true);
                 self.stray = Some((follower, bus.now));
             }
-            15 => {
+            Operation::Maintenance => {
                 let Host { daemon, daemon_files, .. } = &mut hosts[master];
-                daemon.iter_mut().for_each(|it| it.toggle_maintenance(daemon_files, bus));
+                if let Some(daemon) = daemon {
+                    daemon.toggle_maintenance(daemon_files, bus);
+                }
                 self.repair_in(TURN, Repair::StopByHand, bus);
-                self.repair_in(TURN * 3 + lasting, Repair::Maintenance, bus);
+                self.repair_in(TURN * 3 + duration, Repair::Maintenance, bus);
             }
-            _ => {}
         }
     }
 
-    /// The disk cannot be released on the master, or on whichever node has it. Then the master
-    /// has to stop: its runner is killed, or its followers exit.
+    /// Returns whether an uncorrected typo in a `stop` command rules out `operation`.
+    fn must_skip(&self, operation: Operation) -> bool {
+        // The typo makes the `stop` fail, and a daemon that exits during a failing `stop` gives up
+        // its lease. So skip restarts if this run must not lose a lease.
+        let is_forbidden_restart =
+            matches!(operation, Operation::Restart(_)) && !self.plan.loses_leases;
+        let adds_typo = matches!(operation, Operation::MisspellStop);
+        self.typo.is_some() && (is_forbidden_restart || adds_typo)
+    }
+
+    /// Returns whether the checks must accept an outage after `operation`.
+    fn justifies_outage(&self, operation: Operation, master: usize) -> bool {
+        match operation {
+            Operation::RunJob | Operation::Transfer => false,
+            // Restarting one node should cause no outage, unless it disrupts a failback. A failback
+            // may be under way if failback is enabled and the master is not the preferred node.
+            Operation::Restart(Restart::Runner | Restart::BothProcesses | Restart::Machine) => {
+                self.plan.settings.failback != Failback::Never && master != PREFERRED
+            }
+            Operation::Restart(Restart::Cluster)
+            | Operation::BreakService
+            | Operation::BlockHandover
+            | Operation::MisspellStop
+            | Operation::StartStrayUnit
+            | Operation::Maintenance => true,
+        }
+    }
+
+    /// Makes the `stop` of the disk fail, on the master or on all nodes. Then forces the master to
+    /// stop its services, by killing its runner or by rebooting its followers.
     fn fail_stops(&mut self, master: usize, hosts: &mut [Host], bus: &mut Bus) {
         bus.count("a stop that fails by itself");
-        (self.is_disturbed, self.last_fault) = (true, bus.now);
+        self.is_disturbed = true;
+        self.last_fault = bus.now;
+
         let is_everywhere = bus.draw.one_in(2);
-        let lasting = bus.draw.between(TURN, seconds(60));
+        let duration = bus.draw.between(TURN, seconds(60));
         for node in (0..NODES).filter(|node| is_everywhere || *node == master) {
             hosts[node].steps.resources.is_busy = true;
-            self.repair_in(lasting, Repair::Busy(node), bus);
+            self.repair_in(duration, Repair::Busy(node), bus);
         }
+
         if self.plan.loses_leases && bus.draw.one_in(2) {
             return hosts[master].kill(Process::Runner, bus);
         }
@@ -212,18 +405,18 @@ impl Scenario {
         }
     }
 
-    fn restart(&mut self, choice: u64, node: usize, hosts: &mut [Host], bus: &mut Bus) {
+    /// Restarts `node`, its processes, or the whole cluster, as `scope` says.
+    fn restart(&mut self, scope: Restart, node: usize, hosts: &mut [Host], bus: &mut Bus) {
         let order = stop_order(bus);
-        match choice {
-            6 => hosts[node].shut_down(&[Process::Runner], Afterwards::Restart),
-            7 => hosts[node].shut_down(&order, Afterwards::Restart),
-            8 => {
+        match scope {
+            Restart::Runner => hosts[node].shut_down(&[Process::Runner], Afterwards::Restart),
+            Restart::BothProcesses => hosts[node].shut_down(&order, Afterwards::Restart),
+            Restart::Machine => {
                 bus.count("a reboot");
                 hosts[node].shut_down(&order, Afterwards::Reboot);
             }
-            _ => {
+            Restart::Cluster => {
                 bus.count("a stop of all machines");
-                self.is_disturbed = true;
                 for node in 0..NODES {
                     let pause = bus.draw.skewed(Duration::ZERO, seconds(20));
                     self.repair_in(pause, Repair::ShutDown(node), bus);
@@ -233,45 +426,51 @@ impl Scenario {
         }
     }
 
-    /// Something that may cost a lease, or a record.
-    fn strike(&mut self, host: &mut Host, bus: &mut Bus) {
-        let choice = bus.draw.below(10);
-        let lasting = bus.draw.between(seconds(1), seconds(25));
+    /// Injects a random fault into `host`. The fault may cause the loss of a lease, or of the
+    /// runner's record.
+    fn inject_fault(&mut self, host: &mut Host, bus: &mut Bus) {
+        let choice = bus.draw.index(FAULTS.len());
+        let duration = bus.draw.between(seconds(1), seconds(25));
         bus.trace(host.index, format_args!("fault {choice}"));
-        (self.is_disturbed, self.last_fault, self.stopped_by_hand) = (true, bus.now, None);
+
+        self.is_disturbed = true;
+        self.last_fault = bus.now;
+        self.stopped_by_hand = None;
+        // Forget a unit that was started by hand on this machine, if it has already stopped.
         self.stray.take_if(|(node, _)| *node == host.index && !host.steps.holds(Resource::Unit));
-        match choice {
-            0 => host.kill(Process::Daemon, bus),
-            1 => host.kill(Process::Runner, bus),
-            2 => host.kill_all(bus),
-            3 => {
+
+        match FAULTS[choice] {
+            Fault::Kill(process) => host.kill(process, bus),
+            Fault::KillAll => host.kill_all(bus),
+            Fault::LostRecord => {
                 bus.count("a lost record");
                 host.kill_all(bus);
                 host.runner_files.record =
                     bus.draw.pick(&[FoundRecord::Missing, FoundRecord::Damaged]);
             }
-            4 => {
+            Fault::PowerCut => {
                 host.stays_off = true;
                 host.cut_power(bus);
-                self.repair_in(lasting * 2, Repair::Power(host.index), bus);
+                self.repair_in(duration * 2, Repair::Power(host.index), bus);
             }
-            5 => {
+            Fault::Isolation => {
                 host.is_isolated = true;
-                self.repair_in(lasting, Repair::Network(host.index), bus);
+                self.repair_in(duration, Repair::Network(host.index), bus);
             }
-            6 => {
+            Fault::BusyDisk => {
                 host.steps.resources.is_busy = true;
-                self.repair_in(lasting * 2, Repair::Busy(host.index), bus);
+                self.repair_in(duration * 2, Repair::Busy(host.index), bus);
             }
-            7 => {
+            Fault::ReadOnlyRecord => {
                 host.runner_files.is_read_only = true;
-                self.repair_in(lasting * 2, Repair::Disk(host.index), bus);
+                self.repair_in(duration * 2, Repair::Disk(host.index), bus);
             }
-            8 => host.daemon_files.does_fence_fail = true,
-            _ => host.shut_down(&stop_order(bus), Afterwards::Restart),
+            Fault::FailingFence => host.daemon_files.does_fence_fail = true,
+            Fault::Restart => host.shut_down(&stop_order(bus), Afterwards::Restart),
         }
     }
 
+    /// Schedules `repair` for the first turn after `pause` has passed.
     fn repair_in(&mut self, pause: Duration, repair: Repair, bus: &Bus) {
         self.repairs.push((bus.now.after(pause), repair));
     }
@@ -293,6 +492,7 @@ impl Scenario {
             Repair::StopByHand => self.stop_by_hand(hosts),
             Repair::Maintenance => return self.end_maintenance(hosts, bus),
             Repair::ShutDown(node) => hosts[node].shut_down(&stop_order(bus), Afterwards::StayOff),
+            // Retry in a later turn, until all machines have finished shutting down.
             Repair::StartAll if hosts.iter().any(Host::is_shutting_down) => {
                 return self.repair_in(TURN, repair, bus);
             }
@@ -303,29 +503,40 @@ impl Scenario {
                 }
             }
         }
+
         self.last_fault = bus.now;
     }
 
+    /// Stops the unit of the `web` service by hand, on a machine that runs the service and knows of
+    /// the maintenance. Does nothing if there is no such machine.
     fn stop_by_hand(&mut self, hosts: &mut [Host]) {
         let is_paused = |host: &&mut Host| {
             host.steps.serves(Resource::Unit)
                 && host.steps.serves(Resource::Command)
                 && host.runner.iter().any(|it| it.machine.situation().maintenance.is_some())
         };
+
         if let Some(host) = hosts.iter_mut().find(is_paused) {
             host.steps.set_by_hand(Resource::Unit, false);
-            self.stopped_by_hand = Some(host.index).filter(|_| !self.plan.loses_leases);
+            // Record on which host the unit was stopped, so that the checks can verify that it is
+            // not restarted during maintenance. Skip this in runs that may lose a lease, where that
+            // check does not hold.
+            self.stopped_by_hand = if self.plan.loses_leases { None } else { Some(host.index) };
         }
     }
 
-    /// Asks until a master reports that maintenance is over.
+    /// Asks the master to end maintenance. The request is repeated in later turns, until there is
+    /// an acting master that is not in maintenance.
     fn end_maintenance(&mut self, hosts: &mut [Host], bus: &mut Bus) {
         self.stopped_by_hand = None;
-        // During maintenance, only a transfer replaces a lost master.
+
+        // No master is elected automatically during maintenance, so a lost master has to be
+        // replaced by a transfer.
         let node = bus.draw.index(NODES);
         if hosts[node].daemon.iter().any(|it| it.status(bus).master.is_none()) {
             transfer(&mut hosts[node], node, bus);
         }
+
         for Host { daemon, daemon_files, .. } in hosts {
             match daemon.as_mut().filter(|it| it.has_lease()) {
                 Some(master) if master.is_in_maintenance() => {
@@ -335,88 +546,133 @@ impl Scenario {
                 Some(_) | None => {}
             }
         }
+
         self.repair_in(TURN, Repair::Maintenance, bus);
     }
 
-    /// Does what `quorate status` asks for, and nothing else: tries what was repaired, corrects a
-    /// `stop` that has failed, and confirms nodes that are switched off or were cleaned up by hand.
+    /// Simulates an operator who follows the advice of `quorate status`, and does nothing else.
+    ///
+    /// The operator transfers mastership to repaired nodes, and corrects a misspelled `stop`. The
+    /// operator also runs `quorate fence-confirm` for nodes that are switched off or were cleaned
+    /// up by hand.
     fn follow_advice(&mut self, hosts: &mut [Host], bus: &mut Bus) {
         if self.repairs.is_empty() {
             transfer_to_failed_node(hosts, bus);
         }
-        if let Some((node, replaces)) =
-            self.typo.filter(|it| hosts[it.0].steps.resources.has_seen_typo)
+
+        if let Some(Typo { node, replaces_step }) = self.typo
+            && hosts[node].steps.resources.has_seen_typo
         {
             bus.count("a correction");
             let unrelated = vec![script("mount", "umount"), script("export", "unexport")];
-            let run = if replaces { unrelated } else { vec![script("attach", "detach")] };
+            let run = if replaces_step { unrelated } else { vec![script("attach", "detach")] };
             edit(&mut hosts[node], run, bus);
-            (self.typo, self.last_fault, self.is_disturbed) = (None, bus.now, true);
+            self.typo = None;
+            self.last_fault = bus.now;
+            self.is_disturbed = true;
             hosts[node].steps.resources.has_seen_typo = false;
         }
-        let mut confirmed = Vec::new();
-        for host in hosts.iter_mut().filter(|it| is_beyond_correction(it)) {
-            host.steps.set_by_hand(Resource::Disk, false);
-            confirmed.push(configs::name(host.index));
+
+        let cleaned_by_hand = clean_up_by_hand(hosts);
+        confirm_one_node(&cleaned_by_hand, hosts, bus);
+    }
+}
+
+/// Detaches the disk by hand on each host whose misspelled `stop` keeps failing, and cannot be
+/// fixed by editing the service file. Returns the names of those hosts.
+fn clean_up_by_hand(hosts: &mut [Host]) -> Vec<NodeId> {
+    let mut cleaned = Vec::new();
+    for host in hosts.iter_mut().filter(|it| is_beyond_correction(it)) {
+        host.steps.set_by_hand(Resource::Disk, false);
+        cleaned.push(configs::name(host.index));
+    }
+    cleaned
+}
+
+/// Runs `fence-confirm` on the master, to declare that a node holds no resources. At most one node
+/// is confirmed. It is either one of `cleaned_by_hand`, or a node that is switched off while the
+/// `fence` hook is failing.
+fn confirm_one_node(cleaned_by_hand: &[NodeId], hosts: &mut [Host], bus: &mut Bus) {
+    let off: Vec<_> =
+        hosts.iter().filter(|it| it.is_off()).map(|it| configs::name(it.index)).collect();
+    for Host { daemon, daemon_files, .. } in hosts {
+        let Some(master) = daemon.as_mut().filter(|it| it.has_lease()) else { continue };
+        let mut nodes = cleaned_by_hand.to_vec();
+        if daemon_files.does_fence_fail && !off.is_empty() {
+            let unfenced = master.record().unfenced(&HolderReports::of(&master.status(bus)));
+            nodes.extend(off.iter().filter(|it| unfenced.contains(*it)).cloned());
         }
-        let off: Vec<_> =
-            hosts.iter().filter(|it| it.is_off()).map(|it| configs::name(it.index)).collect();
-        for Host { daemon, daemon_files, .. } in hosts {
-            let Some(master) = daemon.as_mut().filter(|it| it.has_lease()) else { continue };
-            let mut nodes = confirmed.clone();
-            if daemon_files.does_fence_fail && !off.is_empty() {
-                let unfenced = master.record().unfenced(&HolderReports::of(&master.status(bus)));
-                nodes.extend(off.iter().filter(|it| unfenced.contains(*it)).cloned());
-            }
-            nodes.iter().take(1).for_each(|node| master.confirm(node, daemon_files, bus));
+        if let Some(node) = nodes.first() {
+            master.confirm(node, daemon_files, bus);
         }
     }
 }
 
-/// A node stays marked until the service has worked there. The operator waits until all services
-/// run, so that this transfer never ends an outage.
+/// Transfers mastership to a node on which a service has failed earlier. Such a node stays marked
+/// as failed until the service has run there again.
+///
+/// Does nothing unless all services are running. The simulated operator must not end an outage,
+/// because the test is whether the cluster ends it by itself.
 fn transfer_to_failed_node(hosts: &mut [Host], bus: &mut Bus) {
     let has_failed = |host: &Host| {
         let report = host.daemon.as_ref().and_then(Daemon::report);
-        report.is_some_and(|it| it.services.values().any(|it| it.last_failure.is_some()))
+        report.is_some_and(|report| {
+            report.services.values().any(|service| service.last_failure.is_some())
+        })
     };
     let Some(failed) = hosts.iter().position(has_failed) else { return };
+
     if let Some(master) = hosts.iter_mut().find(|it| serves_all(it) && !has_failed(it)) {
         bus.count("a transfer to a repaired node");
         transfer(master, failed, bus);
     }
 }
 
-/// Whether a `stop` with a typo fails on `host`, and its file has no step for the same disk.
+/// Returns whether a misspelled `stop` keeps failing on `host`, and only a manual cleanup can help.
+/// That happens if the operator has replaced the step by unrelated ones instead of correcting it.
+/// The service file then has no `stop` that could detach the disk.
 fn is_beyond_correction(host: &Host) -> bool {
     let FoundRecord::Intact(record) = &host.runner_files.record else { return false };
     let has_typo = record.steps.iter().any(|it| it.step == script("attach", TYPO));
     let report = host.daemon.as_ref().and_then(Daemon::report);
-    has_typo
-        && report.is_some_and(|it| it.services.values().any(|it| it.has_failed_stop))
-        && host.runner_files.services["disk"].run.len() > 1
+    let has_failed_stop = report
+        .is_some_and(|report| report.services.values().any(|service| service.has_failed_stop));
+
+    // The service normally has one step. It has more only if the simulated operator
+    // (`follow_advice`) has replaced the misspelled step by two unrelated ones.
+    let was_replaced = || host.runner_files.services["disk"].run.len() > 1;
+    has_typo && has_failed_stop && was_replaced()
 }
 
-/// systemd stops the runner first, and other inits the daemon.
+/// Picks the order in which a shutdown stops the two processes. systemd stops the runner first, and
+/// other init systems stop the daemon first.
 fn stop_order(bus: &mut Bus) -> [Process; 2] {
     bus.draw.pick(&[[Process::Runner, Process::Daemon], [Process::Daemon, Process::Runner]])
 }
 
+/// Makes the `health` command in node.yaml fail on `host`, or succeed again.
 pub(super) fn set_sick(host: &mut Host, is_sick: bool, bus: &mut Bus) {
     host.daemon_files.is_sick = is_sick;
-    host.daemon.iter_mut().for_each(|it| it.report_fitness(&mut host.daemon_files, bus));
+    if let Some(daemon) = &mut host.daemon {
+        daemon.report_fitness(&mut host.daemon_files, bus);
+    }
 }
 
+/// Asks the daemon of `master`, if it is running, to transfer mastership to the node `to`.
 pub(super) fn transfer(master: &mut Host, to: usize, bus: &mut Bus) {
     bus.count("a transfer");
     let request = ClientRequest::Transfer { to: Some(configs::name(to)) };
-    master.daemon.iter_mut().for_each(|it| it.ask(request.clone(), &mut master.daemon_files, bus));
+    if let Some(daemon) = &mut master.daemon {
+        daemon.ask(request, &mut master.daemon_files, bus);
+    }
 }
 
-/// Gives the service `disk` these steps, and reloads.
+/// Replaces the steps of the `disk` service on `host` by `run`, and makes the runner reload.
 fn edit(host: &mut Host, run: Vec<Step>, bus: &Bus) {
     bus.trace(host.index, format_args!("edit: {}", run[0]));
     let disk = host.runner_files.services.get_mut("disk").unwrap();
     *disk = Definition { addresses: disk.addresses.clone(), ..definition(run) };
-    host.runner.iter_mut().for_each(|it| it.handle(RunnerInput::Reload, bus));
+    if let Some(runner) = &mut host.runner {
+        runner.handle(RunnerInput::Reload, bus);
+    }
 }

@@ -1,4 +1,4 @@
-//! The three machines, the network between them, and the next event.
+//! The simulated cluster: three machines, the network between them, and the event loop.
 
 use core::fmt;
 use core::time::Duration;
@@ -17,9 +17,10 @@ use crate::tests::sim::random::Draw;
 use crate::types::Moment;
 
 pub(super) const NODES: usize = 3;
-/// So many events of one instant are a process that spins.
+/// The most events that may occur without time advancing. More than this indicates a busy loop.
 const EVENTS_PER_INSTANT_MAX: u32 = 10_000;
-/// Longer than any schedule, and than the recovery from any fault.
+/// The limit on the simulated time of one seed. It exceeds the longest schedule and the longest
+/// recovery from a fault.
 const SEED_MAX: Duration = seconds(3600);
 
 pub(super) const fn millis(count: u64) -> Duration {
@@ -30,59 +31,67 @@ pub(super) const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-/// Something that happens on one machine. `life` identifies a process, or a connection.
+/// An event on one machine. `instance_id` identifies the process or connection that the event
+/// belongs to, so that stale events can be dropped.
 pub(super) enum Event {
+    /// A timer of the machine expires.
     Wake,
-    FromPeer {
-        from: usize,
-        input: Box<Input>,
-    },
-    Written {
-        life: u64,
-    },
-    ToRunner {
-        life: u64,
-        input: Box<RunnerInput>,
-    },
-    /// None if the runner has closed the connection.
-    ToDaemon {
-        life: u64,
-        order: Option<Box<DaemonOrder>>,
-    },
-    FileDone {
-        life: u64,
-        order: FileOrder,
-    },
+    /// An input for the daemon arrives from the peer with the index `from`.
+    FromPeer { from: usize, input: Box<Input> },
+    /// The daemon's disk write has completed.
+    Written { instance_id: u64 },
+    /// An input for the runner arrives.
+    ToRunner { instance_id: u64, input: Box<RunnerInput> },
+    /// A message from the runner to the daemon. `order` is `None` if the runner has closed the
+    /// connection.
+    ToDaemon { instance_id: u64, order: Option<Box<DaemonOrder>> },
+    /// A file operation of the runner has completed.
+    FileDone { instance_id: u64, order: FileOrder },
 }
 
-/// Messages on one channel arrive in order.
+/// A message stream to or within a machine. Messages on the same channel arrive in order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Channel {
+    /// Messages from the peer with this index.
     Peer(usize),
+    /// Updates about the node's role, from the daemon to the runner.
     Orders,
+    /// Lease updates from the daemon to the runner.
     Lease,
+    /// Status reports from the runner to the daemon.
     Reports,
+    /// Requests to hold or end the lease, from the runner to the daemon.
     Hold,
 }
 
-/// Time, chance and the future, which all parts share.
+/// The state that all parts of the simulator share: the clock, the random generator, the event
+/// queue and the counters.
 pub(super) struct Bus {
     pub(super) now: TrueTime,
     pub(super) draw: Draw,
+    /// How often each named situation has occurred in this run.
     pub(super) counts: BTreeMap<&'static str, u64>,
-    /// The machines for which a run of the `fence` hook has begun, until an oracle has seen that.
-    /// It leaves out a machine whose last release said that it had not cleaned up.
+    /// The machines against which the `fence` hook has been started. The oracles drain this list,
+    /// and check that fencing each machine was justified.
+    ///
+    /// A machine is left out if it reported a failed cleanup when it released its lease, because
+    /// fencing it is then always justified.
     pub(super) fence_targets: Vec<usize>,
-    /// The machines whose `fence` hook run has just succeeded.
+    /// The machines that the `fence` hook has just fenced successfully. They are about to lose
+    /// power.
     pub(super) fenced: Vec<usize>,
+    /// The scheduled events, each with the index of the machine on which it occurs.
     queue: Queue<(usize, Event)>,
+    /// The arrival time of the last message to each node on each channel.
     last_arrival: BTreeMap<(usize, Channel), TrueTime>,
-    lives: u64,
+    /// The last id that `new_instance_id` returned.
+    last_instance_id: u64,
     is_traced: bool,
 }
 
 impl Bus {
-    /// All clocks are exact.
+    /// Returns the current clock reading. It is the same on all machines, because clocks do not
+    /// drift here.
     pub(super) fn moment(&self) -> Moment {
         Moment { boot_ns: self.now.0, raw_ns: self.now.0 }
     }
@@ -91,15 +100,19 @@ impl Bus {
         self.now.since(TrueTime::default())
     }
 
-    pub(super) fn new_life(&mut self) -> u64 {
-        self.lives += 1;
-        self.lives
+    /// Returns a new unique id, for example for a process or a connection.
+    pub(super) fn new_instance_id(&mut self) -> u64 {
+        self.last_instance_id += 1;
+        self.last_instance_id
     }
 
+    /// Schedules `event` on `node` for exactly the time `at`.
     pub(super) fn put(&mut self, at: TrueTime, node: usize, event: Event) {
         self.queue.put(at, (node, event));
     }
 
+    /// Queues `event` for `node` after a random latency, but not before earlier events on
+    /// `channel`.
     pub(super) fn send(&mut self, node: usize, channel: Channel, event: Event) {
         let at = self.now.after(self.draw.skewed(Duration::from_micros(100), millis(8)));
         let last = self.last_arrival.entry((node, channel)).or_default();
@@ -122,15 +135,19 @@ impl Bus {
     }
 }
 
+/// Converts a clock reading to simulated time. This is the inverse of `Bus::moment`.
 pub(super) fn time_of(moment: Moment) -> TrueTime {
     TrueTime(moment.boot_ns)
 }
 
+/// One simulated run: the machines, the scenario that disturbs them, and the oracles that check
+/// them.
 pub(super) struct World {
     pub(super) bus: Bus,
     pub(super) hosts: Vec<Host>,
     scenario: Scenario,
     oracles: Oracles,
+    /// The oracle that measures outages. It exists only in unattended runs, which have no operator.
     availability: Option<Availability>,
 }
 
@@ -149,7 +166,7 @@ impl World {
             fenced: Vec::new(),
             queue: Queue::new(),
             last_arrival: BTreeMap::new(),
-            lives: 0,
+            last_instance_id: 0,
             is_traced,
         };
         let scenario = Scenario::new(plan, &mut bus);
@@ -158,38 +175,49 @@ impl World {
         Self { bus, hosts, scenario, oracles: Oracles::default(), availability }
     }
 
-    /// Runs until the scenario is over, and returns the first broken promise. An unattended run goes
-    /// on after that, so that all of its harm is counted.
+    /// Runs the scenario to its end, and returns the first violated guarantee as an error. A run
+    /// without an operator continues after a violation, so that all of its outages are counted.
     pub(super) fn run(&mut self) -> Result<(), String> {
         let mut verdict = Ok(());
-        let mut spins = 0;
-        while !self.scenario.is_over() && (verdict.is_ok() || self.availability.is_some()) {
+        let mut events_in_instant = 0;
+        let continues_after_violation = self.availability.is_some();
+
+        while !self.scenario.is_over() && (verdict.is_ok() || continues_after_violation) {
             let before = self.bus.now;
             self.step();
-            spins = if self.bus.now == before { spins + 1 } else { 0 };
+            events_in_instant = if self.bus.now == before { events_in_instant + 1 } else { 0 };
+
             let elapsed = self.bus.elapsed();
-            let dated = |why: &str| format!("at {:.3} s: {why}", elapsed.as_secs_f64());
-            if spins > EVENTS_PER_INSTANT_MAX {
-                return Err(dated("time does not go on"));
+            let with_time = |why: &str| format!("at {:.3} s: {why}", elapsed.as_secs_f64());
+            if events_in_instant > EVENTS_PER_INSTANT_MAX {
+                return Err(with_time("time does not go on"));
             }
             if elapsed > SEED_MAX {
-                return Err(dated("the scenario does not end"));
+                return Err(with_time("the scenario does not end"));
             }
-            if let (Err(why), Ok(())) = (self.check(), &verdict) {
-                verdict = Err(dated(&why));
+
+            // The oracles always run, but only the first violation is kept.
+            if let Err(why) = self.check()
+                && verdict.is_ok()
+            {
+                verdict = Err(with_time(&why));
             }
         }
+
         verdict
     }
 
+    /// Returns the statistics on outages and interruptions. They are zero unless the run is
+    /// unattended.
     pub(super) fn harm(&self) -> Harm {
         self.availability.as_ref().map(|it| it.harm).unwrap_or_default()
     }
 
+    /// Processes the next event, or the scenario's next turn if that comes first.
     fn step(&mut self) {
         if let Some((at, (node, event))) = self.bus.queue.take_until(self.scenario.next_turn) {
             self.bus.now = at;
-            self.happen(node, event);
+            self.handle_event(node, event);
         } else {
             self.bus.now = self.scenario.next_turn;
             self.scenario.take_turn(&mut self.hosts, &mut self.bus);
@@ -197,31 +225,37 @@ impl World {
         }
     }
 
+    /// Runs all oracles. If several fail, the safety violation is the one that is returned.
     fn check(&mut self) -> Result<(), String> {
         let safety = self.oracles.check(&mut self.hosts, &self.scenario, &mut self.bus);
         let Some(availability) = &mut self.availability else { return safety };
         safety.and(availability.check(&mut self.hosts, &mut self.bus))
     }
 
-    /// Runs without operators, faults and oracles, and calls `look` after each event.
-    pub(super) fn run_for(&mut self, span: Duration, mut look: impl FnMut(&mut [Host])) {
+    /// Runs for `span` without operators, faults or oracles, and calls `observe` after each event.
+    pub(super) fn run_for(&mut self, span: Duration, mut observe: impl FnMut(&mut [Host])) {
         let end = self.bus.now.after(span);
         self.hosts.iter_mut().for_each(|host| host.settle(&mut self.bus));
+
         while let Some((at, (node, event))) = self.bus.queue.take_until(end) {
             self.bus.now = at;
-            self.happen(node, event);
-            look(&mut self.hosts);
+            self.handle_event(node, event);
+            observe(&mut self.hosts);
         }
         self.bus.now = end;
     }
 
-    fn happen(&mut self, node: usize, event: Event) {
+    /// Passes `event` to the machine `node`. A message from or to an isolated machine is lost.
+    fn handle_event(&mut self, node: usize, event: Event) {
         if let Event::FromPeer { from, .. } = event
             && (self.hosts[node].is_isolated || self.hosts[from].is_isolated)
         {
             return;
         }
-        self.hosts[node].happen(event, &mut self.bus);
+
+        self.hosts[node].handle_event(event, &mut self.bus);
+
+        // If the event completed a `fence` hook, the fenced machine loses power immediately.
         while let Some(target) = self.bus.fenced.pop() {
             self.hosts[target].cut_power(&mut self.bus);
             self.hosts[target].settle(&mut self.bus);

@@ -1,26 +1,47 @@
-//! The small world: everything that can happen to three nodes in a short time, tried out.
-//! Never uses dice: where the simulator draws one of many futures, this looks at all of them.
+//! An exhaustive search ("the small world") of all that can happen to three nodes in a short time.
+//! Whereas the random simulator samples one execution per seed, this search visits every execution
+//! within its bounds.
 //!
-//! The nodes, guards, disks, facts and oracles are the simulator's. Time and order are not drawn:
-//! in each instant whatever became due first happens first, and when nothing is due time passes
-//! to the next instant at which a node or a guard has something to do. That is one history. All
-//! others differ from it by *deviations*: a message held back, lost or repeated, a late tick, a
-//! slow or failed write, a kill, a power loss, a stopped daemon, a cut link, an edit, a handover.
-//! A search looks at **every** history with at most so many deviations, heartbeats of time and
-//! new terms. What a deviation begins may end at any later time at no cost: held messages arrive
-//! (or never do: then they are lost), daemons start or go on, links heal, slow writes end.
+//! # Deviations
 //!
-//! What is left out: clocks run at the true rate and never stop; random spans are the middle of
-//! their range; messages arrive in the instant they are sent unless held; children die at the
-//! last allowed moment; a killed daemon's children live to their deadline; links fail only right
-//! before a tick of one of their ends; daemons start, go on and links heal only between instants;
-//! one edit and one handover; three voters; failback is off. The simulator draws all of that.
+//! The search reuses the simulator's nodes, hook supervisors, disks and oracles (invariant checks),
+//! but nothing is random. In the default execution, events happen in the order in which they became
+//! due. When no event is due, time advances to the next timer of a node or a supervisor.
 //!
-//! - `cargo test small_world` takes seconds; `-- --nocapture` prints counts and traces.
-//! - `MODEL_DEVIATIONS=3 MODEL_BEATS=7 cargo test --profile sweep small_world::asked -- \
-//!   --nocapture` goes further, also with `MODEL_KINDS=Link,Death`, `MODEL_TERMS`,
-//!   `MODEL_STATES`, `MODEL_ROOT=settled` or `founded`, and `MODEL_MUTANT=Rule`. States with fewer
-//!   than all deviations are kept whole (about 12 KB each), the others as 40 bytes.
+//! Every other execution differs from the default by *deviations*: a delayed, lost or duplicated
+//! message, a late tick, a slow or failed write, a killed or paused daemon, a power loss, a cut
+//! link, an edit of cluster.yaml, or a handover. A search visits **every** execution up to a given
+//! number of deviations, heartbeat intervals and new terms.
+//!
+//! Ending a deviation does not count as another deviation. At any later time, a delayed message may
+//! arrive, a daemon may restart or resume, links may be repaired, and a slow write may finish. A
+//! delayed message that never arrives models a lost message.
+//!
+//! # Simplifications
+//!
+//! The random simulator varies all of the following, but this search does not:
+//!
+//! - Clocks run at the true rate and never stop.
+//! - Random durations take the middle of their range.
+//! - Messages arrive instantly, unless a deviation delays them.
+//! - Child processes die at the last allowed moment, even if their daemon was killed.
+//! - A link fails only right before a tick of one of its two nodes.
+//! - Daemons restart or resume, and links are repaired, only while no event is due.
+//! - There is at most one edit and one handover.
+//! - There are three voters, and failback is off.
+//!
+//! # Running
+//!
+//! `cargo test small_world` takes seconds. With `-- --nocapture` it prints counts and traces. This
+//! command searches further:
+//!
+//! ```text
+//! MODEL_DEVIATIONS=3 MODEL_BEATS=7 cargo test --profile sweep small_world::custom -- --nocapture
+//! ```
+//!
+//! It also accepts `MODEL_KINDS=Link,Death`, `MODEL_TERMS`, `MODEL_STATES`, `MODEL_MUTANT=Rule`,
+//! and `MODEL_ROOT=settled` or `founded`. A state that allows further deviations is stored in full
+//! (about 12 KB). Every other state takes 40 bytes.
 
 mod moves;
 mod search;
@@ -30,21 +51,28 @@ use std::env;
 
 use crate::mutant::Rule;
 use crate::tests::sim::small_world::moves::{Kind, Move};
-use crate::tests::sim::small_world::search::{Bounds, Report, search, tell};
+use crate::tests::sim::small_world::search::{Bounds, Report, search, trace_of};
 use crate::tests::sim::small_world::state::Small;
 use crate::types::Term;
 
-/// What every `cargo test` looks at when one thing goes wrong, and when two do.
+/// The two searches that every `cargo test` runs, one from a newly founded cluster and one from a
+/// settled one. Each injects one fault of any kind, in executions of up to 8 or 9 heartbeat
+/// intervals.
 const ONE_DEVIATION: [(Root, Bounds); 2] =
     [(Root::Founded, bounds(1, 8, &Kind::ALL)), (Root::Settled, bounds(1, 9, &Kind::ALL))];
+/// The two searches with two deviations (faults or operator requests) per execution. Every `cargo
+/// test` runs them. To stay fast, each allows only two kinds of deviation, and lasts at most 4 or 5
+/// heartbeat intervals.
 const TWO_DEVIATIONS: [(Root, Bounds); 2] = [
     (Root::Settled, bounds(2, 4, &[Kind::Wish, Kind::Death])),
     (Root::Settled, bounds(2, 5, &[Kind::Link, Kind::Death])),
 ];
-/// The rules whose absence shows in the small world, and a search that shows it. The other three
-/// need an edit of the timing, an oracle of liveness, or an instant that this grid of time does
-/// not have; the simulator has them.
-const NOTICED: [(Rule, Root, Bounds); 11] = [
+/// Mutation tests: each entry is a protocol rule to disable, and a search that must then find a
+/// violation.
+///
+/// The rules that are not listed are left to the random simulator. Some of them cannot be tested
+/// here, because they need an edit of the timing, a liveness oracle, or finer time steps.
+const MUTANTS: [(Rule, Root, Bounds); 11] = [
     (Rule::DurableVote, Root::Founded, bounds(0, 8, &Kind::ALL)),
     (Rule::Restamp, Root::Founded, bounds(0, 8, &Kind::ALL)),
     (Rule::OneVotePerTerm, Root::Founded, bounds(1, 8, &Kind::ALL)),
@@ -57,21 +85,25 @@ const NOTICED: [(Rule, Root, Bounds); 11] = [
     (Rule::QuietPeriod, Root::Settled, bounds(2, 5, &[Kind::Link, Kind::Death])),
     (Rule::LeaseFromSend, Root::Settled, bounds(2, 6, &[Kind::Link, Kind::Mail])),
 ];
+
+/// Returns the bounds of a search with at most `deviations` deviations of the given `kinds`, in
+/// executions that last at most `beats` heartbeat intervals.
 const fn bounds(deviations: usize, beats: u32, kinds: &'static [Kind]) -> Bounds {
     Bounds { deviations, kinds, beats, terms: 3, states: 2_000_000, progress: 0 }
 }
 
-/// Where a search begins.
+/// The initial state of a search.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Root {
-    /// The cluster was just founded; the daemons start.
+    /// The cluster has just been created, and its daemons are starting.
     Founded,
-    /// The preferred node acts, and everything is committed.
+    /// The preferred node is acting as master, and everything is committed.
     Settled,
 }
 
 impl Root {
-    fn grow(self, rule: Option<Rule>) -> Small {
+    /// Builds the initial state, with the protocol rule `rule` disabled if one is given.
+    fn build(self, rule: Option<Rule>) -> Small {
         match self {
             Self::Founded => Small::founded(rule),
             Self::Settled => settled(rule),
@@ -79,7 +111,7 @@ impl Root {
     }
 }
 
-/// A cluster in which the preferred node acts and everything is committed.
+/// Returns a cluster in which the preferred node is acting as master and everything is committed.
 fn settled(rule: Option<Rule>) -> Small {
     let mut small = Small::founded(rule);
     let is_settled = |small: &Small| small.acting().is_some() && small.queue.is_empty();
@@ -90,87 +122,108 @@ fn settled(rule: Option<Rule>) -> Small {
     small
 }
 
-/// A number from the environment, or this.
+/// Returns the number in the environment variable `name`, or `default` if the variable is not set.
 fn number_or(name: &str, default: usize) -> usize {
     let Ok(text) = env::var(name) else { return default };
     text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number"))
 }
 
-/// Makes these searches; each must get through, and together they must see `states_min` different
-/// states, second masters, releases and edits: fewer would mean that the world became poorer.
+/// Runs `searches`, and asserts that each one completes without a violation.
+///
+/// Together they must visit at least `states_min` distinct states, and must reach a second master,
+/// a released lease and a committed edit. This guards against a change that accidentally shrinks
+/// the state space.
 fn assert_holds(searches: &[(Root, Bounds)], states_min: usize) {
-    let mut seen = Report::default();
-    for (from, bounds) in searches {
-        let root = from.grow(None);
+    let mut combined = Report::default();
+    for (origin, bounds) in searches {
+        let root = origin.build(None);
         let report = search(&root, *bounds);
-        println!("{from:?}, {bounds:?}:\n  {report}");
+        println!("{origin:?}, {bounds:?}:\n  {report}");
+
         if let Some(violation) = &report.violation {
-            panic!("{}", tell(&root, violation));
+            panic!("{}", trace_of(&root, violation));
         }
-        assert!(report.is_complete, "out of states: {bounds:?} {report}");
-        seen.absorb(&report);
+        assert!(report.is_complete, "the state limit was reached: {bounds:?} {report}");
+        combined.absorb(&report);
     }
-    assert!(seen.total() >= states_min, "{seen:?}");
-    assert!(seen.activations >= 2 && seen.latest_term >= Term(2), "no second master: {seen:?}");
-    assert!(seen.releases > 0 && seen.edits > 0, "nothing was wished for: {seen:?}");
+
+    assert!(combined.total() >= states_min, "{combined:?}");
+    assert!(
+        combined.activations >= 2 && combined.latest_term >= Term(2),
+        "no second master: {combined:?}"
+    );
+    assert!(
+        combined.releases > 0 && combined.edits > 0,
+        "no release or no edit occurred: {combined:?}"
+    );
 }
 
 #[test]
-fn whatever_goes_wrong_once_in_the_small_world_breaks_nothing() {
+fn no_single_deviation_violates_an_invariant() {
     assert_holds(&ONE_DEVIATION, 120_000);
 }
 
 #[test]
-fn whatever_goes_wrong_twice_in_the_small_world_breaks_nothing() {
+fn no_pair_of_deviations_violates_an_invariant() {
     assert_holds(&TWO_DEVIATIONS, 500_000);
 }
 
 #[test]
-fn the_small_world_notices_missing_rules() {
+fn the_search_finds_a_violation_for_each_disabled_rule() {
     let mut survivors = Vec::new();
-    for (rule, from, bounds) in NOTICED {
-        let root = from.grow(Some(rule));
+    for (rule, origin, bounds) in MUTANTS {
+        let root = origin.build(Some(rule));
         let report = search(&root, bounds);
         let Some(violation) = &report.violation else {
             survivors.push(rule);
             continue;
         };
+
+        // `states` has one entry for zero deviations, one for a single deviation, and so on. The
+        // last index is therefore the number of deviations that it took to find the violation.
         let spent = report.states.len() - 1;
         println!("==== without {rule:?}: {spent} deviations, found after {} moves", report.moves);
-        println!("{}", tell(&root, violation));
+        println!("{}", trace_of(&root, violation));
     }
-    assert!(survivors.is_empty(), "nothing notices that these are missing: {survivors:?}");
+
+    assert!(survivors.is_empty(), "no violation was found without these rules: {survivors:?}");
 }
 
-/// The kinds of deviations named in `MODEL_KINDS=Link,Death`, or all.
-fn kinds_asked_for() -> &'static [Kind] {
+/// Returns the kinds of deviations that `MODEL_KINDS` lists (for example `Link,Death`), or all
+/// kinds if the variable is not set.
+fn kinds_from_env() -> &'static [Kind] {
     let Ok(text) = env::var("MODEL_KINDS") else { return &Kind::ALL };
-    let kind = |name: &str| Kind::ALL.into_iter().find(|kind| format!("{kind:?}") == name);
-    let kinds: Option<Vec<Kind>> = text.split(',').map(kind).collect();
-    kinds.unwrap_or_else(|| panic!("MODEL_KINDS={text}: known are {:?}", Kind::ALL)).leak()
+    let parse = |name: &str| Kind::ALL.into_iter().find(|kind| format!("{kind:?}") == name);
+    let kinds: Option<Vec<Kind>> = text.split(',').map(parse).collect();
+    let kinds = kinds.unwrap_or_else(|| panic!("MODEL_KINDS={text}: known are {:?}", Kind::ALL));
+
+    // `Bounds` needs a static slice, because it is also used in constants.
+    kinds.leak()
 }
 
 #[test]
-fn asked_for_a_search_goes_as_far_as_it_is_told() {
+fn custom_search_with_bounds_from_the_environment_finds_no_violation() {
     let text = env::var("MODEL_MUTANT").ok();
     let rule = text.map(|text| {
         let found = Rule::ALL.iter().copied().find(|rule| format!("{rule:?}") == text);
         found.unwrap_or_else(|| panic!("MODEL_MUTANT={text} is none of {:?}", Rule::ALL))
     });
+
     let is_founding = env::var("MODEL_ROOT").is_ok_and(|root| root == "founded");
-    let root = if is_founding { Root::Founded } else { Root::Settled }.grow(rule);
+    let root = if is_founding { Root::Founded } else { Root::Settled }.build(rule);
     let bounds = Bounds {
         deviations: number_or("MODEL_DEVIATIONS", 0),
-        kinds: kinds_asked_for(),
+        kinds: kinds_from_env(),
         beats: u32::try_from(number_or("MODEL_BEATS", 8)).expect("a short time"),
         terms: number_or("MODEL_TERMS", 3) as u64,
         states: number_or("MODEL_STATES", 4_000_000),
         progress: 100_000,
     };
+
     let report = search(&root, bounds);
     println!("{bounds:?}\n{report}");
     if let Some(violation) = &report.violation {
-        panic!("{}", tell(&root, violation));
+        panic!("{}", trace_of(&root, violation));
     }
     assert!(report.total() > 1, "{report}");
 }

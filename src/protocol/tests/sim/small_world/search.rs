@@ -1,9 +1,9 @@
-//! Tries everything that may happen in the small world, up to stated bounds, each state once.
-//! Never knows what a state means; `moves` and the oracles do.
+//! The search algorithm, which visits every reachable state within the given bounds once. It treats
+//! states as opaque: `moves` lists the transitions, and the oracles check the invariants.
 //!
-//! States are found in the order of deviations spent. Whoever finds a state first found it with
-//! the fewest, and from there everything can be done that could be done after spending more: so
-//! one look at each state is enough.
+//! Each execution has a budget of deviations (faults and operator requests). The search first
+//! visits all states that need no deviation, then those that need one, and so on. The first visit
+//! to a state therefore has the most budget left, and a second visit could find nothing new.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -13,65 +13,70 @@ use crate::tests::sim::clock::TrueTime;
 use crate::tests::sim::replay::words_of;
 use crate::tests::sim::small_world::moves::{Kind, Move};
 use crate::tests::sim::small_world::state::{HEARTBEAT, Small};
+use crate::tests::sim::world::Broken;
 use crate::types::Term;
 
-/// How far a search goes.
+/// The limits of a search.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    /// How many deviations from the schedule one history may have.
+    /// The maximum number of deviations, such as injected faults, in one execution.
     pub(crate) deviations: usize,
-    /// Of which kinds.
+    /// The kinds of deviations that are tried.
     pub(crate) kinds: &'static [Kind],
-    /// How many heartbeats of true time it may last.
+    /// The maximum length of an execution, in heartbeat intervals.
     pub(crate) beats: u32,
-    /// How many terms it may add.
+    /// The maximum number of new election terms in an execution.
     pub(crate) terms: u64,
-    /// How many states are looked at before the search gives up.
+    /// The number of states after which the search gives up.
     pub(crate) states: usize,
-    /// A word of progress after so many states; zero for none.
+    /// The number of states between two progress reports. Zero disables the reports.
     pub(crate) progress: usize,
 }
 
-/// A broken sentence and how it came to that.
+/// A violated invariant, and the moves that lead to the violation.
 #[derive(Debug)]
 pub(crate) struct Violation {
-    /// What was broken, or what the protocol's own assertions said.
+    /// A description of the violated invariant, or the panic message of a failed assertion in the
+    /// protocol code.
     pub(crate) what: String,
-    /// All moves from the root.
+    /// The moves from the initial state to the violation.
     pub(crate) moves: Vec<Move>,
 }
 
-/// What a search saw.
+/// The result and the statistics of a search.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    /// Different states by deviations spent.
+    /// The number of distinct states, indexed by the number of deviations needed to reach them.
     pub(crate) states: Vec<usize>,
-    /// Moves made.
+    /// The number of moves that were applied.
     pub(crate) moves: usize,
-    /// The longest history, in moves.
+    /// The length of the longest execution, in moves.
     pub(crate) depth: u32,
-    /// Moves not made because time was up, and because of the bound on terms.
-    pub(crate) ends: (usize, usize),
-    /// Whether every state within the bounds was looked at.
+    /// The number of executions that were cut off by the time limit.
+    ended_by_time: usize,
+    /// The number of executions that were cut off by the limit on terms.
+    ended_by_terms: usize,
+    /// Whether every state within the bounds was visited.
     pub(crate) is_complete: bool,
-    /// The latest term seen.
+    /// The highest term in any visited state.
     pub(crate) latest_term: Term,
-    /// The most activations in one history.
+    /// The highest number of times that a master began to act within a single execution.
     pub(crate) activations: usize,
-    /// States after a release, and after the commit of an edit.
+    /// The number of states in which a master has released its lease.
     pub(crate) releases: usize,
+    /// The number of states in which an edit has been committed.
     pub(crate) edits: usize,
-    /// The first broken sentence.
+    /// The first violation that was found.
     pub(crate) violation: Option<Violation>,
 }
 
 impl Report {
-    /// Different states in all.
+    /// Returns the total number of distinct states.
     pub(crate) fn total(&self) -> usize {
         self.states.iter().sum()
     }
 
-    /// Adds what another search saw.
+    /// Adds the statistics of another search to this report.
     pub(crate) fn absorb(&mut self, other: &Self) {
         self.states.extend(&other.states);
         self.moves += other.moves;
@@ -95,8 +100,8 @@ impl fmt::Display for Report {
             self.states,
             self.moves,
             self.depth,
-            self.ends.0,
-            self.ends.1,
+            self.ended_by_time,
+            self.ended_by_terms,
             self.latest_term,
             self.activations,
             self.releases,
@@ -105,131 +110,172 @@ impl fmt::Display for Report {
     }
 }
 
-/// How a state was reached.
+/// The move by which a state was first reached.
 struct Step {
+    /// The number of the previous state, which is its index in `Search::steps`.
     parent: u32,
     by: Move,
+    /// The number of moves from the initial state.
     depth: u32,
 }
 
-/// A state and its number.
+/// A visited state, and its index in `Search::steps`.
 struct Found {
     small: Small,
     number: u32,
 }
 
-/// One search.
+/// A search in progress.
 struct Search {
     bounds: Bounds,
+    /// The simulated time at which executions are cut off.
     limit: TrueTime,
+    /// The highest term that an execution may reach.
     last_term: Term,
-    known: BTreeSet<u64>,
+    /// The fingerprints of all visited states.
+    visited: BTreeSet<u64>,
+    /// How each visited state was reached, indexed by the number of the state. The first entry is a
+    /// placeholder for the initial state.
     steps: Vec<Step>,
     report: Report,
 }
 
-/// Looks at everything that may happen from `root` on.
+/// Visits every state that is reachable from `root` within `bounds`, and stops at the first
+/// violation.
 pub(crate) fn search(root: &Small, bounds: Bounds) -> Report {
     let mut search = Search {
         bounds,
         limit: root.now.after(HEARTBEAT * bounds.beats),
         last_term: Term(root.latest_term().0 + bounds.terms),
-        known: BTreeSet::from([root.fingerprint()]),
+        visited: BTreeSet::from([root.fingerprint()]),
         steps: vec![Step { parent: 0, by: Move::Next, depth: 0 }],
         report: Report { states: vec![1], ..Report::default() },
     };
+
     if let Some(broken) = &root.broken {
-        let what = format!("{} {}: {}", broken.promise, broken.sentence, broken.detail);
+        let what = describe_violation(broken);
         search.report.violation = Some(Violation { what, moves: Vec::new() });
         return search.report;
     }
+
     search.report.is_complete = search.run(root.clone());
     search.report
 }
 
+fn describe_violation(broken: &Broken) -> String {
+    format!("{} {}: {}", broken.promise, broken.sentence, broken.detail)
+}
+
 impl Search {
-    /// Says whether it got through.
+    /// Runs the search. Returns false if it stopped early, at a violation or at the state limit.
     fn run(&mut self, root: Small) -> bool {
-        let mut level = self.close(vec![Found { small: root, number: 0 }]);
+        // The search proceeds in rounds. `level` begins as all states that are reachable without a
+        // deviation (a fault or an operator's request). Each round applies one more deviation to
+        // every state in `level`, and then follows all ordinary moves. The states that it reaches
+        // become the next `level`. `spent` counts the rounds.
+        let mut level = self.expand(vec![Found { small: root, number: 0 }]);
+
         for spent in 1..=self.bounds.deviations {
             self.report.states.push(0);
             let mut next = Vec::new();
             for found in level {
-                let kinds = self.bounds.kinds;
-                let is_asked = |m: &Move| m.kind().is_some_and(|kind| kinds.contains(&kind));
-                let deviations = found.small.moves().into_iter().filter(is_asked);
-                let begun = deviations.filter_map(|to_do| self.attempt(&found, to_do)).collect();
-                let closed = self.close(begun);
+                let starts = self.try_deviations(&found);
+                let reached = self.expand(starts);
+
                 if self.is_over() {
                     return false;
                 }
+                // The states of the last round are not needed again. Dropping them saves memory.
                 if spent < self.bounds.deviations {
-                    next.extend(closed);
+                    next.extend(reached);
                 }
             }
             level = next;
         }
+
         !self.is_over()
     }
 
+    /// Applies each allowed deviation to a copy of `found`, and returns the new states.
+    fn try_deviations(&mut self, found: &Found) -> Vec<Found> {
+        let mut new_states = Vec::new();
+        for candidate in found.small.moves() {
+            if candidate.kind().is_some_and(|kind| self.bounds.kinds.contains(&kind)) {
+                new_states.extend(self.attempt(found, candidate));
+            }
+        }
+        new_states
+    }
+
+    /// Whether the search must stop, because it has found a violation or reached the state limit.
     fn is_over(&self) -> bool {
         self.report.violation.is_some() || self.report.total() >= self.bounds.states
     }
 
-    /// All new states that `begun` leads to without further deviations, and `begun`.
-    fn close(&mut self, begun: Vec<Found>) -> Vec<Found> {
-        let mut waiting = VecDeque::from(begun);
-        let mut closed = Vec::new();
+    /// Returns `starts`, and all new states that are reachable from them without a further
+    /// deviation.
+    fn expand(&mut self, starts: Vec<Found>) -> Vec<Found> {
+        let mut waiting = VecDeque::from(starts);
+        let mut reached = Vec::new();
         while let Some(found) = waiting.pop_front() {
-            for to_do in found.small.moves().into_iter().filter(|m| m.kind().is_none()) {
-                waiting.extend(self.attempt(&found, to_do));
+            for chosen in found.small.moves().into_iter().filter(|m| m.kind().is_none()) {
+                waiting.extend(self.attempt(&found, chosen));
                 if self.is_over() {
-                    return closed;
+                    return reached;
                 }
             }
-            closed.push(found);
+            reached.push(found);
         }
-        closed
+        reached
     }
 
-    /// Makes one move. Returns the state after it if that is new and within the bounds.
-    fn attempt(&mut self, before: &Found, to_do: Move) -> Option<Found> {
+    /// Applies the move `chosen` to a copy of `before`. Returns the resulting state if it is new,
+    /// within the bounds, and violates no invariant.
+    fn attempt(&mut self, before: &Found, chosen: Move) -> Option<Found> {
         let mut small = before.small.clone();
-        if to_do == Move::Pass && small.next_instant().is_none_or(|at| at > self.limit) {
-            self.report.ends.0 += 1;
+        if chosen == Move::Pass && small.next_instant().is_none_or(|at| at > self.limit) {
+            self.report.ended_by_time += 1;
             return None;
         }
+
         self.report.moves += 1;
         let depth = self.steps[before.number as usize].depth + 1;
         self.report.depth = self.report.depth.max(depth);
-        let step = Step { parent: before.number, by: to_do, depth };
-        let made = catch_unwind(AssertUnwindSafe(|| small.make(to_do)));
-        let what = match (&made, &small.broken) {
-            (Err(cause), _) => Some(format!("panic: {}", words_of(&**cause))),
-            (Ok(()), Some(b)) => Some(format!("{} {}: {}", b.promise, b.sentence, b.detail)),
-            (Ok(()), None) => None,
+        let step = Step { parent: before.number, by: chosen, depth };
+
+        // A panic in the protocol code counts as a violation.
+        let outcome = catch_unwind(AssertUnwindSafe(|| small.make(chosen)));
+        let violated = match &outcome {
+            Err(cause) => Some(format!("panic: {}", words_of(&**cause))),
+            Ok(()) => small.broken.as_ref().map(describe_violation),
         };
-        if let Some(what) = what {
+        if let Some(what) = violated {
             self.steps.push(step);
             let moves = self.moves_to(self.steps.len() - 1);
             self.report.violation.get_or_insert(Violation { what, moves });
             return None;
         }
+
         if small.latest_term() > self.last_term {
-            self.report.ends.1 += 1;
+            self.report.ended_by_terms += 1;
             return None;
         }
-        if !self.known.insert(small.fingerprint()) {
+        // `insert` returns false for a state that was visited before.
+        if !self.visited.insert(small.fingerprint()) {
             return None;
         }
+
         self.steps.push(step);
-        self.note(&small);
+        self.count_state(&small);
         let number = u32::try_from(self.steps.len() - 1).expect("four billion states do not fit");
         Some(Found { small, number })
     }
 
-    fn note(&mut self, small: &Small) {
+    /// Adds a newly visited state to the statistics.
+    fn count_state(&mut self, small: &Small) {
         let report = &mut self.report;
+        // `report.states` has one counter for each round of the search. Increment the last one,
+        // which belongs to the current round.
         if let Some(count) = report.states.last_mut() {
             *count += 1;
         }
@@ -237,11 +283,13 @@ impl Search {
         report.activations = report.activations.max(small.history.activations.len());
         report.releases += usize::from(!small.history.released.is_empty());
         report.edits += usize::from(small.has_committed_edit());
+
         if self.bounds.progress > 0 && report.total().is_multiple_of(self.bounds.progress) {
             println!("{report}");
         }
     }
 
+    /// Returns the moves that lead from the initial state to the state with the number `last`.
     fn moves_to(&self, last: usize) -> Vec<Move> {
         let mut moves = Vec::new();
         let mut at = last;
@@ -254,20 +302,24 @@ impl Search {
     }
 }
 
-/// What happens on the way to a broken sentence, line by line; beats and ticks are left out.
-pub(crate) fn tell(root: &Small, violation: &Violation) -> String {
+/// Replays the moves of `violation` from `root`, and returns the trace. `Beat` messages, timer
+/// ticks and completed writes are omitted.
+pub(crate) fn trace_of(root: &Small, violation: &Violation) -> String {
     let mut small = root.clone();
     small.lines = Some(Vec::new());
-    for to_do in &violation.moves {
-        if catch_unwind(AssertUnwindSafe(|| small.make(*to_do))).is_err() {
+    for chosen in &violation.moves {
+        // The moves may lead to a panic in the protocol code. Catch that panic, and end the trace
+        // there.
+        if catch_unwind(AssertUnwindSafe(|| small.make(*chosen))).is_err() {
             break;
         }
     }
-    let is_noise = |line: &&String| {
+
+    let is_noise = |line: &str| {
         line.contains("<- Tick") || line.contains("beat [") || line.contains("Persisted")
     };
     let mut lines = small.lines.take().unwrap_or_default();
-    lines.retain(|line| !is_noise(&line));
+    lines.retain(|line| !is_noise(line));
     lines.push(format!("BROKEN {}", violation.what));
     lines.join("\n")
 }

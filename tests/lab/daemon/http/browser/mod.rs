@@ -1,5 +1,6 @@
-//! The pages in Chromium. Each test starts a cluster, and a script of this folder drives the
-//! browser. `install` in this folder fetches what the scripts need.
+//! Tests of the web pages in Chromium. Each test starts a cluster, and then runs a script from this
+//! directory that drives the browser. The `install` script in this directory downloads the
+//! dependencies of those scripts.
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -17,10 +18,13 @@ use crate::support::skipping::skip;
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/daemon/http/browser");
 const MODULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/browser/node_modules");
 
-/// A browser takes a whole core, which the daemons of all tests need too.
+/// A lock that lets only one browser run at a time. A browser occupies a whole core, and would
+/// starve the daemons of other tests.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Runs `script`, which gets the nodes of `cluster` and `arguments`.
+/// Runs the browser script `script` with Node.js, and asserts that it succeeds. The script receives
+/// a JSON list of the cluster's nodes, followed by `arguments`. If the browser tools are not
+/// installed, the test is skipped.
 pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     if require(&["chromium", "node"]).is_none() {
         return;
@@ -28,6 +32,7 @@ pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     if !Path::new(MODULES).join("playwright-core").exists() {
         return skip("no browser opens the pages before tests/lab/daemon/http/browser/install");
     }
+
     let nodes = cluster.nodes.iter().map(|node| {
         let line = node.line(&[]);
         let line: Vec<_> = line.iter().map(|word| word.to_string_lossy()).collect();
@@ -35,6 +40,7 @@ pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     });
     let nodes = json!(nodes.collect::<Vec<_>>()).to_string();
     let script = format!("{SCRIPTS}/{script}");
+
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     run(&[], ["node", &script, &nodes].iter().chain(arguments)).printed();
 }
@@ -46,7 +52,8 @@ fn the_read_only_page_shows_checks_incidents_and_a_failover() {
     play("read_only.mjs", &cluster, &[]);
 }
 
-/// Runs a script that enables the web listener.
+/// Runs a browser script for the web interface. The script enables the web listener itself. Its
+/// arguments are the port for that listener, and `argument`.
 fn play_signed_in(script: &str, cluster: &Cluster, argument: &str) {
     let address = address_of(&cluster.nodes[0]);
     play(script, cluster, &[address.rsplit_once(':').unwrap().1, argument]);
@@ -63,7 +70,7 @@ fn a_newcomer_gets_an_alert_and_does_the_daily_jobs_on_a_phone() {
 }
 
 #[test]
-fn the_forms_need_no_yaml_and_a_selection_is_one_revision() {
+fn the_forms_need_no_yaml_and_editing_several_checks_creates_one_revision() {
     if require(&["curl"]).is_some() {
         play_signed_in("forms.mjs", &started(1, |_| String::new()), "phone");
     }
@@ -83,14 +90,16 @@ fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
 }
 
 #[test]
-fn many_checks_fit_on_a_screen_and_a_failover_looks_as_in_the_picture() {
+fn many_checks_fit_on_a_screen_and_the_cluster_page_shows_a_failover() {
     let cluster = started(3, |_| String::new());
     cluster.make_master("alpha");
     let checks = "checks: [{name: job, beat: 1h}]\n";
-    let _contact = Shop::told_by(&cluster.nodes[0], |_| checks.to_owned());
-    let is_updated = std::env::var_os("UPDATE_DOCUMENTS").is_some();
+    let _contact = Shop::with_webhook(&cluster.nodes[0], |_| checks.to_owned());
+
+    // With `UPDATE_DOCUMENTS` set, the script also saves a screenshot for the manual.
+    let updates_manual = std::env::var_os("UPDATE_DOCUMENTS").is_some();
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/doc");
-    play_signed_in("picture.mjs", &cluster, if is_updated { folder } else { "" });
+    play_signed_in("picture.mjs", &cluster, if updates_manual { folder } else { "" });
 }
 
 #[test]

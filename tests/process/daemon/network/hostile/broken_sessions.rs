@@ -1,7 +1,16 @@
-//! Clients with a member's key that then break the framing or the session protocol.
+//! Tests with clients that authenticate with a member's key and then violate the framing or the
+//! session protocol.
 //!
-//! Each calls from an address of its own: the daemon's line names it, and so the test knows that
-//! the attack arrived and what it was taken for.
+//! Each client connects from its own source address. The daemon logs that address with the reason
+//! for the disconnect, so the test can verify that the attack arrived and how it was classified.
+//!
+//! A frame begins with a letter for its class (`H` hello, `M` message, `D` document) and its length
+//! as four big-endian bytes. The *hello* is the first frame of a session.
+//!
+//! Every test ends with two checks against the state before the attack.
+//! `baseline.assert_undisturbed` asserts that mastership has not moved and that the daemons still
+//! answer. `baseline.await_resources_released` waits until they have released all descriptors and
+//! threads.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -13,47 +22,54 @@ use quorate_config::wire::hello::Hello;
 use quorate_protocol::message::{Fetch, Heartbeat, Message, Offer};
 use quorate_protocol::types::{ClusterId, Position, Term};
 
-use super::canary::{Canary, log, wait_for_line};
+use super::baseline::{Baseline, log, wait_for_line};
 use super::correct_replies::Actor;
 use super::peer::Peer;
-use super::session::{Session, call, framed, heard_until_closed, id, spelled};
+use super::session::{Session, call, framed, id, message_frame, read_until_closed};
 use super::setup::without;
 use super::unknown_keys::source;
 use crate::support::cluster::Cluster;
 
-/// What a caller with charlie's key says: all of it before, or after, the hello.
+/// A test case: a client with charlie's key that sends invalid bytes, before or after the hello.
 struct Intruder {
-    /// The row, and what it does.
+    /// The rule number and a short description of the case.
     name: &'static str,
-    /// Whether it says the right hello first.
+    /// Whether the client sends a valid hello before `bytes`.
     is_greeted: bool,
     bytes: Vec<u8>,
-    /// What the daemon's line about it says.
-    words: &'static str,
+    /// The text that the daemon's log line about this client must contain.
+    expected: &'static str,
 }
 
-/// The daemons and the key of charlie, who is played.
-struct House {
+/// A cluster in which alpha and bravo are real daemons, while the test holds charlie's key.
+struct Fixture {
     cluster: Cluster,
-    canary: Canary,
+    /// The state of the daemons before the attack.
+    baseline: Baseline,
+    /// The test's impersonation of charlie.
     charlie: Peer,
+    /// The name of the attacked daemon, which is the master.
     target: String,
 }
 
-impl House {
+impl Fixture {
     fn new() -> Self {
         let cluster = without(3, &["charlie"]);
-        let canary = Canary::over(&cluster);
+        let baseline = Baseline::record(&cluster);
+        // The empty script makes charlie reply to no message.
         let charlie = Peer::calling(&cluster, "charlie", Box::new(|_, _, _| Vec::new()));
-        let target = canary.reign().0.to_owned();
-        Self { cluster, canary, charlie, target }
+        let (master, _) = baseline.master_and_term();
+        let target = master.to_owned();
+        Self { cluster, baseline, charlie, target }
     }
 
+    /// Opens a session to the target with charlie's key. `number` selects the source address.
     fn session(&self, number: usize) -> Session {
         self.charlie.session(&self.target, Some(&source(&self.cluster, number)))
     }
 
-    /// A session that the daemon has taken for charlie's.
+    /// Opens a session, exchanges hellos, and waits until the daemon has accepted the client as
+    /// charlie.
     fn greeted(&self, number: usize) -> Session {
         let mut session = self.session(number);
         session.greet(&self.hello()).unwrap();
@@ -62,71 +78,95 @@ impl House {
         session
     }
 
+    /// Returns a valid hello of charlie.
     fn hello(&self) -> Hello {
         self.charlie.actor().hello()
     }
 
-    /// The daemon's line about why it ended the session from there, once it is written.
-    fn line_about(&self, number: usize, is_greeted: bool) -> String {
+    /// Waits until the daemon logs why it closed a connection, and returns that log line.
+    ///
+    /// `number` selects the source address of the connection. `is_greeted` says whether the client
+    /// had already identified itself as the node charlie. If so, the line names charlie too.
+    fn disconnect_line(&self, number: usize, is_greeted: bool) -> String {
         let source = source(&self.cluster, number);
-        let about = match is_greeted {
+        let prefix = match is_greeted {
             true => format!("the connection of charlie from {source}:"),
             false => format!("refused {source}:"),
         };
-        wait_for_line(&self.cluster, &self.target, &[&about])
+        wait_for_line(&self.cluster, &self.target, &[&prefix])
     }
 
-    /// Checks that line.
-    fn says(&self, number: usize, is_greeted: bool, words: &str) {
-        let line = self.line_about(number, is_greeted);
-        assert!(line.contains(words), "`{words}` is not in: {line}");
+    /// Asserts that the daemon logs `expected` as its reason for closing the session from source
+    /// address `number`.
+    fn assert_logged(&self, number: usize, is_greeted: bool, expected: &str) {
+        let line = self.disconnect_line(number, is_greeted);
+        assert!(line.contains(expected), "`{expected}` is not in: {line}");
     }
 }
 
-fn greeting(name: &'static str, words: &'static str, hello: &Hello) -> Intruder {
+/// Returns a case that sends `hello` as its first frame.
+fn greeting(name: &'static str, expected: &'static str, hello: &Hello) -> Intruder {
     let bytes = framed(Class::Hello, &hello.encode());
-    Intruder { name, is_greeted: false, bytes, words }
+    Intruder { name, is_greeted: false, bytes, expected }
 }
 
-fn raw(name: &'static str, words: &'static str, bytes: &[u8]) -> Intruder {
-    Intruder { name, is_greeted: true, bytes: bytes.to_vec(), words }
+/// Returns a case that sends a valid hello and then `bytes`.
+fn raw(name: &'static str, expected: &'static str, bytes: &[u8]) -> Intruder {
+    Intruder { name, is_greeted: true, bytes: bytes.to_vec(), expected }
 }
 
-fn line(name: &'static str, words: &'static str, json: &str) -> Intruder {
-    raw(name, words, &framed(Class::Message, json.as_bytes()))
+/// Returns a case that sends a valid hello and then `json` in a message frame.
+fn line(name: &'static str, expected: &'static str, json: &str) -> Intruder {
+    raw(name, expected, &framed(Class::Message, json.as_bytes()))
 }
 
+/// Returns an arbitrary valid message.
 fn fetch() -> Message {
     Message::Fetch(Fetch { have: Position { term: Term(u64::MAX), version: 1 } })
 }
 
-/// Wrong hellos (H12, H13, H21).
+/// Returns the cases with an invalid or missing hello (H12, H13, H14, H21).
 fn wrong_hellos(actor: &Actor) -> Vec<Intruder> {
     let changed = |change: fn(&mut Hello)| {
         let mut hello = actor.hello();
         change(&mut hello);
         hello
     };
-    let early = |name, words, bytes| Intruder { name, is_greeted: false, bytes, words };
+    let instead_of_hello =
+        |name, expected, bytes| Intruder { name, is_greeted: false, bytes, expected };
+
     vec![
         greeting("H12 cluster", "other cluster", &changed(|h| h.cluster = ClusterId([9; 16]))),
         greeting("H12 generation", "other generation", &changed(|h| h.generation = 99)),
         greeting("H12 name", "it calls itself alpha", &changed(|h| h.node = id("alpha"))),
         greeting("H13 version 0", "protocol version 0", &changed(|h| h.version = 0)),
         greeting("H13 version 9999", "protocol version 9999", &changed(|h| h.version = 9_999)),
-        early("H21 a message first", "unexpected Message frame", spelled(&fetch())),
-        early("H21 no hello", "invalid hello", framed(Class::Hello, b"{}")),
-        early("H14 a hello of 1 GiB", "a Hello frame of 1073741824 bytes", vec![b'H', 64, 0, 0, 0]),
+        instead_of_hello(
+            "H21 a message first",
+            "unexpected Message frame",
+            message_frame(&fetch()),
+        ),
+        instead_of_hello("H21 no hello", "invalid hello", framed(Class::Hello, b"{}")),
+        instead_of_hello(
+            "H14 a hello of 1 GiB",
+            "a Hello frame of 1073741824 bytes",
+            vec![b'H', 64, 0, 0, 0],
+        ),
     ]
 }
 
-/// Wrong frames (H14, H16, H21, H28).
+/// Returns the cases with invalid frames (H14, H16, H21, H28).
 fn wrong_frames(actor: &Actor) -> Vec<Intruder> {
     let hello = framed(Class::Hello, &actor.hello().encode());
     let offer = Message::Offer(Offer { document: actor.document.clone() });
     let with_tail = [&encode(&fetch())[..], b"\nx"].concat();
     let misplaced = framed(Class::Document, &encode(&fetch()));
     let nested = [b"{\"fetch\":{\"x\":".to_vec(), vec![b'['; 100_000]].concat();
+    // The encoded offer has a line of JSON and then the body. Keep only the JSON.
+    let encoded_offer = encode(&offer);
+    let json_end = encoded_offer.iter().position(|byte| *byte == b'\n').unwrap();
+    let without_body = framed(Class::Document, &encoded_offer[..json_end]);
+
     vec![
         raw("H14 length 0", "an empty frame", &[b'M', 0, 0, 0, 0]),
         raw("H14 length 1", "an unknown message", &[b'M', 0, 0, 0, 1, b'{']),
@@ -138,14 +178,7 @@ fn wrong_frames(actor: &Actor) -> Vec<Intruder> {
         line("H16 twice", "duplicate field", "{\"fetch\":{\"have\":{\"term\":1,\"term\":1}}}"),
         raw("H16 tail", "unexpected bytes after the message", &framed(Class::Message, &with_tail)),
         raw("H16 frame", "unexpected Document frame", &misplaced),
-        raw(
-            "H16 no body",
-            "a cluster.yaml without a body",
-            &framed(Class::Document, &{
-                let bytes = encode(&offer);
-                bytes[..bytes.iter().position(|byte| *byte == b'\n').unwrap()].to_vec()
-            }),
-        ),
+        raw("H16 no body", "a cluster.yaml without a body", &without_body),
         raw("H16 small", "unexpected Message frame", &framed(Class::Message, &encode(&offer))),
         raw("H21 two hellos", "unexpected Hello frame", &hello),
         raw("H28 deep", "EOF while parsing a list", &framed(Class::Document, &nested)),
@@ -153,27 +186,28 @@ fn wrong_frames(actor: &Actor) -> Vec<Intruder> {
     ]
 }
 
-/// Wrong words and numbers (H17, H18).
-fn wrong_words(actor: &Actor) -> Vec<Intruder> {
-    const NAME: &str = "an unknown message";
+/// Returns the cases with invalid strings and numbers in a message (H17, H18).
+fn wrong_values(actor: &Actor) -> Vec<Intruder> {
+    const UNKNOWN: &str = "an unknown message";
     let heartbeat = |name, promise| {
         let beat = Heartbeat { promise, ..actor.heartbeat(Term(1)) };
-        let bytes = spelled(&Message::Heartbeat(beat));
+        let bytes = message_frame(&Message::Heartbeat(beat));
         raw(name, "a heartbeat with a promise out of range", &bytes)
     };
     let long = format!("{{\"handover\":{{\"nonce\":1,\"to\":\"{}\"}}}}", "x".repeat(65));
+
     vec![
-        raw("H17 no UTF-8", NAME, &framed(Class::Message, &[0xff; 100])),
-        line("H17 NUL", NAME, "{\"handover\":{\"nonce\":1,\"to\":\"a\\u0000b\"}}"),
-        line("H17 right to left", NAME, "{\"handover\":{\"nonce\":1,\"to\":\"\\u202egpj\"}}"),
-        line("H17 a forged line", NAME, "{\"a\\n2026 ERROR alpha forged\\u001b[31m\":{}}"),
-        line("H17 a long name", NAME, &long),
+        raw("H17 no UTF-8", UNKNOWN, &framed(Class::Message, &[0xff; 100])),
+        line("H17 NUL", UNKNOWN, "{\"handover\":{\"nonce\":1,\"to\":\"a\\u0000b\"}}"),
+        line("H17 right to left", UNKNOWN, "{\"handover\":{\"nonce\":1,\"to\":\"\\u202egpj\"}}"),
+        line("H17 a forged line", UNKNOWN, "{\"a\\n2026 ERROR alpha forged\\u001b[31m\":{}}"),
+        line("H17 a long name", UNKNOWN, &long),
         line(
             "H18 a term of 65 bits",
-            NAME,
+            UNKNOWN,
             "{\"fetch\":{\"have\":{\"term\":18446744073709551616}}}",
         ),
-        line("H18 a negative term", NAME, "{\"fetch\":{\"have\":{\"term\":-1,\"version\":1}}}"),
+        line("H18 a negative term", UNKNOWN, "{\"fetch\":{\"have\":{\"term\":-1,\"version\":1}}}"),
         heartbeat("H18 no promise", Duration::ZERO),
         heartbeat("H18 a promise of ten years", Duration::from_secs(10 * 365 * 86_400)),
         heartbeat("H18 a promise of all time", Duration::MAX),
@@ -182,51 +216,61 @@ fn wrong_words(actor: &Actor) -> Vec<Intruder> {
 
 /// H12, H13, H14, H16, H17, H18, H21, H28
 #[test]
-fn whoever_breaks_the_rules_with_a_good_key_is_closed_by_name_and_moves_nothing() {
-    let house = House::new();
-    let actor = house.charlie.actor();
+fn a_member_that_violates_the_protocol_is_disconnected_and_logged() {
+    let fixture = Fixture::new();
+    let actor = fixture.charlie.actor();
     let intruders =
-        wrong_hellos(actor).into_iter().chain(wrong_frames(actor)).chain(wrong_words(actor));
-    let mut mistaken = Vec::new();
+        wrong_hellos(actor).into_iter().chain(wrong_frames(actor)).chain(wrong_values(actor));
+
+    let mut mismatches = Vec::new();
     for (number, intruder) in intruders.enumerate() {
         let mut session =
-            if intruder.is_greeted { house.greeted(number) } else { house.session(number) };
-        // The daemon may close before the last byte.
-        drop(session.say(&intruder.bytes));
+            if intruder.is_greeted { fixture.greeted(number) } else { fixture.session(number) };
+        // The write may fail, because the daemon may disconnect before the last byte.
+        drop(session.send_bytes(&intruder.bytes));
         session.until_closed();
-        let line = house.line_about(number, intruder.is_greeted);
-        if !line.contains(intruder.words) {
-            mistaken.push(format!("{}, not for `{}`: {line}", intruder.name, intruder.words));
+
+        let line = fixture.disconnect_line(number, intruder.is_greeted);
+        if !line.contains(intruder.expected) {
+            mismatches.push(format!("{}, expected `{}`: {line}", intruder.name, intruder.expected));
         }
     }
-    assert!(mistaken.is_empty(), "taken for something else:\n{}", mistaken.join("\n"));
-    let log = log(&house.cluster, &house.target);
+    assert!(mismatches.is_empty(), "rejected for an unexpected reason:\n{}", mismatches.join("\n"));
+
+    // The clients could not inject control characters or forged lines into the log.
+    let log = log(&fixture.cluster, &fixture.target);
     assert!(!log.chars().any(|c| c.is_control() && c != '\n'), "{log}");
     assert!(!log.lines().any(|line| line.starts_with("2026 ERROR alpha forged")), "{log}");
-    house.canary.sings(&house.cluster);
-    house.canary.recovers();
+
+    fixture.baseline.assert_undisturbed(&fixture.cluster);
+    fixture.baseline.await_resources_released();
 }
 
 /// H02, H15
 #[test]
-fn a_frame_or_a_hello_that_is_promised_and_not_sent_is_given_five_seconds() {
-    let house = House::new();
-    let mut hello = house.session(0);
-    hello.say(&[b'H', 0, 0]).unwrap();
-    let mut frame = house.greeted(1);
-    frame.say(&[b'D', 0, 0x10, 0, 0, b'{', b'"', b'o']).unwrap();
-    hello.until_closed();
-    frame.until_closed();
-    house.says(0, false, "the rest of a frame took too long");
-    house.says(1, true, "the rest of a frame took too long");
-    house.canary.sings(&house.cluster);
-    house.canary.recovers();
+fn an_incomplete_frame_or_hello_times_out_after_five_seconds() {
+    let fixture = Fixture::new();
+    // Two clients each stop in the middle of a frame. The first stops within the header of its
+    // hello (class `H`). The second completes its hello, and then sends only the start of a
+    // document (class `D`).
+    let mut in_hello = fixture.session(0);
+    in_hello.send_bytes(&[b'H', 0, 0]).unwrap();
+    let mut in_frame = fixture.greeted(1);
+    in_frame.send_bytes(&[b'D', 0, 0x10, 0, 0, b'{', b'"', b'o']).unwrap();
+
+    in_hello.until_closed();
+    in_frame.until_closed();
+    fixture.assert_logged(0, false, "the rest of a frame took too long");
+    fixture.assert_logged(1, true, "the rest of a frame took too long");
+
+    fixture.baseline.assert_undisturbed(&fixture.cluster);
+    fixture.baseline.await_resources_released();
 }
 
-/// Passes bytes on and keeps a copy of all that the caller says.
+/// A TCP stream that records all bytes written to it.
 struct Tap {
     stream: TcpStream,
-    said: Vec<u8>,
+    written: Vec<u8>,
 }
 
 impl Read for Tap {
@@ -238,7 +282,7 @@ impl Read for Tap {
 impl Write for Tap {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let count = self.stream.write(bytes)?;
-        self.said.extend_from_slice(&bytes[..count]);
+        self.written.extend_from_slice(&bytes[..count]);
         Ok(count)
     }
 
@@ -249,87 +293,113 @@ impl Write for Tap {
 
 /// H19, H20
 #[test]
-fn what_was_recorded_is_worth_nothing_in_its_session_or_in_another() {
-    let house = House::new();
-    let address = &house.cluster.nodes.iter().find(|n| n.name == house.target).unwrap().address;
-    let config = house.charlie.dialing(&house.target);
+fn replayed_tls_records_are_rejected_in_the_same_session_and_in_a_new_one() {
+    let fixture = Fixture::new();
+    let address = &fixture.cluster.nodes.iter().find(|n| n.name == fixture.target).unwrap().address;
+    let config = fixture.charlie.dialing(&fixture.target);
     let tls = rustls::ClientConnection::new(config, "quorate".try_into().unwrap()).unwrap();
-    let stream = call(address, Some(&source(&house.cluster, 1)));
-    let mut session = rustls::StreamOwned::new(tls, Tap { stream, said: Vec::new() });
-    let mut hello = [0; 5];
-    session.read_exact(&mut hello).unwrap();
-    let mut rest = vec![0; usize::from(hello[4]) | usize::from(hello[3]) << 8];
+    let stream = call(address, Some(&source(&fixture.cluster, 1)));
+    let mut session = rustls::StreamOwned::new(tls, Tap { stream, written: Vec::new() });
+
+    // Read the daemon's hello, starting with its 5-byte frame header, and send a hello in return.
+    let mut header = [0; 5];
+    session.read_exact(&mut header).unwrap();
+    // The header's last four bytes are the frame's length. A hello is shorter than 64 KiB, so
+    // reading the last two is enough.
+    let length = u16::from_be_bytes([header[3], header[4]]);
+    let mut rest = vec![0; usize::from(length)];
     session.read_exact(&mut rest).unwrap();
-    session.write_all(&framed(Class::Hello, &house.hello().encode())).unwrap();
-    // Records that arrive together are decrypted together, and the hello would never be read.
+    session.write_all(&framed(Class::Hello, &fixture.hello().encode())).unwrap();
+    // Wait until the daemon has processed the hello before replaying a record below. TLS records
+    // that arrive together are decrypted together, so the replayed record could otherwise end the
+    // session before the hello is read.
     let from = session.sock.stream.local_addr().unwrap().to_string();
-    wait_for_line(&house.cluster, &house.target, &["charlie is connected from", &from]);
-    let before = session.sock.said.len();
-    session.write_all(&spelled(&fetch())).unwrap();
-    let (whole, record) = (session.sock.said.clone(), session.sock.said[before..].to_vec());
-    // The same record once more in its own session: its number is used up.
+    wait_for_line(&fixture.cluster, &fixture.target, &["charlie is connected from", &from]);
+
+    // Send one valid message, and keep both its TLS record and everything that was sent so far.
+    let before = session.sock.written.len();
+    session.write_all(&message_frame(&fetch())).unwrap();
+    let whole = session.sock.written.clone();
+    let record = session.sock.written[before..].to_vec();
+
+    // Replay the last record in the same session. Its sequence number has already been used.
     session.sock.stream.write_all(&record).unwrap();
-    heard_until_closed(&mut session.sock.stream);
-    house.says(1, true, "cannot decrypt peer");
-    // The whole session once more: the daemon's part of the handshake is another one now.
-    let mut stream = call(address, Some(&source(&house.cluster, 2)));
+    read_until_closed(&mut session.sock.stream);
+    fixture.assert_logged(1, true, "cannot decrypt peer");
+
+    // Replay the whole session on a new connection. The daemon's half of the handshake differs this
+    // time, so the keys do not match.
+    let mut stream = call(address, Some(&source(&fixture.cluster, 2)));
     drop(stream.write_all(&whole));
-    heard_until_closed(&mut stream);
-    house.says(2, false, "cannot decrypt peer");
-    house.canary.sings(&house.cluster);
-    house.canary.recovers();
+    read_until_closed(&mut stream);
+    fixture.assert_logged(2, false, "cannot decrypt peer");
+
+    fixture.baseline.assert_undisturbed(&fixture.cluster);
+    fixture.baseline.await_resources_released();
 }
 
 /// F65, H23
 #[test]
-fn of_two_sessions_of_one_member_the_newer_counts_and_two_processes_are_told_of() {
-    let house = House::new();
-    let mut older = house.greeted(0);
-    let mut newer = house.session(1);
-    let mut hello = house.hello();
+fn a_members_newer_session_replaces_the_older_and_a_second_process_is_logged() {
+    let fixture = Fixture::new();
+    let mut older = fixture.greeted(0);
+
+    let mut newer = fixture.session(1);
+    let mut hello = fixture.hello();
+    // `instance` identifies the daemon's process, so another value imitates a second daemon.
     hello.instance += 1;
     newer.greet(&hello).unwrap();
+
     older.until_closed();
-    let words = ["charlie came back as a new process from", "two daemons use its identity"];
-    wait_for_line(&house.cluster, &house.target, &words);
-    newer.say(&[0; 5]).unwrap();
+    let expected = ["charlie came back as a new process from", "two daemons use its identity"];
+    wait_for_line(&fixture.cluster, &fixture.target, &expected);
+
+    // Check that the daemon treats the newer session as charlie's. To find out, send an invalid
+    // frame. The daemon then closes the session and logs whose session it was.
+    newer.send_bytes(&[0; 5]).unwrap();
     newer.until_closed();
-    house.says(1, true, "a frame of unknown class 0x00");
-    house.canary.sings(&house.cluster);
-    house.canary.recovers();
+    fixture.assert_logged(1, true, "a frame of unknown class 0x00");
+
+    fixture.baseline.assert_undisturbed(&fixture.cluster);
+    fixture.baseline.await_resources_released();
 }
 
 /// H07, H08
 #[test]
-fn key_updates_without_end_are_ended_and_no_session_is_resumed() {
-    let house = House::new();
-    let mut session = house.greeted(0);
+fn endless_tls_key_updates_close_the_session_and_resumption_is_disabled() {
+    let fixture = Fixture::new();
+    let mut session = fixture.greeted(0);
+    // The daemon offers neither session tickets nor early data.
     assert_eq!(session.tls().tls13_tickets_received(), 0);
     assert!(session.tls().early_data().is_none());
+
+    // Request key updates until the daemon closes the session.
     let mut updates = 0;
-    while session.tls().refresh_traffic_keys().is_ok() && session.say(b"").is_ok() {
+    while session.tls().refresh_traffic_keys().is_ok() && session.send_bytes(b"").is_ok() {
         updates += 1;
         if updates == 2_000 {
             break;
         }
     }
     assert!(updates > 0, "not one key update was made");
+
     session.until_closed();
-    house.says(0, true, "TooManyKeyUpdateRequests");
-    house.canary.sings(&house.cluster);
-    house.canary.recovers();
+    fixture.assert_logged(0, true, "TooManyKeyUpdateRequests");
+    fixture.baseline.assert_undisturbed(&fixture.cluster);
+    fixture.baseline.await_resources_released();
 }
 
-/// P12: what a member's comings and goings may cost.
+/// P12: a member that keeps reconnecting may cause only a bounded number of log lines.
 #[test]
-fn a_member_that_comes_and_goes_without_end_does_not_fill_the_log() {
-    let house = House::new();
+fn a_member_that_keeps_reconnecting_does_not_flood_the_log() {
+    let fixture = Fixture::new();
     for _ in 0..150 {
-        let mut session = house.session(0);
-        session.greet(&house.hello()).unwrap();
-        session.say(&[0; 5]).unwrap();
+        let mut session = fixture.session(0);
+        session.greet(&fixture.hello()).unwrap();
+        session.send_bytes(&[0; 5]).unwrap();
         session.until_closed();
     }
-    house.canary.sings(&house.cluster);
-    house.canary.recovers();
+
+    fixture.baseline.assert_undisturbed(&fixture.cluster);
+    fixture.baseline.await_resources_released();
 }

@@ -1,4 +1,4 @@
-//! The replies of a correct voter. Scripts start from them and change them.
+//! The replies that a correct voter would send. The scripts of hostile peers modify these replies.
 
 use std::fs;
 use std::path::Path;
@@ -14,20 +14,22 @@ use quorate_protocol::message::{
 use quorate_protocol::types::{NodeId, Term};
 use quorate_system::clock;
 
-/// A voter without a disk.
+/// The in-memory state of a simulated voter. It starts from a real node's state file and never
+/// writes to disk.
 #[derive(Clone, Debug)]
 pub(super) struct Actor {
     pub(super) identity: Identity,
     pub(super) document: Document,
     pub(super) term: Term,
-    /// Every member of the document it was founded with.
+    /// All members listed in the cluster.yaml with which the node was founded.
     pub(super) members: Vec<Member>,
-    /// How many writes its disk had: with fewer nobody listens to it.
+    /// The write counter from the node's state file. If the simulated voter reported a lower value,
+    /// its peers would assume that its disk was rolled back, and would ignore it.
     sequence: u64,
 }
 
 impl Actor {
-    /// Plays the node whose state is in that directory.
+    /// Loads the node whose state directory is `state`.
     pub(super) fn of(state: &Path) -> Self {
         let bytes = fs::read(state.join("state")).expect("the node was founded");
         let durable = record::decode(&bytes, &parse_config).expect("nobody touched it");
@@ -36,12 +38,15 @@ impl Actor {
         Self { identity, document, term, sequence, members }
     }
 
-    /// The hello of a process of this node.
+    /// Returns the hello that a daemon of this node would send.
     pub(super) fn hello(&self) -> Hello {
-        Hello::of(&self.identity, 4_711, self.sequence)
+        // A daemon picks a new instance id at each start, so any value will do.
+        let instance_id = 4_711;
+        Hello::of(&self.identity, instance_id, self.sequence)
     }
 
-    /// What it says about itself.
+    /// Returns the state that this voter reports about itself to its peers: it is healthy, reaches
+    /// all members and can vote, but cannot be elected.
     pub(super) fn presence(&self) -> PeerState {
         PeerState {
             term: self.term,
@@ -64,7 +69,7 @@ impl Actor {
         }
     }
 
-    /// The honest answer, if there is one.
+    /// Returns a correct voter's reply to `message`, or `None` if this voter sends no reply.
     pub(super) fn answer(&mut self, message: &Message) -> Option<Message> {
         match message {
             Message::Beat(_) => Some(Message::Beat(self.presence())),
@@ -72,10 +77,10 @@ impl Actor {
                 self.term = self.term.max(beat.term);
                 Some(Message::HeartbeatAck(self.promise(beat)))
             }
-            Message::PreVote(asked) => Some(Message::PreVoteReply(self.grant(asked))),
-            Message::Vote(asked) => {
-                self.term = self.term.max(asked.term);
-                Some(Message::VoteReply(self.grant(asked)))
+            Message::PreVote(request) => Some(Message::PreVoteReply(self.grant(request))),
+            Message::Vote(request) => {
+                self.term = self.term.max(request.term);
+                Some(Message::VoteReply(self.grant(request)))
             }
             Message::Append(append) => {
                 self.document = append.document.clone();
@@ -90,7 +95,8 @@ impl Actor {
         }
     }
 
-    /// A promise to whoever sent `beat`.
+    /// Returns an acknowledgement of the heartbeat `beat`. With it, the voter promises the sending
+    /// master not to vote for another node for a while.
     pub(super) fn promise(&self, beat: &Heartbeat) -> HeartbeatAck {
         HeartbeatAck {
             term: beat.term,
@@ -102,11 +108,11 @@ impl Actor {
         }
     }
 
-    /// A yes to whoever stands.
-    pub(super) fn grant(&self, asked: &VoteRequest) -> VoteReply {
+    /// Returns a reply that grants the requested vote or pre-vote.
+    pub(super) fn grant(&self, request: &VoteRequest) -> VoteReply {
         VoteReply {
-            candidacy: asked.term,
-            nonce: asked.nonce,
+            candidacy: request.term,
+            nonce: request.nonce,
             term: self.term,
             position: self.document.position,
             storage: self.identity.storage,
@@ -115,7 +121,7 @@ impl Actor {
         }
     }
 
-    /// A heartbeat of a master of `term` with this actor's document.
+    /// Returns the heartbeat that this node would send as the master of `term`.
     pub(super) fn heartbeat(&self, term: Term) -> Heartbeat {
         Heartbeat {
             term,
@@ -130,13 +136,13 @@ impl Actor {
         }
     }
 
-    /// The member of that name.
+    /// Returns the member called `name`.
     pub(super) fn member(&self, name: &NodeId) -> &Member {
         self.members.iter().find(|member| member.id == *name).expect("it is a member")
     }
 }
 
-/// Reads a document's body as a daemon does.
+/// Parses the text of a cluster.yaml in the same way as a daemon does.
 pub(super) fn parse_config(body: &str) -> Result<ClusterConfig, String> {
     parse_agreed(body, "cluster.yaml").map_err(|problem| problem.to_string())
 }

@@ -1,19 +1,20 @@
-//! Hostile peers, with a valid key or without one, against real daemons.
+//! Tests in which hostile peers, with or without a valid key, attack real daemons.
 //!
-//! A canary checks that mastership does not move, memory stays small and nothing is left behind.
-//! Each test first shows, by the daemon's log, that the attack arrived.
+//! Each test records a `Baseline`, and checks that mastership does not move, that memory use stays
+//! low, and that no descriptors or threads leak. Each test also uses the daemon's log to verify
+//! that the attack arrived.
 //!
-//! | file | who attacks |
+//! | file | attacker |
 //! |---|---|
-//! | `lies` | a member that says what is not so, while the others have their majority (F113-F121) |
-//! | `support` | a member whose voice would be needed, and must not count (F114-F116, F122) |
-//! | `echoes` | a member that says again what was true once (F15, F16, F42, F87) |
-//! | `strangers` | callers that prove no key of the cluster (H01-H09, H22) |
-//! | `intruders` | callers that prove a member's key and then break the rules (H12-H28) |
-//! | `newer` | a member of a later release (F80) |
-//! | `hosts` | whoever listens where a member should (H04, H25, H30) |
+//! | `false_messages` | a member that lies while the others form a majority (F113-F121) |
+//! | `uncounted_replies` | a member whose replies are needed but must not count (F114-F116, F122) |
+//! | `replays` | a member that repeats messages that were once valid (F15, F16, F42, F87) |
+//! | `unknown_keys` | clients without a key of the cluster (H01-H09, H22) |
+//! | `broken_sessions` | clients that have a member's key but violate the protocol (H12-H28) |
+//! | `newer_release` | a member that runs a later release (F80) |
+//! | `servers` | a hostile server at a member's address (H04, H25, H30) |
 
-mod canary;
+mod baseline;
 mod peer;
 mod correct_replies;
 mod session;

@@ -1,4 +1,5 @@
-//! A member of a later release: correct, but with fields that this release does not know.
+//! Tests with a member that runs a later release. The scripted member charlie behaves correctly,
+//! but uses fields and messages that this release does not know.
 
 use std::sync::Arc;
 
@@ -11,20 +12,22 @@ use quorate_protocol::types::{Position, Term};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::canary::wait_for_line;
+use super::baseline::wait_for_line;
 use super::correct_replies::parse_config;
 use super::session::framed;
 use super::setup::HostileCluster;
 use crate::support::polling::eventually;
 
-/// The document of a later release: keys, words and comments that nobody here knows.
+/// Returns the next revision of `document` as a later release might write it, with an additional
+/// comment and with keys that this release does not know.
 fn newer_than(document: &Document, term: Term) -> Document {
     let body = format!(
         "# written by a later release\n{}weather: {{mild: [1, 2], \"odd key\": ~}}   # kept\n\n",
         document.body
     );
-    let config = Arc::new(parse_config(&body).expect("what is new is passed over"));
+    let config = Arc::new(parse_config(&body).expect("unknown keys are ignored"));
     assert!(!config.is_understood);
+
     let position = Position { term, version: document.position.version + 1 };
     let hash = hash_of(body.as_bytes());
     let revision = document.revision + 1;
@@ -39,69 +42,93 @@ fn newer_than(document: &Document, term: Term) -> Document {
     }
 }
 
+/// Makes charlie act as master in the term of `document`. Charlie first sends `follower` a
+/// heartbeat that announces `document` as committed. Then it sends `document` itself.
+fn replicate_as_master(scene: &HostileCluster, follower: &str, document: &Document, sequence: u64) {
+    let term = document.position.term;
+    let beat = Heartbeat {
+        sequence,
+        position: document.position,
+        hash: document.hash,
+        committed: document.position,
+        ..scene.charlie.actor().heartbeat(term)
+    };
+    let append = Append { term, document: document.clone() };
+
+    scene.charlie.send(follower, Message::Heartbeat(beat));
+    scene.charlie.send(follower, Message::Append(append));
+}
+
 /// R44, F80
 #[test]
-fn a_document_of_a_later_release_is_kept_byte_by_byte_and_through_a_restart() {
+fn a_later_releases_document_is_kept_byte_for_byte_even_across_a_restart() {
     let mut scene = HostileCluster::with_an_honest_charlie();
     let (master, follower) = scene.master_and_follower();
-    let known = scene.charlie.hears("the master's document", |_, message| match message {
-        Message::Append(append) => Some(append.document.clone()),
-        _ => None,
-    });
+    let current =
+        scene.charlie.await_message("the master's document", |_, message| match message {
+            Message::Append(append) => Some(append.document.clone()),
+            _ => None,
+        });
     let term = Term(scene.term().0 + 1);
-    let newer = newer_than(&known, term);
-    // From now on charlie leads, as a later release may; nobody else has its vote.
-    scene.charlie.follows(Box::new(|_, _, _| Vec::new()));
+    let newer = newer_than(&current, term);
+
+    // From here on, charlie plays a master that runs a later release. Its script stops replying to
+    // messages, so that it cannot vote for another node.
+    scene.charlie.set_script(Box::new(|_, _, _| Vec::new()));
     scene.cluster.crash(master);
-    let lead = |scene: &HostileCluster, sequence: u64| {
-        let actor = scene.charlie.actor();
-        let beat = Heartbeat {
-            sequence,
-            position: newer.position,
-            hash: newer.hash,
-            committed: newer.position,
-            ..actor.heartbeat(term)
-        };
-        let append = Append { term, document: newer.clone() };
-        scene.charlie.says(follower, Message::Heartbeat(beat));
-        scene.charlie.says(follower, Message::Append(append));
-    };
+
+    // Send `newer` to the follower, with charlie posing as the master. Repeat this, each time with
+    // a new heartbeat number, until the follower shows `newer`.
     let mut sequence = 0;
-    let mut shows_it = |scene: &mut HostileCluster| {
-        eventually("it shows the document of the later release", || {
+    let mut await_newer_document = |scene: &mut HostileCluster| {
+        eventually("the follower shows the newer cluster.yaml", || {
             sequence += 1;
-            lead(scene, sequence);
+            replicate_as_master(scene, follower, &newer, sequence);
             let shown = scene.cluster.node(follower).ask(&["show"]);
             (shown.code == 0 && *shown.stdout == *newer.body).then_some(())
         });
     };
-    shows_it(&mut scene);
+    await_newer_document(&mut scene);
+
+    // Kill the follower, and check that it still has the newer cluster.yaml after a restart. The
+    // exit code is 128 plus the number of SIGKILL.
     assert_eq!(scene.cluster.node(follower).end(Signal::KILL), 128 + 9);
     scene.cluster.node(follower).start();
-    shows_it(&mut scene);
-    let found = scene.cluster.node(follower).ask(&["doctor", "--json"]);
-    let report: Value = serde_json::from_str(&found.stdout).unwrap();
-    assert_eq!((found.code, &report["daemon"]["understands"]), (1, &false.into()));
-    let codes: Vec<_> = report["findings"].as_array().unwrap().iter().map(|f| &f["code"]).collect();
+    await_newer_document(&mut scene);
+
+    // `doctor` warns that this daemon does not understand all keys of the document.
+    let doctor = scene.cluster.node(follower).ask(&["doctor", "--json"]);
+    let report: Value = serde_json::from_str(&doctor.stdout).unwrap();
+    assert_eq!((doctor.code, &report["daemon"]["understands"]), (1, &false.into()));
+    let codes: Vec<_> =
+        report["findings"].as_array().unwrap().iter().map(|finding| &finding["code"]).collect();
     assert!(codes.contains(&&"newer-words".into()), "{codes:?}");
 }
 
 #[test]
-fn a_member_of_a_later_release_is_understood_as_far_as_both_know_and_shown_as_such() {
+fn unknown_messages_from_a_later_release_are_ignored_and_reported() {
     let mut scene = HostileCluster::with_an_honest_charlie();
     let (_, follower) = scene.master_and_follower();
-    scene.silences_charlie();
+    scene.mute_charlie();
+
+    // Charlie's hello offers protocol versions up to 3. Then charlie sends a message of an unknown
+    // type.
     let mut session = scene.charlie.session(follower, None);
     let hello = scene.charlie.actor().hello();
     session.greet(&Hello { newest: Some(3), release: Some("9.9.9".into()), ..hello }).unwrap();
-    session.say(&framed(Class::Message, br#"{"gossip":{"mood":"calm"}}"#)).unwrap();
-    let words = ["charlie sends messages of a later release, such as `gossip`"];
-    wait_for_line(&scene.cluster, follower, &words);
-    let said = scene.cluster.node(follower).ask(&["status", "--json"]).printed();
-    let said: Value = serde_json::from_str(&said).unwrap();
-    let charlie = said["peers"].as_array().unwrap().iter().find(|peer| peer["id"] == "charlie");
-    let said = &charlie.unwrap()["said"];
-    assert_eq!((&said["passed_over"], &said["protocol"]), (&1.into(), &1.into()));
+    session.send_bytes(&framed(Class::Message, br#"{"gossip":{"mood":"calm"}}"#)).unwrap();
+
+    let expected = ["charlie sends messages of a later release, such as `gossip`"];
+    wait_for_line(&scene.cluster, follower, &expected);
+
+    let status = scene.cluster.node(follower).ask(&["status", "--json"]).printed();
+    let status: Value = serde_json::from_str(&status).unwrap();
+    let charlie = status["peers"].as_array().unwrap().iter().find(|peer| peer["id"] == "charlie");
+    // `said` is the part of the status that describes what charlie has sent. It must show one
+    // ignored message (`passed_over`), and protocol version 1.
+    let announced = &charlie.unwrap()["said"];
+    assert_eq!((&announced["passed_over"], &announced["protocol"]), (&1.into(), &1.into()));
+
     let page = scene.cluster.node(follower).ask(&["doctor", "--all"]).stdout;
     assert!(page.contains("1 message from charlie ignored, such as `gossip`"), "{page}");
 }

@@ -1,6 +1,9 @@
-//! A scripted member, with the key and address of a node whose own daemon does not run.
+//! A scripted cluster member. It uses the key and the address of a node whose real daemon is not
+//! running.
 //!
-//! It listens and connects as a node does. A script decides what it sends.
+//! Like a real node, the peer listens and connects to other nodes. One thread accepts connections,
+//! and one thread per connection reads messages. A further thread passes each received message to a
+//! `Script`, sends the script's replies, and then records the message for the test.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,51 +22,71 @@ use quorate_protocol::types::NodeId;
 use rustls::{ClientConfig, ServerConfig, ServerConnection, StreamOwned};
 
 use super::correct_replies::{Actor, parse_config};
-use super::session::{Session, framed, id, spelled, try_call};
+use super::session::{Session, framed, id, message_frame, try_call};
 use crate::support::cluster::Cluster;
 use crate::support::time_scale::{PATIENCE, now};
 
-/// What it says to the sender of a message; it may change what it believes.
+/// A function that returns the replies to a received message, given the sender. It may also modify
+/// the `Actor`.
 pub(super) type Script = Box<dyn FnMut(&mut Actor, &NodeId, &Message) -> Vec<Message> + Send>;
 
-/// What the acting thread is told.
-enum Cue {
-    Heard(NodeId, Message),
-    Say(NodeId, Message),
-    Follow(Script),
+/// A command for the thread that runs the script.
+enum Command {
+    /// This message has arrived from the given node, and the script should reply to it.
+    Received(NodeId, Message),
+    /// Send a message to this node.
+    Send(NodeId, Message),
+    /// Replace the script.
+    SetScript(Script),
 }
 
-type Heard = Arc<(Mutex<Vec<(NodeId, Message)>>, Condvar)>;
+/// All messages that the peer has received so far.
+#[derive(Default)]
+struct Inbox {
+    /// The messages with their senders, oldest first.
+    messages: Mutex<Vec<(NodeId, Message)>>,
+    /// Notified whenever a message is added.
+    arrived: Condvar,
+}
 
-/// A member whose words are the test's.
+/// A cluster member whose messages the test controls.
 pub(super) struct Peer {
+    /// The private key and the certificate of the impersonated node.
     keys: Keys,
+    /// The public keys of all members, against which the daemons are authenticated.
     trust: Arc<PinnedKeys>,
     address: String,
     actor: Actor,
-    cues: Sender<Cue>,
-    heard: Heard,
-    is_over: Arc<AtomicBool>,
+    commands: Sender<Command>,
+    inbox: Arc<Inbox>,
+    /// Set when the peer is dropped, to stop the thread that accepts connections.
+    is_dropped: Arc<AtomicBool>,
 }
 
-/// Answers as an honest voter would.
+/// Returns a script that replies like a correct voter.
 pub(super) fn honest() -> Script {
     Box::new(|actor, _, message| actor.answer(message).into_iter().collect())
 }
 
 impl Peer {
-    /// Plays the node `name`, which must not run, and listens at its address.
+    /// Impersonates the node `name` and listens at its address. The node's real daemon must not be
+    /// running.
     pub(super) fn playing(cluster: &Cluster, name: &str, script: Script) -> Self {
         let peer = Self::calling(cluster, name, script);
         let listener = TcpListener::bind(&peer.address).expect("the node itself does not run");
+
         let listening = peer.listening();
-        let (actor, cues) = (peer.actor.clone(), peer.cues.clone());
-        let is_over = Arc::clone(&peer.is_over);
-        start("accepts", move || accept(&listener, &listening, &actor, &cues, &is_over));
+        let actor = peer.actor.clone();
+        let commands = peer.commands.clone();
+        let is_dropped = Arc::clone(&peer.is_dropped);
+        spawn_named("accepts", move || {
+            accept(&listener, &listening, &actor, &commands, &is_dropped)
+        });
         peer
     }
 
-    /// The same without listening: the node's own address may be another's now.
+    /// Impersonates the node `name` without listening, so that another listener may use the node's
+    /// address.
     pub(super) fn calling(cluster: &Cluster, name: &str, script: Script) -> Self {
         let node = cluster.nodes.iter().find(|node| node.name == name);
         let node = node.expect("the test names a node of its cluster");
@@ -72,81 +95,102 @@ impl Peer {
         let keys = Keys::load(&keys_dir).expect("the node was founded");
         let trust = Arc::new(PinnedKeys::default());
         trust.set(actor.members.iter());
-        let (cues, told) = channel();
-        let heard = Heard::default();
+
+        let (commands, receiver) = channel();
+        let inbox = Arc::new(Inbox::default());
         let address = node.address.clone();
-        let is_over = Arc::default();
-        let stage = Stage {
+        let is_dropped = Arc::default();
+
+        let runner = ScriptRunner {
             actor: actor.clone(),
             keys_dir,
             trust: Arc::clone(&trust),
-            lines: BTreeMap::new(),
+            sessions: BTreeMap::new(),
         };
-        let theirs = Arc::clone(&heard);
-        start("acts", move || stage.act(script, &told, &theirs));
-        Self { keys, trust, address, actor, cues, heard, is_over }
+        let runner_inbox = Arc::clone(&inbox);
+        spawn_named("acts", move || runner.run(script, &receiver, &runner_inbox));
+
+        Self { keys, trust, address, actor, commands, inbox, is_dropped }
     }
 
-    /// What the node was when it was founded.
+    /// Returns the node's initial state. Scripts modify their own copy, so their changes are not
+    /// visible here.
     pub(super) fn actor(&self) -> &Actor {
         &self.actor
     }
 
-    /// From now on it says what that script says.
-    pub(super) fn follows(&self, script: Script) {
-        self.cue(Cue::Follow(script));
+    /// Replaces the script that decides the peer's replies.
+    pub(super) fn set_script(&self, script: Script) {
+        self.send_command(Command::SetScript(script));
     }
 
-    /// Says this to `to`, unasked.
-    pub(super) fn says(&self, to: &str, message: Message) {
-        self.cue(Cue::Say(id(to), message));
+    /// Sends `message` to the node `to`, independently of the script.
+    pub(super) fn send(&self, to: &str, message: Message) {
+        self.send_command(Command::Send(id(to), message));
     }
 
-    fn cue(&self, cue: Cue) {
-        self.cues.send(cue).expect("the acting thread lives as long as this");
+    fn send_command(&self, command: Command) {
+        self.commands.send(command).expect("the script thread outlives the peer");
     }
 
-    /// Waits until something was heard, since the beginning, that `found` wants.
-    pub(super) fn hears<T>(&self, what: &str, found: impl Fn(&str, &Message) -> Option<T>) -> T {
-        self.hears_all(what, |heard| heard.iter().find_map(|(from, m)| found(from.as_str(), m)))
+    /// Waits until `found` returns a value for a received message, and returns that value. `found`
+    /// gets the sender's name and the message, and also sees messages that arrived before this
+    /// call. `what` describes the expected message for the panic on a timeout.
+    pub(super) fn await_message<T>(
+        &self,
+        what: &str,
+        found: impl Fn(&str, &Message) -> Option<T>,
+    ) -> T {
+        self.await_messages(what, |received| {
+            received.iter().find_map(|(from, message)| found(from.as_str(), message))
+        })
     }
 
-    /// The same, looking at all that was heard so far.
-    pub(super) fn hears_all<T>(
+    /// Like `await_message`, but passes the whole list of received messages to `found`.
+    pub(super) fn await_messages<T>(
         &self,
         what: &str,
         found: impl Fn(&[(NodeId, Message)]) -> Option<T>,
     ) -> T {
         let start = now();
-        let mut heard = self.heard.0.lock().expect("no thread of it panics");
+        let mut received = self.inbox.messages.lock().expect("no peer thread panics");
         loop {
-            if let Some(result) = found(&heard) {
+            if let Some(result) = found(&received) {
                 return result;
             }
-            let rest = PATIENCE.checked_sub(now() - start);
-            let rest = rest.unwrap_or_else(|| panic!("never heard: {what}"));
-            heard = self.heard.1.wait_timeout(heard, rest).expect("no thread of it panics").0;
+
+            let Some(time_left) = PATIENCE.checked_sub(now() - start) else {
+                panic!("never received: {what}");
+            };
+            let woken = self.inbox.arrived.wait_timeout(received, time_left);
+            (received, _) = woken.expect("no peer thread panics");
         }
     }
 
-    /// What `found` wants among what was heard so far.
-    pub(super) fn has_heard<T>(&self, found: impl Fn(&str, &Message) -> Option<T>) -> Option<T> {
-        self.hears_all("anything", |heard| {
-            Some(heard.iter().find_map(|(from, m)| found(from.as_str(), m)))
+    /// Like `await_message`, but returns `None` instead of waiting if no received message matches.
+    pub(super) fn find_received<T>(
+        &self,
+        found: impl Fn(&str, &Message) -> Option<T>,
+    ) -> Option<T> {
+        // The closure always returns `Some`, so `await_messages` returns at once. Its description,
+        // "anything", is never shown.
+        self.await_messages("anything", |received| {
+            Some(received.iter().find_map(|(from, message)| found(from.as_str(), message)))
         })
     }
 
-    /// How its own listener proves its key.
+    /// Returns the TLS configuration with which the peer accepts connections.
     pub(super) fn listening(&self) -> Arc<ServerConfig> {
         tls::listening(&self.keys, &self.trust).expect("the key is sound")
     }
 
-    /// How it calls `to`.
+    /// Returns the TLS configuration with which the peer connects to the node `to`.
     pub(super) fn dialing(&self, to: &str) -> Arc<ClientConfig> {
         tls::dialing(&self.keys, &self.trust, &id(to)).expect("the key is sound")
     }
 
-    /// A session of its own with `to`, beside what the script says; no hello is said yet.
+    /// Opens a separate session to the node `to`, which the script does not use. No hello is sent
+    /// yet. `source` is the local IP address to connect from.
     pub(super) fn session(&self, to: &str, source: Option<&str>) -> Session {
         let session = session(&self.actor, &self.keys, &self.trust, &id(to), source);
         session.expect("the daemon listens")
@@ -155,17 +199,18 @@ impl Peer {
 
 impl Drop for Peer {
     fn drop(&mut self) {
-        self.is_over.store(true, SeqCst);
-        // Wakes the accepting thread; if nobody accepts there, there is nothing to wake.
+        self.is_dropped.store(true, SeqCst);
+        // Connect to wake the accepting thread, so that it exits. If the peer is not listening,
+        // there is no such thread, and the error is harmless.
         drop(TcpStream::connect(&self.address));
     }
 }
 
-fn start(name: &str, body: impl FnOnce() + Send + 'static) {
+fn spawn_named(name: &str, body: impl FnOnce() + Send + 'static) {
     Builder::new().name(name.to_owned()).spawn(body).expect("a thread can be started");
 }
 
-/// Calls `to` with these keys.
+/// Opens a TLS session to the node `to`, authenticated with `keys`.
 pub(super) fn session(
     actor: &Actor,
     keys: &Keys,
@@ -177,100 +222,119 @@ pub(super) fn session(
     Ok(Session::over(try_call(&actor.member(to).address, source)?, config))
 }
 
-/// What the acting thread owns.
-struct Stage {
+/// The state of the thread that runs the script.
+struct ScriptRunner {
     actor: Actor,
     keys_dir: PathBuf,
     trust: Arc<PinnedKeys>,
-    lines: BTreeMap<NodeId, Session>,
+    /// The open outgoing session to each node.
+    sessions: BTreeMap<NodeId, Session>,
 }
 
-impl Stage {
-    /// Follows cues until the peer is dropped and nobody speaks to it any more.
-    fn act(mut self, mut script: Script, told: &Receiver<Cue>, heard: &Heard) {
-        for cue in told {
-            match cue {
-                Cue::Follow(other) => script = other,
-                Cue::Say(to, message) => self.say(&to, &message),
-                Cue::Heard(from, message) => {
+impl ScriptRunner {
+    /// Executes commands until the peer has been dropped and all of its incoming connections are
+    /// closed.
+    fn run(mut self, mut script: Script, receiver: &Receiver<Command>, inbox: &Inbox) {
+        for command in receiver {
+            match command {
+                Command::SetScript(new_script) => script = new_script,
+                Command::Send(to, message) => self.send(&to, &message),
+                Command::Received(from, message) => {
                     for answer in script(&mut self.actor, &from, &message) {
-                        self.say(&from, &answer);
+                        self.send(&from, &answer);
                     }
-                    heard.0.lock().expect("no thread of it panics").push((from, message));
-                    heard.1.notify_all();
+                    inbox.messages.lock().expect("no peer thread panics").push((from, message));
+                    inbox.arrived.notify_all();
                 }
             }
         }
     }
 
-    /// Says it on the open line, or on a new one if there is none or the daemon ended it. If that
-    /// fails too, the daemon is gone or refuses, which the test sees at the daemon.
-    fn say(&mut self, to: &NodeId, message: &Message) {
-        let bytes = spelled(message);
-        if let Some(line) = self.lines.get_mut(to) {
-            if line.say(&bytes).is_ok() {
+    /// Sends `message` on the open session to `to`. Opens a new session if there is none or the
+    /// daemon has closed it.
+    ///
+    /// If that fails too, the daemon is down or rejects the peer. The error is ignored, because the
+    /// test observes the daemon directly.
+    fn send(&mut self, to: &NodeId, message: &Message) {
+        let bytes = message_frame(message);
+        if let Some(connection) = self.sessions.get_mut(to) {
+            if connection.send_bytes(&bytes).is_ok() {
                 return;
             }
-            self.lines.remove(to);
+            self.sessions.remove(to);
         }
-        if let Ok(line) = self.reach(to, &bytes) {
-            self.lines.insert(to.clone(), line);
+
+        if let Ok(connection) = self.connect(to, &bytes) {
+            self.sessions.insert(to.clone(), connection);
         }
     }
 
-    fn reach(&self, to: &NodeId, first: &[u8]) -> io::Result<Session> {
+    /// Opens a session to `to`, exchanges hellos, and sends the bytes `first`.
+    fn connect(&self, to: &NodeId, first: &[u8]) -> io::Result<Session> {
         let keys = Keys::load(&self.keys_dir).expect("they were there before");
-        let mut line = session(&self.actor, &keys, &self.trust, to, None)?;
-        line.greet(&self.actor.hello())?;
-        line.say(first)?;
-        Ok(line)
+        let mut connection = session(&self.actor, &keys, &self.trust, to, None)?;
+        connection.greet(&self.actor.hello())?;
+        connection.send_bytes(first)?;
+        Ok(connection)
     }
 }
 
+/// Accepts connections, and starts a reader thread for each. When the peer is dropped, shuts down
+/// all these connections.
 fn accept(
     listener: &TcpListener,
     config: &Arc<ServerConfig>,
     actor: &Actor,
-    cues: &Sender<Cue>,
-    is_over: &AtomicBool,
+    commands: &Sender<Command>,
+    is_dropped: &AtomicBool,
 ) {
-    let mut open = Vec::new();
+    let mut open_streams = Vec::new();
     while let Ok((stream, _)) = listener.accept() {
-        if is_over.load(SeqCst) {
+        if is_dropped.load(SeqCst) {
             break;
         }
-        open.push(stream.try_clone().expect("the test has descriptors"));
+
+        open_streams.push(stream.try_clone().expect("the test has descriptors"));
         let tls = ServerConnection::new(Arc::clone(config)).expect("the configuration is sound");
-        let (actor, cues) = (actor.clone(), cues.clone());
-        // The daemon ends a session whenever it likes: that is the end of its thread, and no more.
-        start("reads", move || drop(read(StreamOwned::new(tls, stream), &actor, &cues)));
+        let actor = actor.clone();
+        let commands = commands.clone();
+        // The daemon may close a session at any time. The resulting error only ends this thread.
+        spawn_named("reads", move || {
+            drop(forward_messages(StreamOwned::new(tls, stream), &actor, &commands))
+        });
     }
-    for stream in open {
-        // It fails only when it ended before.
+
+    for stream in open_streams {
+        // The shutdown fails only if the connection is already closed.
         drop(stream.shutdown(Shutdown::Both));
     }
 }
 
-/// Greets a daemon that called, and passes on what it says.
-fn read(
+/// Sends the hello to a daemon that has connected, and forwards the daemon's messages to the script
+/// thread.
+fn forward_messages(
     mut stream: StreamOwned<ServerConnection, TcpStream>,
     actor: &Actor,
-    cues: &Sender<Cue>,
+    commands: &Sender<Command>,
 ) -> io::Result<()> {
     io::Write::write_all(&mut stream, &framed(Class::Hello, &actor.hello().encode()))?;
+
     let mut frames = Frames::default();
+    // The daemon's name, which is known once its hello has arrived.
     let mut from = None;
     loop {
-        let read = frames.read(&mut stream).map_err(|e| io::Error::other(e.to_string()))?;
-        let Some(frame) = read else { continue };
+        let frame = frames.read(&mut stream).map_err(|e| io::Error::other(e.to_string()))?;
+        // `None` means that the frame is not complete yet.
+        let Some(frame) = frame else { continue };
         if frame.class == Class::Hello {
             let hello = quorate_config::wire::hello::Hello::decode(&frame.payload);
             from = Some(hello.expect("the daemon says a sound hello").node);
             continue;
         }
+
         let from: &NodeId = from.as_ref().expect("a hello comes first");
         let message = decode(&frame.payload, &parse_config).expect("the daemon speaks properly");
-        let sent = cues.send(Cue::Heard(from.clone(), message));
+        let sent = commands.send(Command::Received(from.clone(), message));
         sent.map_err(|_| io::Error::other("the test is over"))?;
     }
 }

@@ -1,6 +1,8 @@
-//! Replayed messages: repeated, reordered, seconds late, or after they were withdrawn.
+//! Tests with replayed messages. They arrive repeatedly, out of order, seconds late, or after they
+//! have become obsolete.
 //!
-//! Every message here was sent by a node, or answers one that was.
+//! No message is forged. Each was either sent by a real node or is a correct reply to a real
+//! message. `Baseline::assert_undisturbed` asserts that mastership has not moved.
 
 use std::collections::VecDeque;
 
@@ -8,105 +10,137 @@ use quorate_config::wire::hello::Hello;
 use quorate_protocol::message::{HeartbeatReply, Message, VoteRefusal};
 use quorate_protocol::types::Term;
 
-use super::canary::{Canary, fresh, wait_for_line};
+use super::baseline::{Baseline, fresh, wait_for_line};
 use super::peer::{Peer, honest};
-use super::session::spelled;
+use super::session::message_frame;
 use super::setup::HostileCluster;
 use crate::support::cluster::report;
 
-/// Answers that are said again later: more than a lease is long.
-const OLD_MAX: usize = 40;
+/// How many of its earlier replies charlie sends again after each new reply. 40 is enough for the
+/// oldest of them to be older than a lease.
+const REPEATED_REPLIES_MAX: usize = 40;
 
 /// F15
 #[test]
-fn answers_that_come_twice_late_and_in_disorder_neither_move_nor_hold_a_master() {
+fn duplicate_and_late_replies_neither_depose_a_master_nor_extend_its_lease() {
     let mut scene = HostileCluster::with_an_honest_charlie();
-    let term = scene.canary.reign().1;
-    let mut old = VecDeque::new();
-    scene.charlie.follows(Box::new(move |actor, _, message| {
+    let Term(term) = scene.term();
+
+    // After each correct reply, charlie repeats its earlier replies, newest first.
+    let mut earlier_replies = VecDeque::new();
+    scene.charlie.set_script(Box::new(move |actor, _, message| {
         let Some(answer) = actor.answer(message) else { return Vec::new() };
-        old.push_front(answer.clone());
-        old.truncate(OLD_MAX);
-        std::iter::once(answer).chain(old.iter().cloned()).collect()
+        earlier_replies.push_front(answer.clone());
+        earlier_replies.truncate(REPEATED_REPLIES_MAX);
+        std::iter::once(answer).chain(earlier_replies.iter().cloned()).collect()
     }));
-    scene.hears_more_heartbeats_of(term);
-    scene.canary.sings(&scene.cluster);
+    scene.await_more_heartbeats(term);
+    scene.baseline.assert_undisturbed(&scene.cluster);
+
+    // Make charlie the only follower that can renew the master's lease, and let it acknowledge only
+    // old heartbeats. The lease must still expire.
     let beats = scene.heartbeats_of(term);
     let master = scene.leave_the_master_alone_with_charlie();
-    scene.charlie.follows(Box::new(move |actor, _, _| {
+    scene.charlie.set_script(Box::new(move |actor, _, _| {
         beats.iter().map(|beat| Message::HeartbeatAck(actor.promise(beat))).collect()
     }));
-    scene.gives_up(master);
+    scene.await_step_down(master);
 }
 
 /// F16
 #[test]
-fn a_late_heartbeat_of_a_dead_master_delays_and_does_nothing_else() {
+fn a_late_heartbeat_of_a_dead_master_only_delays_the_election() {
     let mut scene = HostileCluster::with_an_honest_charlie();
     let (master, follower) = scene.master_and_follower();
-    let term = scene.term();
-    let last = scene.heartbeats_of(term.0).pop().expect("a settled master beats");
+    let Term(old_term) = scene.term();
+    let last_beat = scene.heartbeats_of(old_term).pop().expect("a settled master beats");
+
+    // Crash the master, and replay its last heartbeat to the follower before the election. The
+    // follower must still win.
     scene.cluster.crash(master);
-    let ghost = Peer::playing(&scene.cluster, master, Box::new(|_, _, _| Vec::new()));
-    ghost.says(follower, Message::Heartbeat(last.clone()));
-    let later = scene.acts(follower);
-    assert!(later > term.0);
-    ghost.says(follower, Message::Heartbeat(last));
-    ghost.hears("its term is over", |_, message| {
+    let impostor = Peer::playing(&scene.cluster, master, Box::new(|_, _, _| Vec::new()));
+    impostor.send(follower, Message::Heartbeat(last_beat.clone()));
+    let new_term = scene.await_acting(follower);
+    assert!(new_term > old_term);
+
+    // The same heartbeat arrives again after the election.
+    impostor.send(follower, Message::Heartbeat(last_beat));
+    impostor.await_message("the heartbeat is rejected as stale", |_, message| {
         let Message::HeartbeatAck(ack) = message else { return None };
-        let mine = Term(later);
+        let mine = Term(new_term);
         (ack.verdict == HeartbeatReply::Refused(VoteRefusal::StaleTerm { mine })).then_some(())
     });
-    assert_eq!(scene.acts(follower), later);
+    assert_eq!(scene.await_acting(follower), new_term);
 }
 
 /// F42, F85, F87
 #[test]
-fn nothing_said_before_a_handover_counts_after_it() {
+fn messages_from_before_a_handover_have_no_effect_after_it() {
     let scene = HostileCluster::with_an_honest_charlie();
     let (first, second) = scene.master_and_follower();
     let term = scene.term();
+
+    // Transfers mastership between two nodes, and returns the new term.
     let hand_over = |from: &str, to: &str| {
-        scene.cluster.until("the heir may take over", |view| {
-            let heir = report(view, from)?.peers.iter().find(|peer| peer.id == to)?;
-            (heir.vote_ready == Some(true)).then_some(())
+        scene.cluster.until("the successor is ready to take over", |view| {
+            let successor = report(view, from)?.peers.iter().find(|peer| peer.id == to)?;
+            (successor.vote_ready == Some(true)).then_some(())
         });
+
         let node = scene.cluster.nodes.iter().find(|node| node.name == from);
         node.expect("it is a node").ask(&["transfer", to]).printed();
-        let (master, term) = scene.cluster.settles();
+        let (master, term) = scene.cluster.await_settled();
         assert_eq!(master, to);
         term
     };
+
     hand_over(first, second);
-    // F42: charlie's promises to the first master come once more.
-    let canary = Canary::over(&scene.cluster);
+
+    // F42: `first` is the former master. charlie sends it a stale acknowledgement for each
+    // heartbeat of the old term.
+    let baseline = Baseline::record(&scene.cluster);
+    let (_, second_term) = baseline.master_and_term();
     for beat in scene.heartbeats_of(term.0) {
         let ack = scene.charlie.actor().promise(&beat);
-        scene.charlie.says(first, Message::HeartbeatAck(ack));
+        scene.charlie.send(first, Message::HeartbeatAck(ack));
     }
-    scene.hears_more_heartbeats_of(canary.reign().1);
-    canary.sings(&scene.cluster);
-    // F85, F87: the first master leads again, and its old release comes once more.
-    let again = hand_over(second, first);
-    let release = scene.charlie.hears("the first release", |_, message| match message {
+    scene.await_more_heartbeats(second_term);
+    baseline.assert_undisturbed(&scene.cluster);
+
+    // F85, F87: hand mastership back to the node `first`. Then find the `Release` message that
+    // `first` sent when it gave up its earlier term. That message is obsolete, and is replayed
+    // below.
+    let latest_term = hand_over(second, first);
+    let release = scene.charlie.await_message("the first release", |_, message| match message {
         Message::Release(release) if release.term == term => Some(release.clone()),
         _ => None,
     });
-    let canary = Canary::over(&scene.cluster);
-    assert_eq!(canary.reign(), (first, again));
-    let ghost = Peer::calling(&scene.cluster, first, honest());
-    let mut session = ghost.session(second, None);
+    let baseline = Baseline::record(&scene.cluster);
+    assert_eq!(baseline.master_and_term(), (first, latest_term));
+
+    let impostor = Peer::calling(&scene.cluster, first, honest());
+    let mut session = impostor.session(second, None);
     let source = session.source().to_string();
-    // As another process of that name it would not be heard: it repeats the hello too.
+
+    // The impostor poses as the node `first`. A hello identifies the process that sends it, and
+    // `second` would ignore a second process under that name. So fetch the real daemon's hello, and
+    // send that.
+    //
+    // Clear its field `seen`, which describes the recipient's disk. The real daemon filled it in
+    // for charlie, not for `second`.
     let hello = scene.charlie.session(first, None).read_hello().unwrap();
     session.greet(&Hello { seen: None, ..hello }).unwrap();
-    // In one write, since the session may have ended before a second one.
+
+    // Send both messages in one write, because the session may be closed before a second write.
     let messages = [Message::Release(release.clone()), Message::TimeoutNow(release)];
-    session.say(&messages.each_ref().map(spelled).concat()).unwrap();
-    // Its own daemon calls again, and the ghost's session ends: by then it was read.
+    session.send_bytes(&messages.each_ref().map(message_frame).concat()).unwrap();
+
+    // The test has connected to `second` under the name of the master `first`, and replayed old
+    // messages. Wait until `second` has accepted that connection, and give it a few heartbeats to
+    // read the messages. It must still support `first` as master.
     wait_for_line(&scene.cluster, second, &[first, "is connected from", &source]);
-    scene.hears_more_heartbeats_of(again);
+    scene.await_more_heartbeats(latest_term);
     let status = fresh(&scene.cluster, second);
     assert_eq!(status.promised_to.as_deref(), Some(first));
-    canary.sings(&scene.cluster);
+    baseline.assert_undisturbed(&scene.cluster);
 }

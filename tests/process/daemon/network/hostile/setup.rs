@@ -1,117 +1,130 @@
-//! The common setup: alpha and bravo are real daemons, charlie is scripted, and a canary watches.
+//! The common setup of the hostile tests: alpha and bravo are real daemons, and charlie is a
+//! scripted peer. The daemons must stay as they were when the `Baseline` was recorded.
 
 use quorate_protocol::message::{Heartbeat, Message};
-use quorate_protocol::types::Term;
+use quorate_protocol::types::{NodeId, Term};
 
-use super::canary::Canary;
+use super::baseline::Baseline;
 use super::peer::{Peer, honest};
 use crate::support::cluster::{Cluster, acting, report};
 
-/// Three founded nodes, two of them running.
+/// A cluster of three nodes: two real daemons and the scripted peer charlie.
 pub(super) struct HostileCluster {
-    /// Before the cluster, so that it ends before it.
+    /// The scripted peer. It is declared before `cluster`, so that it is dropped first.
     pub(super) charlie: Peer,
-    pub(super) canary: Canary,
+    pub(super) baseline: Baseline,
     pub(super) cluster: Cluster,
 }
 
 impl HostileCluster {
-    /// Alpha and bravo settle, then charlie joins them as an honest voter.
+    /// Starts alpha and bravo, waits for a stable master, and then adds charlie as a correct voter.
     pub(super) fn with_an_honest_charlie() -> Self {
         let cluster = without(3, &["charlie"]);
-        let canary = Canary::over(&cluster);
+        let baseline = Baseline::record(&cluster);
         let charlie = Peer::playing(&cluster, "charlie", honest());
-        let scene = Self { charlie, canary, cluster };
-        scene.is_heard_by(&["alpha", "bravo"]);
+        let scene = Self { charlie, baseline, cluster };
+        scene.await_charlie_reachable(&["alpha", "bravo"]);
         scene
     }
 
-    /// Waits until these daemons hear charlie.
-    pub(super) fn is_heard_by(&self, names: &[&str]) {
-        self.cluster.until("charlie is heard", |view| {
-            names.iter().all(|name| hears_charlie(view, name)).then_some(())
+    /// Waits until all daemons in `names` report charlie as reachable.
+    pub(super) fn await_charlie_reachable(&self, names: &[&str]) {
+        self.cluster.until("charlie is reachable", |view| {
+            names.iter().all(|name| reaches_charlie(view, name)).then_some(())
         });
     }
 
-    /// The master and the other real daemon, by name.
+    /// Returns the names of the initial master and of the other real daemon.
     pub(super) fn master_and_follower(&self) -> (&'static str, &'static str) {
-        match self.canary.reign().0 {
+        let (master, _) = self.baseline.master_and_term();
+        match master {
             "alpha" => ("alpha", "bravo"),
             _ => ("bravo", "alpha"),
         }
     }
 
-    /// The term of the canary's master.
+    /// Returns the term of the initial master.
     pub(super) fn term(&self) -> Term {
-        Term(self.canary.reign().1)
+        let (_, term) = self.baseline.master_and_term();
+        Term(term)
     }
 
-    /// Charlie says all of `messages` to both daemons.
-    pub(super) fn says_to_both(&self, messages: &[Message]) {
+    /// Makes charlie send all `messages` to both daemons.
+    pub(super) fn send_to_both(&self, messages: &[Message]) {
         for message in messages {
-            self.charlie.says("alpha", message.clone());
-            self.charlie.says("bravo", message.clone());
+            self.charlie.send("alpha", message.clone());
+            self.charlie.send("bravo", message.clone());
         }
     }
 
-    /// All heartbeats of `term` that charlie heard so far, oldest first.
+    /// Returns all heartbeats of `term` that charlie has received, oldest first. Waits until there
+    /// is at least one.
     pub(super) fn heartbeats_of(&self, term: u64) -> Vec<Heartbeat> {
-        self.charlie.hears_all("a heartbeat", |heard| {
-            let of_term = |(_, message): &(_, Message)| match message {
-                Message::Heartbeat(beat) if beat.term.0 == term => Some(beat.clone()),
-                _ => None,
-            };
-            let beats: Vec<_> = heard.iter().filter_map(of_term).collect();
+        self.charlie.await_messages("a heartbeat", |received| {
+            let beats: Vec<_> = heartbeats_in(received, term).cloned().collect();
             (!beats.is_empty()).then_some(beats)
         })
     }
 
-    /// Waits for several more heartbeats of `term`: charlie has answered each before it counts.
-    pub(super) fn hears_more_heartbeats_of(&self, term: u64) {
+    /// Waits until charlie has received five more heartbeats of `term`. A heartbeat is counted only
+    /// after charlie's script has replied to it.
+    pub(super) fn await_more_heartbeats(&self, term: u64) {
         let before = self.heartbeats_of(term).len();
-        self.charlie.hears_all("more heartbeats", |heard| {
-            let of_term =
-                |m: &Message| matches!(m, Message::Heartbeat(beat) if beat.term.0 == term);
-            let count = heard.iter().filter(|(_, message)| of_term(message)).count();
-            (count >= before + 5).then_some(())
+        self.charlie.await_messages("more heartbeats", |received| {
+            (heartbeats_in(received, term).count() >= before + 5).then_some(())
         });
     }
 
-    /// From now on charlie says nothing by itself: an answer on a connection of its own would end
-    /// the one of a test before it was heard.
-    pub(super) fn silences_charlie(&self) {
-        self.charlie.follows(Box::new(|_, _, _| Vec::new()));
-        self.hears_more_heartbeats_of(self.term().0);
+    /// Makes the scripted peer charlie stop replying to messages.
+    ///
+    /// Call this before the test opens its own connection as charlie. A daemon keeps only the
+    /// newest connection from each peer. If charlie reconnected to send a reply, the daemon would
+    /// drop the test's connection unread.
+    pub(super) fn mute_charlie(&self) {
+        self.charlie.set_script(Box::new(|_, _, _| Vec::new()));
+        // The script is replaced asynchronously. Wait until charlie has handled a few more
+        // heartbeats, to be sure that the old script is out of use.
+        self.await_more_heartbeats(self.term().0);
     }
 
-    /// The follower ends; from now on the master has charlie's word or nobody's.
+    /// Kills the follower, so that the master depends on charlie for its majority. Returns the
+    /// master's name.
     pub(super) fn leave_the_master_alone_with_charlie(&mut self) -> &'static str {
         let (master, follower) = self.master_and_follower();
         self.cluster.crash(follower);
         master
     }
 
-    /// Waits until that daemon has given mastership up for want of a majority's word.
-    pub(super) fn gives_up(&self, master: &str) {
-        self.cluster.until("the master gives up", |view| {
+    /// Waits until `master` has stepped down for lack of a majority.
+    pub(super) fn await_step_down(&self, master: &str) {
+        self.cluster.until("the master steps down", |view| {
             (report(view, master)?.role.as_str() != "master").then_some(())
         });
     }
 
-    /// Waits until that daemon acts.
-    pub(super) fn acts(&self, name: &str) -> u64 {
-        self.cluster.until("it acts", |view| Some(acting(view, name)?.term))
+    /// Waits until the daemon `name` acts as master, and returns its term.
+    pub(super) fn await_acting(&self, name: &str) -> u64 {
+        self.cluster.until("the node acts as master", |view| Some(acting(view, name)?.term))
     }
 }
 
-/// A started cluster of `count` nodes, of which those do not run.
+/// Creates a cluster of `count` nodes, and starts all of them except those in `absent`.
 pub(super) fn without(count: usize, absent: &[&str]) -> Cluster {
     let mut cluster = Cluster::founded(count);
     cluster.start_without(absent);
     cluster
 }
 
-fn hears_charlie(view: &crate::support::master_poller::View, name: &str) -> bool {
+/// Returns the heartbeats of `term` among the `received` messages.
+fn heartbeats_in(received: &[(NodeId, Message)], term: u64) -> impl Iterator<Item = &Heartbeat> {
+    received.iter().filter_map(move |(_, message)| match message {
+        Message::Heartbeat(beat) if beat.term.0 == term => Some(beat),
+        _ => None,
+    })
+}
+
+/// Returns whether the daemon `name` reports charlie as reachable.
+fn reaches_charlie(view: &crate::support::master_poller::View, name: &str) -> bool {
     let peers = report(view, name).map(|report| &report.peers);
     peers.is_some_and(|peers| peers.iter().any(|peer| peer.id == "charlie" && peer.heard))
 }

@@ -1,28 +1,38 @@
-//! A member that the master needs for a majority, but whose replies must not count.
+//! Tests with a member that the master needs for its majority, but whose replies must not count.
 //!
-//! Each test first shows that a correct reply would have counted.
+//! The tests also show that a correct reply would have counted.
 
 use quorate_protocol::message::{AppendAck, HeartbeatAck, Message};
-use quorate_protocol::types::{Nonce, Position, StorageId, Term};
+use quorate_protocol::types::{NodeId, Nonce, Position, StorageId, Term};
 
-use super::canary::Canary;
+use super::baseline::Baseline;
 use super::peer::{Peer, Script, honest};
 use super::setup::{HostileCluster, without};
 use crate::support::cluster::{acting, report};
 
+/// Returns the number of `Beat` messages, which are signs of life, among the `received` messages.
+fn count_beats(received: &[(NodeId, Message)]) -> usize {
+    received.iter().filter(|(_, message)| matches!(message, Message::Beat(_))).count()
+}
+
 /// F114
 #[test]
-fn acknowledgements_of_what_was_never_sent_are_no_support() {
+fn acknowledgements_of_messages_that_were_never_sent_do_not_renew_the_lease() {
     let mut scene = HostileCluster::with_an_honest_charlie();
     let (master, follower) = scene.master_and_follower();
-    let term = scene.canary.reign().1;
+    let Term(term) = scene.term();
+
+    // With charlie's correct replies, the master keeps its lease without the follower.
     scene.leave_the_master_alone_with_charlie();
-    scene.cluster.until("the master leans on charlie alone", |view| {
+    scene.cluster.until("the master depends on charlie for its majority", |view| {
         let peers = &report(view, master)?.peers;
         peers.iter().any(|peer| peer.id == follower && !peer.heard).then_some(())
     });
-    assert_eq!(scene.acts(master), term);
-    scene.charlie.follows(Box::new(|actor, _, message| match message {
+    assert_eq!(scene.await_acting(master), term);
+
+    // From here on, charlie acknowledges only sequence numbers, terms and positions that the master
+    // has never sent.
+    scene.charlie.set_script(Box::new(|actor, _, message| match message {
         Message::Heartbeat(beat) => {
             let ahead = Position { term: beat.term, version: beat.position.version + 7 };
             let ack = actor.promise(beat);
@@ -41,101 +51,112 @@ fn acknowledgements_of_what_was_never_sent_are_no_support() {
         }
         _ => Vec::new(),
     }));
-    scene.gives_up(master);
+
+    scene.await_step_down(master);
 }
 
 /// F115, H21
 #[test]
-fn votes_that_answer_no_question_or_answer_twice_elect_nobody() {
+fn unsolicited_or_duplicate_votes_do_not_elect_a_candidate() {
     let cluster = without(5, &["bravo", "charlie", "delta", "echo"]);
-    let only_present = || -> Script {
+
+    // Alpha needs three of five votes, but gets only its own and charlie's. Delta never votes: it
+    // answers only the signs of life (`Beat`), so that it counts as reachable.
+    //
+    // Charlie tries to supply the third vote. Besides its valid vote, it sends a duplicate, a vote
+    // with a wrong nonce and a vote with a wrong term. None of these three may count.
+    let only_beats = || -> Script {
         Box::new(|actor, _, message| match message {
             Message::Beat(_) => actor.answer(message).into_iter().collect(),
             _ => Vec::new(),
         })
     };
-    let delta = Peer::playing(&cluster, "delta", only_present());
+    let delta = Peer::playing(&cluster, "delta", only_beats());
     let charlie = Peer::playing(
         &cluster,
         "charlie",
         Box::new(|actor, _, message| match message {
-            Message::PreVote(asked) | Message::Vote(asked) => {
-                let right = actor.grant(asked);
-                let mut other = right.clone();
-                other.nonce = Nonce(asked.nonce.0 ^ 1);
-                let mut later = right.clone();
-                later.candidacy = Term(asked.term.0 + 1);
-                let ballots = [right.clone(), right, other, later];
+            Message::PreVote(request) | Message::Vote(request) => {
+                let correct = actor.grant(request);
+                let mut wrong_nonce = correct.clone();
+                wrong_nonce.nonce = Nonce(request.nonce.0 ^ 1);
+                let mut wrong_term = correct.clone();
+                wrong_term.candidacy = Term(request.term.0 + 1);
+                let ballots = [correct.clone(), correct, wrong_nonce, wrong_term];
                 let pre_votes = ballots.clone().map(Message::PreVoteReply);
                 pre_votes.into_iter().chain(ballots.map(Message::VoteReply)).collect()
             }
             other => actor.answer(other).into_iter().collect(),
         }),
     );
-    charlie.hears_all("alpha asks again and again", |heard| {
-        let asked = |message: &Message| matches!(message, Message::PreVote(_));
-        (heard.iter().filter(|(_, message)| asked(message)).count() >= 4).then_some(())
+
+    // Alpha must keep repeating the pre-vote, and never proceed to the real vote.
+    charlie.await_messages("alpha repeats its pre-vote", |received| {
+        let is_pre_vote = |message: &Message| matches!(message, Message::PreVote(_));
+        (received.iter().filter(|(_, message)| is_pre_vote(message)).count() >= 4).then_some(())
     });
     let is_vote = |_: &str, message: &Message| matches!(message, Message::Vote(_)).then_some(());
-    assert!(charlie.has_heard(is_vote).is_none(), "two of five voters are a majority");
-    // One more honest word, and the same votes do elect.
-    delta.follows(honest());
+    assert!(
+        charlie.find_received(is_vote).is_none(),
+        "alpha took two of five voters for a majority"
+    );
+
+    // With one more correct voter, the same replies from charlie do elect alpha.
+    delta.set_script(honest());
     cluster.until("alpha acts", |view| acting(view, "alpha").map(|_| ()));
 }
 
-/// F116: no release has observers yet; a disk that the document does not name counts as little.
+/// F116: a node whose storage id is not listed in cluster.yaml is not a voter.
 /// F63, H11
 #[test]
-fn promises_and_votes_of_a_disk_that_is_no_voter_do_not_count() {
+fn replies_with_an_unlisted_storage_id_do_not_count() {
     let mut scene = HostileCluster::with_an_honest_charlie();
-    scene.charlie.follows(Box::new(|actor, _, message| {
+    scene.charlie.set_script(Box::new(|actor, _, message| {
         actor.identity.storage = StorageId([9; 16]);
         actor.answer(message).into_iter().collect()
     }));
+
     let master = scene.leave_the_master_alone_with_charlie();
-    scene.gives_up(master);
-    let asked = |scene: &HostileCluster| {
-        scene.charlie.hears_all("it hears the others", |heard| {
-            Some(heard.iter().filter(|(_, m)| matches!(m, Message::Beat(_))).count())
-        })
-    };
-    let before = asked(&scene);
-    scene.charlie.hears_all("the master goes on alone", |heard| {
-        let beats = heard.iter().filter(|(_, m)| matches!(m, Message::Beat(_))).count();
-        (beats >= before + 5).then_some(())
+    scene.await_step_down(master);
+
+    // Check that the former master is not elected again. To allow time for an election, first wait
+    // for five more of the periodic `Beat` messages. `await_step_down` then returns only if the
+    // node is not master.
+    let before =
+        scene.charlie.await_messages("the beats so far", |received| Some(count_beats(received)));
+    scene.charlie.await_messages("five more beats", |received| {
+        (count_beats(received) >= before + 5).then_some(())
     });
-    scene.gives_up(master);
-    scene.charlie.follows(Box::new(|actor, _, message| {
-        actor.identity.storage = actor
-            .members
-            .iter()
-            .find(|m| m.id == actor.identity.node)
-            .expect("it is a member")
-            .storage;
+    scene.await_step_down(master);
+
+    // With the right storage id, charlie's votes count again.
+    scene.charlie.set_script(Box::new(|actor, _, message| {
+        actor.identity.storage = actor.member(&actor.identity.node).storage;
         actor.answer(message).into_iter().collect()
     }));
-    scene.acts(master);
+    scene.await_acting(master);
 }
 
 /// F122
 #[test]
-fn a_voter_that_keeps_its_connection_and_never_answers_counts_as_down() {
+fn a_voter_that_stays_connected_but_never_replies_counts_as_down() {
     let cluster = without(3, &["charlie"]);
-    let canary = Canary::over(&cluster);
+    let baseline = Baseline::record(&cluster);
     let charlie = Peer::playing(&cluster, "charlie", Box::new(|_, _, _| Vec::new()));
-    let mut scene = HostileCluster { charlie, canary, cluster };
+    let mut scene = HostileCluster { charlie, baseline, cluster };
+
     for name in ["alpha", "bravo"] {
-        scene.cluster.until("it is connected and not heard", |view| {
-            let peers = &report(view, name)?.peers;
-            let is_mute = |peer: &&_| {
-                let peer: &quorate_config::wire::control::PeerReport = peer;
-                peer.id == "charlie" && peer.link == "connected" && !peer.heard
-            };
-            peers.iter().find(is_mute).map(|_| ())
+        scene.cluster.until("charlie is connected but counts as unreachable", |view| {
+            let peer = report(view, name)?.peers.iter().find(|peer| peer.id == "charlie")?;
+            (peer.link == "connected" && !peer.heard).then_some(())
         });
     }
-    scene.hears_more_heartbeats_of(scene.canary.reign().1);
-    scene.canary.sings(&scene.cluster);
+
+    scene.await_more_heartbeats(scene.term().0);
+    scene.baseline.assert_undisturbed(&scene.cluster);
+
+    // Crash the real follower. Charlie is connected but never replies, so the master loses its
+    // majority.
     let master = scene.leave_the_master_alone_with_charlie();
-    scene.gives_up(master);
+    scene.await_step_down(master);
 }

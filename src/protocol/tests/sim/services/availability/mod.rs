@@ -1,9 +1,14 @@
-//! The oracle of an unattended cluster: a workload that can run does run, and one that works is
-//! interrupted only for a reason.
+//! Checks the availability of a cluster that no operator attends to. A *workload* is a service, or
+//! a program that the master runs. A workload that can run must run, and a working workload may be
+//! interrupted only for a good reason.
 //!
-//! It knows the defects and sees what runs on each machine. It reads nothing of fitness or of the
-//! placement. [`history`] has what has happened, [`deadlines`] limits the outages, [`moves`] limits
-//! the interruptions, and [`shared_outages`] limits how long a node is called not eligible.
+//! The check knows the injected defects and sees what runs on each machine. It never reads the
+//! nodes' own fitness or placement decisions.
+//!
+//! - [`history`] records what has happened.
+//! - [`deadlines`] limits the length of outages.
+//! - [`moves`] limits the interruptions that moves of mastership cause.
+//! - [`shared_outages`] limits how long a node is reported as not eligible.
 
 mod history;
 mod deadlines;
@@ -26,37 +31,44 @@ use history::History;
 use moves::Moves;
 use shared_outages::SharedOutages;
 
-/// How long a workload is down before a node is tried that is not known to be better.
+/// How long a workload must be down before the master may try another node without knowing that the
+/// workload would run there.
 const TRY_AFTER: Duration = seconds(20);
-/// The time in which a master learns of a change on any node, and acts on it.
+/// The time that the checks allow a master to learn of a change on any node, and to react to it.
 const REACTION: Duration = seconds(3);
 
-/// The wait before working services are interrupted for a node that has failed in this outage.
-/// `age` is that of the outage at the last move.
+/// Returns how long the master must wait before it interrupts working services in order to retry a
+/// node that has already failed in this outage.
+///
+/// The wait counts from the previous handover, and `age` is how long the outage had lasted by then.
 fn harmful_wait(age: Duration) -> Duration {
     (age * 3).max(seconds(300))
 }
 
-/// What users have lost, whether or not a bound allows it.
+/// Statistics on the harm to users, including harm that is within the allowed limits.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Harm {
-    /// The time in which a workload was down although some node could have run them all.
+    /// The total time in which a workload was down although some node could have run all workloads.
     outage: Duration,
     /// How often a workload was stopped while it worked.
     interruptions: u64,
     killed_jobs: u64,
+    /// The total simulated time that these statistics cover.
     observed: Duration,
 }
 
+/// The state of all availability checks in one run.
 pub(super) struct Availability {
     pub(super) harm: Harm,
     history: History,
     deadlines: Deadlines,
     moves: Moves,
     shared_outages: SharedOutages,
-    /// What was true after the last event, and when that was.
+    /// For each workload: the node on which it worked after the previous event.
     worked_on: [Option<usize>; WORKLOADS],
+    /// Whether an avoidable outage was in progress after the previous event.
     was_avoidable: bool,
+    /// The time of the previous event.
     seen_at: TrueTime,
 }
 
@@ -74,30 +86,45 @@ impl Availability {
         }
     }
 
-    /// Called after every event, also once a bound is broken.
+    /// Updates the statistics and runs all checks. Must be called after every event, even after a
+    /// check has failed.
     pub(super) fn check(&mut self, hosts: &mut [Host], bus: &mut Bus) -> Result<(), String> {
         self.history.observe(hosts, bus.now);
+        // The remaining hosts are witnesses, which run no workloads.
         let machines = &hosts[..self.history.plan.machines];
-        let of_stops = self.count_interruptions(machines);
+
+        let stops_result = self.count_interruptions(machines);
         self.count_outage(machines, bus.now);
         self.harm.killed_jobs = bus.counts.get(KILLED_JOB).copied().unwrap_or(0);
-        let of_marks = self.shared_outages.check(&self.history, machines, bus);
-        let of_moves = self.moves.check(&self.history, machines, bus);
-        let of_deadlines = self.deadlines.check(&self.history, machines);
-        of_stops.and(of_moves).map_err(|why| format!("never the cause: {why}"))?;
-        of_deadlines.and(of_marks).map_err(|why| format!("never stuck: {why}"))
+
+        // Run all checks before returning any error, because each check must see every event to
+        // keep its state up to date.
+        let marks_result = self.shared_outages.check(&self.history, machines, bus);
+        let moves_result = self.moves.check(&self.history, machines, bus);
+        let deadlines_result = self.deadlines.check(&self.history, machines);
+
+        stops_result.and(moves_result).map_err(|why| format!("never the cause: {why}"))?;
+        deadlines_result.and(marks_result).map_err(|why| format!("never stuck: {why}"))
     }
 
+    /// Counts the workloads that were working and have just been stopped. Fails if no move of
+    /// mastership or restart explains the stop.
     fn count_interruptions(&mut self, hosts: &[Host]) -> Result<(), &'static str> {
         let mut verdict = Ok(());
         for &workload in self.history.plan.workloads {
-            let node = hosts.iter().position(|it| it.runs(workload) && !it.fails_health(workload));
-            let before = std::mem::replace(&mut self.worked_on[workload as usize], node);
-            let Some(before) = before.filter(|it| Some(*it) != node) else { continue };
-            let is_new_defect = hosts[before].changed_at == self.history.now;
-            if is_new_defect {
+            let node =
+                hosts.iter().position(|host| host.runs(workload) && !host.fails_health(workload));
+            let previous = std::mem::replace(&mut self.worked_on[workload as usize], node);
+            let Some(previous) = previous else { continue };
+
+            // Do not count an interruption if the workload still works on the same node, or if it
+            // stopped because a defect has just been injected there.
+            let is_still_working = node == Some(previous);
+            let is_new_defect = hosts[previous].changed_at == self.history.now;
+            if is_still_working || is_new_defect {
                 continue;
             }
+
             self.harm.interruptions += 1;
             if self.history.is_serving && self.history.is_steady() {
                 verdict = Err("a workload that works is stopped without a move");
@@ -106,19 +133,26 @@ impl Availability {
         verdict
     }
 
+    /// Adds the time since the previous event to the statistics, and notes whether an avoidable
+    /// outage is in progress.
     fn count_outage(&mut self, hosts: &[Host], now: TrueTime) {
         let passed = now.since(std::mem::replace(&mut self.seen_at, now));
         self.harm.observed += passed;
         if self.was_avoidable {
             self.harm.outage += passed;
         }
+
+        // An outage is avoidable if some node could run all workloads. It is not avoidable while
+        // the shared disk is attached to a node that fails to detach it.
         let workloads = self.history.plan.workloads;
-        let could_run_all = |host: &Host| {
-            self.history.could_lead(host) && workloads.iter().all(|it| host.defect(*it).is_none())
-        };
-        self.was_avoidable = workloads.iter().any(|it| self.worked_on[*it as usize].is_none())
-            && hosts.iter().any(could_run_all)
-            && !hosts.iter().any(|it| it.cannot_stop() && it.steps.holds(Resource::Disk));
+        let is_down = workloads.iter().any(|workload| self.worked_on[*workload as usize].is_none());
+        let has_sound_node = hosts.iter().any(|host| {
+            self.history.could_lead(host)
+                && workloads.iter().all(|workload| host.defect(*workload).is_none())
+        });
+        let is_disk_stuck =
+            hosts.iter().any(|host| host.cannot_stop() && host.steps.holds(Resource::Disk));
+        self.was_avoidable = is_down && has_sound_node && !is_disk_stuck;
     }
 }
 
@@ -131,7 +165,7 @@ impl AddAssign for Harm {
     }
 }
 
-/// `tests/tools/sim/sweep` adds these numbers up.
+/// Formats the statistics as the line that `tests/tools/sim/sweep` parses and sums up.
 impl fmt::Display for Harm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(

@@ -1,0 +1,220 @@
+//! The command line of `quorate run`, and of the two internal commands that it starts.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use log::Level;
+use quorate_config::wire::run_session::RunWhile;
+use quorate_supervisor::{exec, run_supervisor};
+
+use super::{JobOptions, job, print, run};
+use crate::args::{Args, UsageError};
+use crate::command::CommandGroup::{Internal, Run};
+use crate::command::{
+    CommandSpec, DENIED, Operand, Parsed, UNREACHABLE, action, option, spec, switch,
+};
+
+pub(crate) const RUN: CommandSpec = CommandSpec {
+    operand: Operand::Trailing("CMD"),
+    flags: &[
+        option("wait", "TIME", "how long to wait for mastership (default: no limit)"),
+        switch("no-wait", "exit with 75 at once if this node is not master"),
+        option("grace", "TIME", "how long CMD may take to end after SIGTERM"),
+        switch("restart", "restart CMD when it ends or mastership returns"),
+        option("while", "ROLE", "role of this node: master (default) or backup"),
+        option("contain", "WHEN", "control group: auto (default) or require"),
+        option("once", "NAME", "run CMD as a job: once for each slot, on one node"),
+        option("per", "TIME", "with --once: the length of a slot (default 1m)"),
+        switch("again", "with --once: start an interrupted run anew"),
+        switch("publish-output", "with --once: publish the last lines of a failed run"),
+    ],
+    about: "Starts CMD as soon as this node is master. For a program that should always\n\
+            run on the master, `quorate service add` is simpler.\n\n\
+            When mastership ends, CMD gets a SIGTERM. All its descendants are dead before\n\
+            another node can be master, even if this daemon is killed or hangs. `stop` in\n\
+            cluster.yaml limits the time for stopping. In a transfer, failback or\n\
+            shutdown, the master keeps its lease for --grace.\n\n\
+            CMD must stay in the foreground: when CMD ends, its remaining descendants are\n\
+            killed. Containers and services that another process starts for CMD are not\n\
+            stopped. The environment has QUORATE_TERM (the fencing token), QUORATE_NODE,\n\
+            _CLUSTER, _CLUSTER_ID, _MASTER, _ROLE, _LEASE_MS, _SOCKET and _VERSION. CMD\n\
+            inherits your open files, as with env(1). Signals are forwarded to CMD, and a\n\
+            second SIGTERM kills it. Ctrl-Z does not suspend CMD, and signals that\n\
+            nohup(1) ignores stay ignored.\n\n\
+            CMD runs in its own control group, so that the kernel can kill all its\n\
+            processes. If no control group can be created, you get a warning; the daemon\n\
+            then searches for leftover processes if both processes of this command are\n\
+            killed at once. With --contain=require, CMD never runs without a control\n\
+            group.\n\n\
+            With --restart, the pause before a restart grows from 0.1 s to 30 s. After\n\
+            five failures in a row, each within 10 s of the start, mastership is handed\n\
+            over. This node then does not run for election for one minute, and after\n\
+            further failures for up to ten minutes.\n\n\
+            With --while backup, CMD runs while this node follows a master and has a\n\
+            quorum. No lease waits for CMD to stop. CMD is killed 2 s after SIGTERM, or\n\
+            after --grace (1 m at most).\n\n\
+            With --once, put the same cron entry on every node. The master starts CMD once\n\
+            for each slot. A slot is the minute, or the period of --per, in which cron ran\n\
+            the entry, in UTC. The other nodes wait until CMD has started, and exit with\n\
+            0. After --wait (default 10m) they report the slot as missed. A planned end of\n\
+            mastership lets CMD continue for --grace (default 90s). With --again, the\n\
+            other nodes wait until CMD has ended, and the next master repeats an\n\
+            interrupted run, twice at most. CMD also gets QUORATE_JOB and QUORATE_SLOT.\n\
+            See `quorate job list`.\n\n\
+            With --publish-output, the last five lines of a failed job are stored on every\n\
+            node. The job's contacts, all operators, and anybody who can reach a node's\n\
+            HTTP port can read them, the latter without a login. Only the secrets that\n\
+            quorate itself stores are masked. The lines come from standard error, and from\n\
+            standard output if that has the same destination. CMD writes them to a pipe,\n\
+            and the job fails if quorate cannot pass them on.",
+    exits: &[
+        UNREACHABLE,
+        (75, "mastership lost or elsewhere, daemon too busy, or job not completed"),
+        DENIED,
+        (124, "timed out waiting for mastership"),
+        (125, "quorate failed, lost output, or found no required control group"),
+        (126, "CMD cannot be started"),
+        (127, "CMD was not found"),
+    ],
+    examples: "quorate run --restart -- /usr/local/bin/worker\n\
+               quorate run --once backup -- /usr/local/bin/backup  # in cron, on every node",
+    ..spec("run", Run, "run a program only while this node is master", parse)
+};
+
+fn parse(args: &mut Args) -> Parsed {
+    let misplaced = misplaced_flag(args);
+    let options = RunOptions::parse(args)?;
+
+    action(move |paths, _| {
+        if let Some(flag) = misplaced {
+            let warning = format!(
+                "--{flag} comes after the command, so the command gets it. Write the flags of \
+                 quorate first, and end them with --: quorate run [FLAG...] -- CMD"
+            );
+            print(Level::Warn, &warning);
+        }
+        Ok(run(&options, &paths.socket))
+    })
+}
+
+/// Looks for a misplaced flag, as in `quorate run worker --restart`, where `--restart` goes to the
+/// user's program. Returns the first such argument that is also a flag of `quorate run`.
+///
+/// The program may really have a flag of that name, so this causes only a warning. A `--` before
+/// the program suppresses the warning.
+fn misplaced_flag(args: &Args) -> Option<&'static str> {
+    if args.has_separator {
+        return None;
+    }
+
+    args.operands.iter().find_map(|word| {
+        let flag = word.to_str()?.strip_prefix("--")?;
+        let name = flag.split_once('=').map_or(flag, |(name, _)| name);
+        // Do not warn if `quorate run` has received this flag too, as in `quorate run --restart
+        // worker --restart`. The second occurrence is then evidently meant for the program.
+        let run_flag =
+            RUN.flags.iter().find(|run_flag| run_flag.long == name && !args.has(name))?;
+        Some(run_flag.long)
+    })
+}
+
+/// The parsed command line of `quorate run`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RunOptions {
+    /// The role that this node must have for the program to run (`--while`).
+    pub role: RunWhile,
+    /// How long to wait for mastership.
+    pub timeout: WaitLimit,
+    /// How long the program gets to stop before it is killed. The lease's deadline applies if it is
+    /// earlier.
+    pub grace: Option<Duration>,
+    /// Whether to exit or to restart when the program exits or mastership ends.
+    pub ending: Ending,
+    /// Whether the program may run without a control group of its own.
+    pub containment: Containment,
+    /// The job options, if `--once` is given.
+    pub job: Option<JobOptions>,
+    /// The program and its arguments.
+    pub cmd: Vec<OsString>,
+}
+
+/// How long to wait for mastership.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum WaitLimit {
+    /// Exit at once if this node is not master (`--no-wait`).
+    None,
+    /// Wait for at most this long.
+    Limited(Duration),
+    /// Wait indefinitely.
+    Endless,
+}
+
+/// What happens if no control group can be created for the user's program (`--contain`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Containment {
+    /// The program runs without a control group, and a warning is printed.
+    Preferred,
+    /// The program is not started without a control group.
+    Required,
+}
+
+/// What happens when the user's program exits or mastership ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ending {
+    /// `quorate run` exits when the program exits or mastership ends.
+    Leave,
+    /// The program is restarted as soon as it may run again (`--restart`).
+    Restart,
+}
+
+impl RunOptions {
+    pub fn parse(args: &mut Args) -> Result<Self, UsageError> {
+        if args.operands.is_empty() {
+            return Err(args.error("CMD is missing: quorate run [FLAG...] -- CMD"));
+        }
+
+        let job = JobOptions::parse(args)?;
+        let timeout = match (args.has("wait"), args.has("no-wait")) {
+            (true, true) => return Err(args.error("use either --wait or --no-wait")),
+            (true, false) => WaitLimit::Limited(args.duration("wait", Duration::ZERO)?),
+            (false, true) => WaitLimit::None,
+            (false, false) if job.is_some() => WaitLimit::Limited(job::WAIT_DEFAULT),
+            (false, false) => WaitLimit::Endless,
+        };
+        let grace = match args.has("grace") {
+            true => Some(args.duration("grace", Duration::ZERO)?),
+            false => job.as_ref().map(|_| job::GRACE_DEFAULT),
+        };
+
+        let role =
+            args.choice("while", &[("master", RunWhile::Master), ("backup", RunWhile::Backup)])?;
+        let containments = [("auto", Containment::Preferred), ("require", Containment::Required)];
+        let containment = args.choice("contain", &containments)?;
+        let ending = if args.has("restart") { Ending::Restart } else { Ending::Leave };
+
+        let cmd = std::mem::take(&mut args.operands);
+        Ok(Self { role, timeout, grace, ending, containment, job, cmd })
+    }
+}
+
+/// The internal command that runs as the supervisor of the user's program.
+pub(crate) const KEEPER: CommandSpec = CommandSpec {
+    operand: Operand::Trailing("CMD"),
+    ..spec("run-keeper", Internal, "supervise a program that runs under mastership", keeper)
+};
+
+fn keeper(args: &mut Args) -> Parsed {
+    let cmd = std::mem::take(&mut args.operands);
+    action(move |_, _| Ok(run_supervisor::run(&cmd)))
+}
+
+/// The internal command with which the supervisor launches the user's program.
+pub(crate) const LAUNCH: CommandSpec = CommandSpec {
+    operand: Operand::Trailing("CMD"),
+    ..spec("run-launch", Internal, "become a program that runs under mastership", launch)
+};
+
+fn launch(args: &mut Args) -> Parsed {
+    let argv = std::mem::take(&mut args.operands);
+    action(move |_, _| Ok(exec::run(&argv)))
+}

@@ -1,0 +1,76 @@
+//! Reads, writes and deletes this node's service files, which are in `services/` beside node.yaml.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use quorate_config::settings::paths::Paths;
+use quorate_config::settings::service;
+use quorate_node::runner::files;
+use quorate_system::atomic_file;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::input;
+
+/// Returns the path of this node's file for the service `name`. The file does not have to exist.
+pub fn file_of(paths: &Paths, name: &str) -> PathBuf {
+    files::path_of(&service::directory(&paths.config.path), name)
+}
+
+/// Reads the service file at `path`. If the file is missing and `name` is a valid service name, the
+/// error says that this node has no such service.
+pub(crate) fn read(path: &Path, name: &str) -> Result<String, Failure> {
+    if !path.exists() && service::is_name(name) {
+        let message = format!("this node has no service {name}: {} does not exist", path.display());
+        return Err(Failure::new(Exit::NoInput, message));
+    }
+    input::read(path)
+}
+
+/// Atomically writes a service file with the permissions `mode`, and creates its directory if
+/// necessary.
+pub(crate) fn store(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+    // Set the umask to 022, so that the daemon's user can list a directory that is created below,
+    // even if the operator's umask is stricter. The service file itself may hold secrets. It can
+    // stay private, because only the service runner reads it, not the daemon.
+    rustix::process::umask(rustix::fs::Mode::WGRP | rustix::fs::Mode::WOTH);
+
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o755)
+        .create(atomic_file::folder_of(path))
+        .and_then(|()| atomic_file::replace(path, text.as_bytes(), mode))
+        .map_err(|error| io_failure("write", path, &error))
+}
+
+/// Deletes this node's file for the service `name`. Returns whether the file existed.
+pub(crate) fn delete(paths: &Paths, name: &str) -> Result<bool, Failure> {
+    let mut existed = false;
+
+    // The service may have two files, `NAME.yaml` and `NAME.yml`. Delete both, or the remaining one
+    // would take effect. `file_of` returns the second file once the first is gone.
+    for _ in 0..2 {
+        let path = file_of(paths, name);
+        match fs::remove_file(&path) {
+            Ok(()) => existed = true,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(io_failure("delete", &path, &error)),
+        }
+    }
+
+    Ok(existed)
+}
+
+/// Returns the failure of a command that gives up before it has changed anything.
+pub(crate) fn unchanged(exit: Exit, why: &str) -> Failure {
+    Failure::new(exit, format!("nothing was changed: {why}"))
+}
+
+/// Returns the failure for an operation on `path`. `verb` names the operation, such as `write`.
+pub(super) fn io_failure(verb: &str, path: &Path, error: &io::Error) -> Failure {
+    let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
+    let exit = if is_denied { Exit::Permission } else { Exit::CannotCreate };
+    let advice = if is_denied { "; run it as root" } else { "" };
+    Failure::new(exit, format!("cannot {verb} {}: {error}{advice}", path.display()))
+}

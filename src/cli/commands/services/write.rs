@@ -1,0 +1,273 @@
+//! `quorate service add` and `quorate service set`, which write this node's file for a service.
+//!
+//! Both commands take the same steps:
+//!
+//! 1. Build the new text of the file from the `KEY=VALUE` arguments.
+//! 2. Print the difference, and check that this node could run the service. A dry run ends here.
+//! 3. Write the file, and make the service runner reload it.
+//! 4. Make the cluster record the file as the wanted definition.
+//! 5. Tell the operator what remains to be done on the other nodes.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+
+use quorate_config::settings::paths::Paths;
+use quorate_config::settings::{
+    ConfigError, assignment, extension, masks, names, service, service_edit,
+};
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::services::{OLDER_RELEASE, ServiceProblem, ServiceReport};
+use quorate_system::atomic_file;
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+
+use super::file::{file_of, read, store, unchanged};
+use super::preflight::run_preflight;
+use super::rollout::{activate, advise_pull, record_as_wanted};
+use super::{POLL_EVERY, REPLICATION_TIMEOUT, fetch_report, find, service_name};
+use crate::args::Args;
+use crate::client::{self, ANSWER_LIMIT};
+use crate::command::{Parsed, action};
+use crate::commands::service_watch;
+use crate::terminal::console::{Console, Outcome};
+use crate::terminal::diff::service_difference;
+
+/// A change to this node's file for a service.
+pub struct FileChange<'a> {
+    /// The name of the service.
+    pub name: &'a str,
+    /// The current text of the file. It is empty if the file does not exist.
+    pub old: &'a str,
+    /// The text to write.
+    pub new: &'a str,
+}
+
+/// Parses `service add` or `service set`.
+pub(super) fn parse(args: &mut Args) -> Parsed {
+    let name = service_name(args)?;
+    let is_add = args.command == Some("service add");
+    let mut operands = Vec::new();
+    while let Some(operand) = args.operand()? {
+        operands.push(operand);
+    }
+    let is_dry_run = args.has("dry-run");
+    let is_forced = args.has("force");
+
+    // At least one `KEY=VALUE` operand is required. The exception is `service set NAME --force`,
+    // which declares the unchanged file to be the version that all nodes should have.
+    if operands.is_empty() && (is_add || !is_forced) {
+        let usage = format!(
+            "write quorate {} {name} address=192.0.2.10, for example",
+            args.command.unwrap_or_default()
+        );
+        return Err(args.error(format!("KEY=VALUE is missing: {usage}")));
+    }
+
+    // Build the file's text as `service add` would. `service set` does not use this text, but
+    // building it also validates the keys.
+    let pairs =
+        assignment::pairs(service::file().top, &operands, None).map_err(|why| args.error(why))?;
+    let added_text = service_edit::added(&pairs).map_err(|why| args.error(why))?;
+
+    action(move |paths, console| {
+        let path = file_of(paths, &name);
+        let old = if is_add && !path.exists() { String::new() } else { read(&path, &name)? };
+
+        // Convert the old file to its canonical spelling before editing it. That fails if the file
+        // is invalid. Edit it as it is in that case, because the arguments may repair it.
+        let base = service::usual_spelling(&old).unwrap_or(old.clone());
+        let edited = if is_add {
+            added_text
+        } else {
+            service_edit::changed(&base, &pairs).map_err(|why| unchanged(Exit::BadData, &why))?
+        };
+        let normalized = service::usual_spelling(&edited).map_err(invalid_definition)?;
+        let new = restore_secrets(&normalized, &base)?;
+
+        // Show the change, and check that this node could run the new definition.
+        let change = FileChange { name: &name, old: &old, new: &new };
+        let can_run = change.preview(paths, console)?;
+        if !can_run && !is_forced {
+            return Err(unchanged(
+                Exit::NeedsForce,
+                "this node could not run the service; --force writes the file anyway",
+            ));
+        }
+        if is_dry_run {
+            return Ok(Exit::Done);
+        }
+
+        let exit = change.install(paths, console)?;
+
+        // Recommend a monitoring check for addresses that the old file did not have. For `service
+        // add`, pretend that the old file was empty, so that all addresses count as new.
+        let previous = if is_add { "" } else { old.as_str() };
+        FileChange { old: previous, ..change }.advise_check(paths, console);
+        Ok(exit)
+    })
+}
+
+impl FileChange<'_> {
+    /// Prints the difference, and any problems with the new definition. Returns whether this node
+    /// could run the service.
+    pub fn preview(&self, paths: &Paths, console: &mut Console<'_>) -> Result<bool, Failure> {
+        let service = service::parse(self.name, self.new, "").map_err(invalid_definition)?;
+        let path = file_of(paths, self.name).display().to_string();
+
+        console.print(&service_difference(self.old, self.new, [&path, "wanted"]))?;
+        run_preflight(paths, &service, self.old, console)
+    }
+
+    /// Writes the file, puts it into effect, and records it as the definition that all nodes should
+    /// have.
+    pub fn install(&self, paths: &Paths, console: &mut Console<'_>) -> Outcome {
+        let name = self.name;
+        let path = file_of(paths, name);
+        // Fetch the status before writing the file. It shows whether this node has missed a change
+        // made on another node. After the write, that would be impossible to tell.
+        let status_before = client::status(&paths.socket, ANSWER_LIMIT).ok();
+
+        // A new file is readable only by its owner. An existing file keeps its permissions, limited
+        // to at most `rw-r--r--`.
+        if self.new != self.old {
+            let mode = fs::metadata(&path).map_or(atomic_file::SECRET, |old| old.mode() & 0o644);
+            store(&path, self.new, mode)?;
+        }
+
+        // It is not an error if no daemon is running, or if the cluster cannot record the change.
+        // In those cases, `activate` or `record_as_wanted` only prints a note.
+        let Some(status) = activate(paths, name, console)? else { return Ok(Exit::Done) };
+        if !record_as_wanted(paths, name, console) {
+            return Ok(Exit::Done);
+        }
+
+        // The rest of this function only prints advice about the other nodes.
+        let Some(report) = find(&status, name) else { return Ok(Exit::Done) };
+        let new_digest = report.on(&status.node).and_then(|copy| copy.digest.as_ref());
+        if let Some(report_before) = status_before.as_ref().and_then(|before| find(before, name)) {
+            warn_of_superseded_change(report_before, &status.node, new_digest, console);
+        }
+        advise_other_nodes(paths, &status, report, new_digest, console);
+        Ok(Exit::Done)
+    }
+
+    /// Recommends a monitoring check if the addresses of the service have changed.
+    fn advise_check(&self, paths: &Paths, console: &mut Console<'_>) {
+        // The small build has no monitoring.
+        if !extension::is_full() {
+            return;
+        }
+
+        let old = service::parse(self.name, self.old, "").ok();
+        let Ok(new) = service::parse(self.name, self.new, "") else { return };
+        if old.is_some_and(|old| old.addresses == new.addresses) {
+            return;
+        }
+
+        // If the daemon does not answer, `install` has already reported that.
+        let Ok(document) = client::committed(&paths.socket) else { return };
+        if let Some(advice) = service_watch::check_advice(&new, &document.body) {
+            console.note(&format!("note: {advice}"));
+        }
+    }
+}
+
+/// Replaces the masked secrets in `text` with their values from the `stored` file. `text` contains
+/// masked secrets if the operator has copied an argument from the output of `quorate service show`.
+fn restore_secrets(text: &str, stored: &str) -> Result<String, Failure> {
+    masks::restored_service(text, stored).ok_or_else(|| {
+        let why = "an argument has the mask of a secret that this service does not have: type \
+                   the secret itself";
+        unchanged(Exit::BadData, why)
+    })
+}
+
+/// Converts `problem` to a failure without a file position. The text was built from command-line
+/// arguments, so a line number would not help the operator.
+fn invalid_definition(problem: ConfigError) -> Failure {
+    let mut lines = vec![problem.message];
+    lines.extend(problem.hint);
+    unchanged(Exit::BadData, &lines.join("\n  "))
+}
+
+/// Warns if writing the new file has discarded someone else's change. That happens if the service
+/// was changed on another node, and this node had not pulled that change yet.
+///
+/// `before` is the service's report from before the write, and `new_digest` is the digest of the
+/// new file.
+fn warn_of_superseded_change(
+    before: &ServiceReport,
+    own_node: &str,
+    new_digest: Option<&String>,
+    console: &mut Console<'_>,
+) {
+    let was_outdated = before.on(own_node).is_some_and(|copy| copy.differs);
+    let replaces_wanted = before.wanted.as_ref().is_some_and(|wanted| Some(wanted) != new_digest);
+    if !was_outdated || !replaces_wanted {
+        return;
+    }
+
+    // This write has replaced a definition that was made on another node. Find the nodes that still
+    // have that definition, because the operator can restore it from any of them.
+    let sources = before.nodes.iter().filter(|copy| copy.digest == before.wanted);
+    let sources: Vec<_> = sources.map(|copy| copy.node.as_str()).collect();
+    if !sources.is_empty() {
+        let name = &before.name;
+        console.note(&format!(
+            "note: this node had not pulled the last change, so its file supersedes that of \
+             {}. To take that back, run quorate service set {name} --force there",
+            names::listed(&sources)
+        ));
+    }
+}
+
+/// Tells the operator how to update the nodes whose definition differs from `new_digest`.
+fn advise_other_nodes(
+    paths: &Paths,
+    status: &StatusReport,
+    report: &ServiceReport,
+    new_digest: Option<&String>,
+    console: &mut Console<'_>,
+) {
+    // Collect the nodes that should pull the file. A node whose release does not support services
+    // cannot do so, and only gets a note.
+    let mut outdated = Vec::new();
+    for copy in report.nodes.iter().filter(|copy| copy.digest.as_ref() != new_digest) {
+        if copy.problem == Some(ServiceProblem::OlderRelease) {
+            console.note(&format!("note: {} is the last resort, since {OLDER_RELEASE}", copy.node));
+        } else {
+            outdated.push(copy.node.as_str());
+        }
+    }
+
+    // Normally the other nodes should pull the new file. But if the master runs an old release, it
+    // has not recorded this change, and a pull would fetch the master's old file. In that case,
+    // advise copying the file to the master instead.
+    if let Some(master) = status.master.as_ref().map(|master| master.id.as_str())
+        && outdated.contains(&master)
+        && !await_wanted_definition(paths, &report.name)
+    {
+        console.note(&format!(
+            "next: copy the file to the master, {master}, and reload quorate there. Its release \
+             does not record changes on other nodes, so a pull would undo this one"
+        ));
+    } else {
+        advise_pull(&outdated, console);
+    }
+}
+
+/// Waits until the cluster has recorded which definition of the service `name` all nodes should
+/// have. Returns false on a timeout. The wait always times out if the master runs release 0.10,
+/// which keeps no such record.
+fn await_wanted_definition(paths: &Paths, name: &str) -> bool {
+    let began = Stopwatch::start();
+    loop {
+        if fetch_report(&paths.socket, name).is_ok_and(|report| report.wanted.is_some()) {
+            return true;
+        }
+        if began.left_of(REPLICATION_TIMEOUT).is_zero() {
+            return false;
+        }
+        pause(POLL_EVERY);
+    }
+}

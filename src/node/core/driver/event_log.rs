@@ -1,0 +1,89 @@
+//! Records the events of the state machine and of the daemon, and gives access to the recent ones.
+//! The events are recorded under the driver's lock, so all readers see them in the same order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_config::wire::control::EventReport;
+use quorate_protocol::effects::Event;
+use quorate_system::clock::{self, Reading};
+
+use super::{Core, Driver, Notice};
+use crate::events::history::History;
+use crate::events::{DaemonEvent, EventStream, Stamp};
+
+impl Driver {
+    /// Reports an event that did not come from the election protocol. Like a protocol event, it
+    /// goes to the log, the ring buffer and all event streams. Takes the lock briefly.
+    pub fn report_event(&self, daemon_event: DaemonEvent) {
+        self.counters.count(daemon_event.code);
+
+        let core = &mut *self.lock();
+        let term = core.node.durable().term;
+        let stamp = core.stamp();
+        core.event_ring.push_daemon_event(daemon_event, &core.name, term, stamp);
+        core.notify(Notice::Findings);
+    }
+
+    /// Reports the `daemon-started` event, with the time at which the previous daemon last wrote
+    /// its state. See [`EventReport::previous_write`].
+    pub(crate) fn report_start(&self, daemon_event: DaemonEvent, previous_write: Option<String>) {
+        let core = &mut *self.lock();
+        let term = core.node.durable().term;
+        let stamp = core.stamp();
+        core.event_ring.push_start(daemon_event, previous_write, &core.name, term, stamp);
+    }
+
+    /// Returns the recent events from the ring buffer, oldest first.
+    pub fn events(&self) -> Vec<Arc<EventReport>> {
+        self.lock().event_ring.kept()
+    }
+
+    /// Returns the recent events from the ring buffer, and a stream of all later events.
+    pub(crate) fn follow_events(&self) -> (Vec<Arc<EventReport>>, EventStream) {
+        let mut core = self.lock();
+        let name = core.name.clone();
+        core.event_ring.follow(&name)
+    }
+
+    /// Returns the current time as an event timestamp.
+    pub(crate) fn stamp(&self) -> Stamp {
+        self.lock().stamp()
+    }
+
+    /// Starts writing events to `history`, the event log on disk.
+    pub(crate) fn start_history(&self, history: History) {
+        self.lock().event_ring.set_history(history);
+    }
+
+    /// Waits up to `timeout` for the queued events to be written to the history file.
+    pub(crate) fn flush_history(&self, timeout: Duration) {
+        let history = self.lock().event_ring.history().cloned();
+        if let Some(history) = history {
+            history.line_writer().flush(timeout);
+        }
+    }
+
+    /// Waits up to `timeout` for the queued lines of the acting log to be written.
+    pub(crate) fn flush_acting_log(&self, timeout: Duration) {
+        if let Some(log) = self.acting_log.get() {
+            log.flush(timeout);
+        }
+    }
+}
+
+impl Core {
+    pub(super) fn record_events(&mut self, events: &[Event]) {
+        let term = self.node.durable().term;
+        for event in events {
+            let stamp = self.stamp();
+            self.event_ring.push_event(event, &self.name, term, stamp);
+        }
+    }
+
+    fn stamp(&self) -> Stamp {
+        let Reading { moment, wall_ns } = clock::read();
+        let uptime_ns = moment.boot_ns.saturating_sub(self.started_boot_ns);
+        Stamp { time: clock::wall_text_of(wall_ns), uptime_ms: uptime_ns / 1_000_000 }
+    }
+}

@@ -1,0 +1,101 @@
+//! The driver's interface for the local processes that run under this node's lease: a `quorate run`
+//! program, a job, the hook supervisor or the service runner. This file calls all of them
+//! *programs*; elsewhere they are *lease holders*.
+//!
+//! | when | the daemon thread that serves the program calls |
+//! |---|---|
+//! | the program connects | `register_program`, and later `set_stop_time` |
+//! | the program disconnects or hangs while its processes may be alive | `mark_program_lost` |
+//! | all its processes of a term are dead | `report_processes_dead` |
+//! | the thread is done with the program | `unregister_program` |
+//!
+//! A term as master cannot finish while any program's processes count as alive (R34).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_protocol::effects::Input;
+use quorate_protocol::types::Term;
+use quorate_system::clock;
+
+use super::{Core, Driver};
+use crate::core::lease_holders::{HolderId, KillDeadline, Mailbox, StopTime};
+
+impl Driver {
+    /// Registers a program that runs while this node acts as master. The program receives its lease
+    /// updates through `mailbox`. Returns `None` if too many programs are registered.
+    pub fn register_program(&self, mailbox: &Arc<Mailbox>) -> Option<HolderId> {
+        let kill_time = self.kill_time();
+        let mut core = self.lock();
+        let id = core.lease_holders.join(clock::now(), kill_time)?;
+
+        core.mailboxes.insert(id, mailbox);
+        core.send_lease_updates();
+        Some(id)
+    }
+
+    /// Registers a program that runs while this node is not master. It never receives the lease,
+    /// and is registered only so that it counts towards the limit on programs. Returns `None` if
+    /// that limit is reached.
+    pub(crate) fn register_backup_program(&self) -> Option<HolderId> {
+        let kill_time = self.kill_time();
+        self.lock().lease_holders.join_idle(clock::now(), kill_time)
+    }
+
+    /// Sets how long the program `id` may take to stop when this node gives up mastership in a
+    /// planned way, such as in a handover (R83).
+    pub(crate) fn set_stop_time(&self, id: HolderId, stop_time: Option<StopTime>) {
+        let mut core = self.lock();
+        core.lease_holders.set_stop_time(id, stop_time);
+        core.announce_jobs();
+    }
+
+    /// Records that the program `id` has disconnected or does not respond. The caller watches the
+    /// program's processes, and calls `report_processes_dead` when they are dead.
+    pub(crate) fn mark_program_lost(&self, id: HolderId) {
+        self.lock().lease_holders.disconnected(id);
+    }
+
+    /// Records that all processes that the program `id` ran in `term` are dead.
+    pub fn report_processes_dead(&self, id: HolderId, term: Term) {
+        let mut core = self.lock();
+        core.lease_holders.gone(id, term);
+        // If this was the last running program, the tick lets the state machine finish stopping as
+        // master.
+        self.process(core, Input::Tick);
+    }
+
+    /// Unregisters the program `id` when its connection to the daemon ends. The program's processes
+    /// may outlive the connection. They count as alive until their kill deadline, unless they have
+    /// already been reported dead.
+    pub(crate) fn unregister_program(&self, id: HolderId) {
+        let mut core = self.lock();
+        core.lease_holders.leave(id);
+        self.process(core, Input::Tick);
+    }
+
+    /// Returns the deadline by which the supervisor of the program `id` must have killed it, or
+    /// `None` if the program is not running under the lease.
+    pub fn kill_deadline(&self, id: HolderId) -> Option<KillDeadline> {
+        let core = self.lock();
+        core.lease_holders.due(id, core.node.committed().config.timing.kill())
+    }
+
+    /// Returns how long it may take to kill a program.
+    pub(crate) fn kill_time(&self) -> Duration {
+        self.lock().node.committed().config.timing.kill()
+    }
+
+    /// Returns how long a planned stop would wait for the jobs that run on this node, or `None` if
+    /// no job is running (R181).
+    pub(crate) fn job_wait(&self) -> Option<Duration> {
+        self.lock().lease_holders.job_wait()
+    }
+}
+
+impl Core {
+    /// Delivers the pending lease updates to the mailboxes of the lease holders.
+    pub(super) fn send_lease_updates(&mut self) {
+        self.mailboxes.deliver(&mut self.lease_holders);
+    }
+}
