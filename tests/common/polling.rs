@@ -2,8 +2,8 @@
 //! event to wait for.
 
 use std::fs;
-use std::sync::mpsc::channel;
 
+use quorate_system::clock::pause;
 use quorate_system::procfs::children_of;
 use rustix::process::Pid;
 
@@ -19,11 +19,7 @@ pub fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(now() - started < PATIENCE, "not within {PATIENCE:?}: {what}");
-
-        // Pause before the next attempt by waiting on a channel that never receives a message. The
-        // project's lints forbid `thread::sleep`.
-        let (_sender, receiver) = channel::<()>();
-        assert!(receiver.recv_timeout(pause_after(now() - started)).is_err());
+        pause(pause_after(now() - started));
     }
 }
 

@@ -203,8 +203,13 @@ impl Run {
         // outage affects each node with a chance of three in five.
         let kind = self.below(6);
         let is_full_outage = kind == 0;
-        let hidden: Vec<usize> =
-            if kind > 1 { (0..nodes).filter(|_| self.below(5) < 3).collect() } else { Vec::new() };
+        let is_partial_outage = kind > 1;
+        let mut hidden = Vec::new();
+        for node in 0..nodes {
+            if is_partial_outage && self.below(5) < 3 {
+                hidden.push(node);
+            }
+        }
 
         for target in &mut self.world.targets[struck] {
             target.is_down = is_full_outage;
