@@ -326,10 +326,16 @@ impl PeerLink {
 
     /// Returns the address to dial next. That is `Inner::next`, if it is set and is still one of
     /// the peer's addresses. Otherwise the peer's addresses are used in round-robin order.
-    pub(super) fn next_address(&self) -> Label {
+    pub(crate) fn next_address(&self) -> Label {
         self.with(|inner| {
+            // Several sources may give the same address. List it only once, because the search for
+            // `last_tried` finds its first occurrence, and would never get past the second.
             let mut addresses: Vec<&Label> = vec![&inner.address];
-            addresses.extend(inner.alternatives.iter().map(|alternative| &alternative.address));
+            for Alternative { address, .. } in &inner.alternatives {
+                if !addresses.contains(&address) {
+                    addresses.push(address);
+                }
+            }
 
             let last_index = addresses.iter().position(|address| **address == inner.last_tried);
             let next_index = last_index.map_or(0, |index| (index + 1) % addresses.len());

@@ -7,6 +7,7 @@ use quorate_node::network::connect::{
     AddressHistory, ConnectError, ConnectOptions, Dialer, Sources, source_for, with_interface,
 };
 use quorate_node::network::listen_sockets::instead;
+use quorate_node::network::outbound::{PeerLink, Source};
 use quorate_node::network::outbox::Outbox;
 use quorate_node::network::socket::interleave_families;
 use quorate_node::setup::init::own_address::{OwnAddress, classify};
@@ -39,6 +40,21 @@ fn the_address_that_worked_is_tried_first_and_those_with_a_wrong_key_last() {
     let history = AddressHistory { worked: Some(found[2]), strangers: vec![found[0]] };
     assert_eq!(history.order(found.clone()), (vec![found[2], found[1]], vec![found[0]]));
     assert_eq!(AddressHistory::default().order(found.clone()), (found, Vec::new()));
+}
+
+#[test]
+fn every_address_of_a_peer_gets_its_turn_if_two_sources_give_the_same_one() {
+    let bravo = test_common::fixtures::member("bravo", 2);
+    let link = PeerLink::new(&[&bravo], Outbox::new(Duration::from_secs(1)).unwrap());
+    let (listed, repeated, other) = (&*bravo.address, "10.0.0.2:1", "10.0.0.3:1");
+    link.set_alternative(Source::Member, Some(repeated.into()));
+    link.set_alternative(Source::Others, Some(repeated.into()));
+    link.set_alternative(Source::Operator, Some(other.into()));
+
+    // The address that was learned last is tried first.
+    for expected in [other, listed, repeated, other, listed] {
+        assert_eq!(&*link.next_address(), expected);
+    }
 }
 
 #[test]
