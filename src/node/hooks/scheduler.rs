@@ -28,7 +28,7 @@
 //! inputs:   Granted         Ended            Stop or Drain    Ended, Gone
 //!              │              │                    │               │
 //!              ▼              ▼                    ▼               ▼
-//! actions:  Arm, Run        Record, Check, …     Stop            Record, Confirm
+//! actions:  Arm, …, Run     Record, Check, …     Stop            Record, Confirm
 //! hooks:    `master`        `check`              cleanup
 //! ```
 //!
@@ -413,8 +413,6 @@ impl HookScheduler {
     ///
     /// `seq` numbers the changes of state, and the cleanup is the next change. `seq` itself is
     /// incremented only once the cleanup is over, by `on_gone`.
-    ///
-    /// Do not cache the result, because starting the `master` hook increments `seq` too.
     pub(crate) fn undo(&self) -> Option<(u64, u64)> {
         let id = self.armed?.undo_id?;
         Some((id, self.seq + 1))

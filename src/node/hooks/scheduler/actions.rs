@@ -130,21 +130,21 @@ impl HookScheduler {
             return self.next_check_action(now, wanted);
         }
 
-        // Before the `master` hook sets anything up, send the hook supervisor the lease deadlines
-        // and the cleanup command. The supervisor can then clean up on its own if the lease runs
-        // out.
-        if let State::Master(term) = wanted
-            && self.armed.is_none()
-            && (self.policy.has_master || self.policy.has_backup)
-        {
-            return self.arm(term);
-        }
-
         // The first attempt to set up the `wanted` state gets a new sequence number
         // (`QUORATE_SEQ`). Retries keep that number.
         if self.attempts.is_none_or(|attempts| attempts.state != wanted) {
             self.attempts = Some(Attempts { state: wanted, failures: 0, retry_at: None });
             self.seq += 1;
+        }
+
+        // Before the `master` hook sets anything up, send the hook supervisor the lease deadlines
+        // and the cleanup command. The supervisor can then clean up on its own if the lease runs
+        // out. That command gets the next sequence number, so `master` must already have its own.
+        if let State::Master(term) = wanted
+            && self.armed.is_none()
+            && (self.policy.has_master || self.policy.has_backup)
+        {
+            return self.arm(term);
         }
 
         // If no hook is configured for the wanted state, there is nothing to run, so the state
@@ -215,6 +215,9 @@ impl HookScheduler {
         self.cleanup = Cleanup::Due;
         self.is_cleanup_confirmed = false;
 
+        // Store the sequence number of `master` now. If the daemon dies while that hook runs, the
+        // next daemon must not continue with a lower number than the cleanup has had.
+        self.queued.push_back(SchedulerAction::Record { state: self.applied, seq: self.seq });
         SchedulerAction::Arm { term, undo: undo_id }
     }
 

@@ -67,7 +67,11 @@ pub(super) struct SchedulerHarness {
     /// The number of terms that have been granted so far.
     terms: u64,
     /// The sequence number of the most recently started run. It must never decrease.
-    seq: u64,
+    pub(super) seq: u64,
+    /// The sequence number in the cleanup command that the supervisor got with the last `Arm`.
+    pub(super) cleanup_seq: Option<u64>,
+    /// The sequence number in the scheduler's last `Record` action.
+    pub(super) recorded_seq: u64,
 }
 
 impl SchedulerHarness {
@@ -88,6 +92,8 @@ impl SchedulerHarness {
             stopped_term: Term(0),
             terms: 0,
             seq: 0,
+            cleanup_seq: None,
+            recorded_seq: 0,
         };
         harness.send_input(SchedulerInput::Ready);
 
@@ -244,6 +250,7 @@ impl SchedulerHarness {
                 assert_eq!(self.armed_term, None, "the supervisor is armed for one term at a time");
                 self.armed_term = Some(term);
                 self.cleanup_id = undo;
+                self.cleanup_seq = self.scheduler.undo().map(|(_, seq)| seq);
             }
             SchedulerAction::Run { id, state, seq } => self.begin(id, state, seq),
             SchedulerAction::Check { id, state, seq } => {
@@ -291,7 +298,10 @@ impl SchedulerHarness {
             }
             SchedulerAction::StepDown => self.actions.push("step-down"),
             SchedulerAction::Condition { is_ready } => self.is_ready = Some(is_ready),
-            SchedulerAction::Record { state, .. } => self.recorded = state,
+            SchedulerAction::Record { state, seq } => {
+                self.recorded = state;
+                self.recorded_seq = seq;
+            }
             SchedulerAction::GiveUp { .. } => self.actions.push("give-up"),
             SchedulerAction::UndoneLate => self.actions.push("late"),
         }

@@ -94,6 +94,18 @@ fn a_stop_is_confirmed_only_after_the_supervisor_reports_that_no_process_is_left
     assert_eq!(harness.applied(), Some(State::Backup));
 }
 
+/// If the daemon dies or hangs, the supervisor runs the cleanup command that it got with `Arm`.
+#[test]
+fn a_cleanup_without_the_daemon_gets_a_higher_sequence_number_than_master() {
+    let mut harness = SchedulerHarness::ready(ALL);
+    let term = harness.grant_next_term();
+    assert_eq!(harness.started_hooks, [State::Master(term)]);
+    assert_eq!(harness.cleanup_seq, Some(harness.seq + 1));
+
+    // The next daemon continues after the number of `master`, even if that hook has not ended.
+    assert_eq!(harness.recorded_seq, harness.seq);
+}
+
 /// R83, R84
 #[test]
 fn a_planned_stop_retries_backup_and_is_confirmed_once_backup_succeeds() {
