@@ -245,16 +245,15 @@ impl Node {
         }
 
         self.voter.failbacks.note_fault();
+        if StopReason::from(reason).is_giving_up() {
+            self.voter.note_failing_programs(now);
+        }
 
         // Every reason except an operator's request is a fault, such as a failing hook or program.
         // If automatic handovers are off, refuse the step-down and remain master despite the fault.
-        if reason != StepDownReason::Operator {
-            self.voter.note_failing_programs(now);
-            if !self.voter.moves_by_itself() {
-                self.voter.stay_with(reason.into(), now);
-                return self
-                    .answer(request, ClientReply::HandoverRefused(HandoverRefusal::ByHandOnly));
-            }
+        if reason != StepDownReason::Operator && !self.voter.moves_by_itself() {
+            self.voter.stay_with(reason.into(), now);
+            return self.answer(request, ClientReply::HandoverRefused(HandoverRefusal::ByHandOnly));
         }
 
         if self.pending_handover.is_some() {

@@ -370,6 +370,28 @@ fn the_status_reports_the_reason_for_a_step_down() {
     }
 }
 
+/// R41
+#[test]
+fn only_a_failing_hook_or_program_counts_as_giving_up() {
+    for (reason, has_given_up) in [
+        (StepDownReason::Operator, false),
+        (StepDownReason::StalledStorage, false),
+        (StepDownReason::HookFailed, true),
+        (StepDownReason::ProgramFailed, true),
+    ] {
+        let mut cluster = TestCluster::led_by_a(3);
+        cluster.run_for(Duration::from_secs(1));
+
+        cluster.client_request(
+            A,
+            ClientRequest::StepDown { hold_off: Duration::from_secs(60), reason },
+        );
+
+        cluster.await_no_master();
+        assert_eq!(cluster.status(A).has_given_up, has_given_up, "{reason:?}");
+    }
+}
+
 /// Promises: P6
 #[test]
 fn a_master_that_loses_its_hook_supervisor_stops_even_without_a_healthy_successor() {
