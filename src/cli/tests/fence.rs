@@ -248,6 +248,16 @@ fn a_lock_held_by_another_process_makes_the_check_exit_with_try_again() {
 }
 
 #[test]
+fn a_free_lock_is_taken_even_with_a_timeout_of_zero() {
+    // Repeat the check, because a single one could win a race against the timeout by chance.
+    for _ in 0..10 {
+        let token_dir = TokenDirectory::new();
+        let outcome = check(&token_dir.file(), Some(Term(5)), None, Duration::ZERO);
+        assert_eq!(outcome.unwrap(), Exit::Done);
+    }
+}
+
+#[test]
 fn a_removed_lock_file_is_recreated() {
     let token_dir = TokenDirectory::new();
     assert_eq!(token_dir.code(4), 0);

@@ -257,6 +257,11 @@ fn term_in(text: &str) -> Option<Term> {
 /// until the process exits. Polling with a non-blocking call would not work: the kernel passes the
 /// lock from one blocked caller to the next, so a caller that polls might never find it free.
 fn acquire_lock(lock: OwnedFd, limit: Duration, path: &Path) -> Result<OwnedFd, Failure> {
+    // Take a free lock at once, because a short `limit` may expire before the thread has started.
+    if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok() {
+        return Ok(lock);
+    }
+
     let (sender, receiver) = bounded(1);
     thread::spawn("locks", move || {
         let outcome = loop {
