@@ -277,8 +277,9 @@ impl Outgoing {
 
             match (key.secrecy, value) {
                 // Empty and boolean values name no host. For example, `tls` is a boolean in a `tcp`
-                // check.
+                // check, where it may also be a word such as `yes`.
                 (_, YamlNode::Nothing | YamlNode::Switch(_)) => {}
+                _ if key.name == "tls" && value.as_switch().is_some() => {}
                 // A login in the proxy's URL is sent only to the proxy.
                 _ if key.name == "proxy" => self.add_url(key, place, value, vec![host_of(value)]),
                 _ if is_destination(key) => {
@@ -365,7 +366,7 @@ fn is_secret_url(key: &Key) -> bool {
 /// does not count as encrypted, because its scheme is unknown here.
 fn is_encrypted(target: &YamlNode, entries: &Entries) -> bool {
     if let Some(tls) = get(entries, "tls") {
-        return !["false", "off"].contains(&&*spelling::scalar(tls));
+        return tls.as_switch() != Some(false);
     }
 
     // A mapping with the key `to` is an email contact. Email uses TLS by default, unless the mail

@@ -13,6 +13,7 @@ use serde::de::{MapAccess, SeqAccess, Visitor};
 
 use super::error::{ConfigError, Location};
 use super::spans::Step;
+use super::suggest;
 
 /// The maximum size of a text, in bytes (H59, H65).
 const TEXT_BYTES_MAX: usize = 1 << 20;
@@ -59,6 +60,20 @@ impl YamlNode {
             (_, Ok(number), _) => Self::Whole(number),
             (_, _, Ok(is_on)) => Self::Switch(is_on),
             _ => Self::Text(text.to_owned()),
+        }
+    }
+
+    /// Returns the value if it is a boolean, or one of the words that YAML 1.1 has for a boolean.
+    pub(super) fn as_switch(&self) -> Option<bool> {
+        if let Self::Switch(is_on) = self {
+            return Some(*is_on);
+        }
+
+        let Self::Text(text) = self else { return None };
+        match suggest::plain(text).as_str() {
+            "true" | "yes" | "on" => Some(true),
+            "false" | "no" | "off" => Some(false),
+            _ => None,
         }
     }
 

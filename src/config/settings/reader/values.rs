@@ -154,14 +154,7 @@ impl<'a> Field<'a> {
 
     /// Returns the value if it is a boolean, or one of the words that YAML 1.1 has for a boolean.
     pub(in crate::settings) fn as_switch(&self) -> Option<bool> {
-        if let YamlNode::Switch(is_on) = self.tree {
-            return Some(*is_on);
-        }
-        match suggest::plain(self.as_text()?).as_str() {
-            "true" | "yes" | "on" => Some(true),
-            "false" | "no" | "off" => Some(false),
-            _ => None,
-        }
+        self.tree.as_switch()
     }
 
     /// Returns whether the value is `off`. `false` and `no` count too, since YAML 1.1 tools rewrite

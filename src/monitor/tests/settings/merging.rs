@@ -251,6 +251,7 @@ const MOVES: &str = r#"
     check http: "https://a", bearer: hunter2 | proxy=http://b:1 => http: "https://a", bearer: hunter2, proxy: "http://b:1"
     check tcp: "a:1", send: "AUTH hunter2" | tcp=b:1 => !`send`
     check tcp: "a:1", send: "AUTH hunter2" | tls=true => tcp: "a:1", send: "AUTH hunter2", tls: true
+    check tcp: "a:1", send: "AUTH hunter2" | tls=yes => tcp: "a:1", send: "AUTH hunter2", tls: "yes"
     contact ntfy: {url: "http://a/t", token: hunter2} | ntfy=http://b/t => !`ntfy.token`
     contact ntfy: {url: "http://a/t", token: hunter2} | ntfy.file=/u => !`ntfy.token`
     contact ntfy: {url: "http://a/t", token: hunter2} | ntfy=http://b/t token=c => ntfy: {url: "http://b/t", token: c}
@@ -277,6 +278,8 @@ const MOVES: &str = r#"
     contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | email.tls=implicit proxy=http://b:1 => email: {to: a@a.test, server: "a:25", user: u, password: hunter2, tls: implicit}, proxy: "http://b:1"
     contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | proxy=http://b:1 => email: {to: a@a.test, server: "a:25", user: u, password: hunter2}, proxy: "http://b:1"
     contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | email.tls=off proxy=http://b:1 => !`email.password`
+    contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | email.tls=no proxy=http://b:1 => !`email.password`
+    contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | email.tls=OFF proxy=http://b:1 => !`email.password`
     contact email: {to: a@a.test, server: "[::1]:25", user: u, password: hunter2} | proxy=http://b:1 => !`email.password`
 "#;
 
