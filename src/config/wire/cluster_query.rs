@@ -44,7 +44,8 @@ pub struct ClusterQuery {
     pub yours: Hash,
     /// The asking node.
     pub node: NodeId,
-    /// The storage id of the asking node.
+    /// The storage id of the asking node. It is all zeros if that node does not know the receiver's
+    /// key, because the receiver then has to prove that it knows the id already.
     pub storage: StorageId,
     /// A summary of the asking node's cluster.yaml.
     pub document: Lineage,

@@ -288,7 +288,7 @@ impl Question {
     /// Any TLS key is accepted from that node.
     ///
     /// Returns the answer only if it reports such a recovery, and contains proof that its sender
-    /// knows our storage id.
+    /// knows our storage id. The query therefore carries zeros in place of that id.
     fn ask_any_key(
         &self,
         member: &Member,
@@ -298,7 +298,8 @@ impl Question {
     ) -> Option<ClusterAnswer> {
         let (session, deadline) = dial_and_handshake(&config, address, sources).ok()?;
         let proof = disk_named(self.storage, &session.number().ok()?);
-        let found = self.exchange(member, session, deadline);
+        let question = Self { storage: StorageId([0; 16]), ..self.clone() };
+        let found = question.exchange(member, session, deadline);
 
         let Found::Answers(answer) = found else { return None };
         let is_proved =

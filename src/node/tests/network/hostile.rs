@@ -4,6 +4,10 @@
 //! The `assert_…` functions take a member role, so that the `observers` module can repeat the same
 //! tests for observers.
 
+use quorate_config::wire::cluster_query::{self, ClusterQuery};
+use quorate_config::wire::frame::Frames;
+use quorate_protocol::membership::Membership;
+
 use super::*;
 
 /// Reads until the other side closes the connection, and returns how long that took.
@@ -478,4 +482,42 @@ fn another_kind_of_server_at_a_peers_address_is_reported_as_not_quorate() {
     let (mut stream, _) = listener.accept().unwrap();
     stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").unwrap();
     alpha.wait_for_link(&bravo, "does not speak quorate (no TLS)");
+}
+
+/// A node believes a report of a forced recovery from anybody who knows the node's storage id. So
+/// it must not reveal that id when it asks a server with an unknown key about such a recovery.
+/// R104
+#[test]
+fn a_server_with_an_unknown_key_at_a_voters_address_is_not_told_the_storage_id() {
+    let alpha = Station::new("alpha");
+    let mut bravo = Station::new("bravo");
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    bravo.member.address = listener.local_addr().unwrap().to_string().into();
+
+    // Alpha sends the query only if its cluster.yaml lists both nodes as voters.
+    let mut accepted = document("#");
+    let voters = vec![alpha.member.clone(), bravo.member.clone()];
+    Arc::make_mut(&mut accepted.config).members = Membership::new(voters).unwrap();
+    *alpha.inbox.document.lock().unwrap() = Some(accepted);
+    alpha.knows(&[&bravo]);
+
+    // The server at bravo's address has a key of its own, and accepts cluster queries.
+    let trust = Arc::new(PinnedKeys::default());
+    trust.set(std::iter::once(&alpha.member));
+    let mut config = tls::listening(&Keys::generate(&bravo.name), &trust).unwrap();
+    Arc::make_mut(&mut config).alpn_protocols = vec![cluster_query::PROTOCOL.to_vec()];
+
+    // Alpha aborts the first handshake because of the wrong key, and then connects again to ask.
+    let mut received = None;
+    wait_until("alpha sends a cluster query", || {
+        let (stream, _) = listener.accept().unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        let tls = ServerConnection::new(Arc::clone(&config)).unwrap();
+        received = Frames::default().read(&mut StreamOwned::new(tls, stream)).ok().flatten();
+        received.is_some()
+    });
+
+    let query: ClusterQuery = cluster_query::decode(&received.unwrap().payload).unwrap();
+    assert_eq!(query.node, alpha.name);
+    assert_ne!(query.storage, alpha.member.storage);
 }
