@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use crate::support::skipping::skip;
 
 /// The releases from which contrib/doc/upgrade.md promises a rolling upgrade.
-pub(crate) const SUPPORTED: [&str; 2] = ["0.11.0", "0.10.0"];
+pub(crate) const SUPPORTED: [&str; 2] = ["0.12.0", "0.11.0"];
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/previous-release");
 /// The script's exit code if git does not have the commit.
