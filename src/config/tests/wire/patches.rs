@@ -1,7 +1,7 @@
 //! Tests of sending cluster.yaml as a patch against a version that the receiver has.
 
 use quorate_config::wire::codec::{self, WireError};
-use quorate_config::wire::patch::{apply, compress, encode};
+use quorate_config::wire::patch::{PATCH_MAX, apply, compress, encode};
 use quorate_protocol::durable::Document;
 use quorate_protocol::message::{Message, Offer};
 use quorate_protocol::types::Rng;
@@ -75,4 +75,17 @@ fn a_patch_whose_output_exceeds_the_size_limit_is_rejected() {
 
     assert_eq!(applied(&patch(16), &base).map(|bytes| bytes.len()), Ok(1 << 20));
     assert_eq!(applied(&patch(17), &base), Err(WireError::BadPatch));
+}
+
+/// H27
+#[test]
+fn a_compressed_patch_that_unpacks_beyond_the_size_limit_is_rejected() {
+    let base = document("#");
+    // An instruction of twelve zero bytes adds nothing to the output, so only the size of the
+    // unpacked patch can make it invalid.
+    let patch = |steps: usize| compress(&[&[0][..], &base.hash.0, &vec![0; 12 * steps]].concat());
+    let most_steps = (PATCH_MAX - base.hash.0.len()) / 12;
+
+    assert_eq!(applied(&patch(most_steps), &base), Ok(Vec::new()));
+    assert_eq!(applied(&patch(most_steps + 1), &base), Err(WireError::BadPatch));
 }
