@@ -19,8 +19,8 @@ pub enum HttpListen {
     Usual,
     /// The server is disabled.
     Off,
-    /// The server listens on this `host:port`. If it cannot bind the address, the daemon does not
-    /// start.
+    /// The server listens on this `host:port`. If it cannot bind the address, the daemon warns and
+    /// keeps trying.
     At(String),
 }
 

@@ -66,7 +66,7 @@ pub(crate) const SILENCE: CommandSpec = CommandSpec {
     ],
     about: "Probes continue during a silence. If a check is still down when the silence\n\
             ends, the alert is sent then. The time is recorded as planned work, unless the\n\
-            check was down already. With --for, CHECK may also be the name of a voter.\n\n\
+            check was down already. With --for, CHECK may also name a service or a voter.\n\n\
             A schedule in place of --for adds a maintenance window to `silences` in\n\
             cluster.yaml. To remove the window, repeat the command with --end. Unless you\n\
             name a time zone, schedules are in UTC, and dates are in this machine's zone.",

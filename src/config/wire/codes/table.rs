@@ -343,7 +343,7 @@ codes! {
             "A node of this cluster uses a cluster.yaml that does not list this node: the two \
              were initialized from different files, or this node was removed while it was away. If \
              the nodes were initialized separately, the node that has made less progress stops \
-             taking part.",
+             taking part, unless both files have been edited.",
             "Run quorate init --renew on each node that stopped taking part, quorate invite on a \
              working node, and quorate join on each renewed node.";
         AlarmStorageFailed = "alarm-storage-failed" [alarm]:
