@@ -163,7 +163,7 @@ impl Lab {
                 self.start(machine);
             }
             ["systemctl", "reload", "quorate"] => self.node(machine).signal(Signal::HUP),
-            ["systemctl", "kill", "-s", "USR1", "quorate"] => {
+            ["systemctl", "kill", "--kill-who=main", "-s", "USR1", "quorate"] => {
                 self.node(machine).signal(Signal::USR1);
             }
             ["quorate", "join", .., "--start"] => {
