@@ -155,8 +155,12 @@ impl ServiceRun {
     /// sequence that ends passes its unstopped steps to `cleanup`, and `start_wanted` has to see
     /// them before it begins the next sequence.
     pub(super) fn advance(&mut self, round: &mut Round<'_>) {
+        let was_stopped = self.is_stopped;
         self.observe(round);
         self.follow_role(round);
+        if was_stopped && self.is_master() {
+            self.recheck_failed_health(round);
+        }
         self.note_shared_failure(round);
 
         // First stop what should not be running.
@@ -224,6 +228,15 @@ impl ServiceRun {
 
         if !self.is_master() {
             self.keeps_failing = false;
+        }
+    }
+
+    /// Discards a failure of the `health` probes, and runs them again at once. A stopped service has
+    /// often been repaired just before it is started (R294).
+    fn recheck_failed_health(&mut self, round: &mut Round<'_>) {
+        if matches!(self.observed.health, ProbeState::Fails(_)) {
+            self.observed.health = ProbeState::Unknown;
+            self.order(ServiceOrder::RestartHealth, round);
         }
     }
 

@@ -45,6 +45,32 @@ fn start_and_restart_fail_with_the_cause_if_the_program_crashes_after_a_moment()
     }
 }
 
+/// R294
+#[test]
+fn the_start_of_a_stopped_service_is_judged_by_a_new_run_of_its_health_probe() {
+    let mut scene = ServiceCluster::new();
+    // By itself, the probe would need 100 s to recover.
+    let master = scene.start(
+        "run: {command: [STEP, c, stay]}\n\
+         health: {command: [/bin/sh, -c, 'test ! -e STEP.broken || exit 7'], every: 1s, fails: 1, \
+         rises: 100}",
+    );
+    scene.order("step.broken");
+    scene.until(master, "the probe has failed on all nodes", |web| {
+        web.state == ServiceState::Failed && web.nodes.iter().all(|node| !node.ready)
+    });
+
+    ask(&scene, master, "service stop web").printed();
+    let unrepaired = ask(&scene, master, "service start web");
+    assert_eq!(unrepaired.code, 1, "{}", unrepaired.stdout);
+    assert!(unrepaired.stderr.contains("code 7"), "{}", unrepaired.stderr);
+
+    ask(&scene, master, "service stop web").printed();
+    fs::remove_file(scene.file("step.broken")).unwrap();
+    let repaired = ask(&scene, master, "service start web").printed();
+    assert!(repaired.contains("\nweb is running on "), "{repaired}");
+}
+
 #[test]
 fn a_concurrent_restart_does_not_fail_a_restart_that_is_watching_the_service() {
     let mut scene = ServiceCluster::new();
