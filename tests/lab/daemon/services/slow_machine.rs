@@ -67,10 +67,15 @@ fn all_services_start_once_and_stop_although_that_takes_several_leases() {
     // Move mastership to the slow node, and away from it again.
     for index in [slow, fast] {
         scene.cluster.hand_to(scene.name(index));
-        eventually("all services run", || {
-            let status = scene.status(index).filter(|it| it.role.as_str() == "master")?;
-            status.services.iter().all(|it| it.state == ServiceState::Running).then_some(())
-        });
+
+        // The delays alone use up most of one wait's time limit, so wait for each start separately.
+        for wanted in 1..=SERVICES_MAX {
+            eventually(&format!("{wanted} services run"), || {
+                let status = scene.status(index).filter(|it| it.role.as_str() == "master")?;
+                let running = status.services.iter().filter(|it| it.state == ServiceState::Running);
+                (running.count() >= wanted).then_some(())
+            });
+        }
     }
 
     // Check the log of the slow node. Every service must have started once. Half of the services
