@@ -46,7 +46,10 @@ fn the_address_that_worked_is_tried_first_and_those_with_a_wrong_key_last() {
 fn every_address_of_a_peer_gets_its_turn_if_two_sources_give_the_same_one() {
     let bravo = test_common::fixtures::member("bravo", 2);
     let link = PeerLink::new(&[&bravo], Outbox::new(Duration::from_secs(1)).unwrap());
-    let (listed, repeated, other) = (&*bravo.address, "10.0.0.2:1", "10.0.0.3:1");
+    let listed = &*bravo.address;
+    let repeated = "10.0.0.2:1";
+    let other = "10.0.0.3:1";
+
     link.set_alternative(Source::Member, Some(repeated.into()));
     link.set_alternative(Source::Others, Some(repeated.into()));
     link.set_alternative(Source::Operator, Some(other.into()));
