@@ -116,6 +116,15 @@ impl Machine {
         must(&self.prefix, words)
     }
 
+    /// Creates a cluster whose only node is `alpha`, on the loopback network. Starts no daemon.
+    pub(crate) fn found_single_node_cluster(&self) {
+        self.must("ip link set lo up");
+        let cluster_yaml =
+            self.must("quorate init --name alpha --advertise 127.0.0.1:9901 --cluster shop");
+        self.write("etc/quorate/cluster.yaml", &cluster_yaml);
+        self.must("quorate init --from /etc/quorate/cluster.yaml");
+    }
+
     /// Runs the shipped hook `service` with the arguments `words`.
     pub(crate) fn hook(&self, words: &str) -> Outcome {
         self.run(&format!("/etc/quorate/hooks/service {words}"))

@@ -260,11 +260,7 @@ fn openrc_stops_the_runner_before_the_units() {
 #[test]
 fn systemd_starts_the_runner_for_a_service_file_with_the_suffix_yml() {
     let Some(machine) = Machine::alone("systemd") else { return };
-    machine.must("ip link set lo up");
-    let cluster_yaml =
-        machine.must("quorate init --name alpha --advertise 127.0.0.1:9901 --cluster shop");
-    machine.write("etc/quorate/cluster.yaml", &cluster_yaml);
-    machine.must("quorate init --from /etc/quorate/cluster.yaml");
+    machine.found_single_node_cluster();
     machine.must("quorate init-files systemd --root /");
     let service = "run: {start: [/bin/touch, /run/web], stop: [/bin/rm, -f, /run/web]}\n";
     machine.write("etc/quorate/services/web.yml", service);

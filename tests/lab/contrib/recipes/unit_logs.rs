@@ -25,11 +25,7 @@ fn start_journal(machine: &Machine) {
 fn the_command_that_status_suggests_shows_the_error_output_of_a_unit_or_program() {
     let Some(machine) = Machine::alone("systemd") else { return };
     start_journal(&machine);
-    machine.must("ip link set lo up");
-    let cluster_yaml =
-        machine.must("quorate init --name alpha --advertise 127.0.0.1:9901 --cluster shop");
-    machine.write("etc/quorate/cluster.yaml", &cluster_yaml);
-    machine.must("quorate init --from /etc/quorate/cluster.yaml");
+    machine.found_single_node_cluster();
     machine.must("quorate init-files systemd --root /");
 
     // Define two services that fail: `dns` runs a unit, and `web` runs a command.
