@@ -83,7 +83,9 @@ fn the_pages_show_the_findings_and_are_green_only_on_current_reports() {
 
 #[test]
 fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
-    let mut cluster = founded(3);
+    // The script expects mastership to move only when it says so, also while Chromium starves the
+    // daemons.
+    let mut cluster = Cluster::timed(3, "{heartbeat: 500ms, dead_after: 10s, stop: 500ms}");
     let checks = "checks:\n  - name: backup  # the nightly one\n    beat: 1h";
     start_monitoring(&mut cluster, checks);
     play_signed_in("cluster_jobs.mjs", &cluster, "");
