@@ -47,11 +47,7 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
         // Fail if the service does not exist, with one exception. A service that was removed while
         // stopped stays in cluster.yaml's list of stopped services. `service start` may be used to
         // delete that leftover entry.
-        let is_listed = |body: &str| {
-            ClusterDocument::committed(body)
-                .is_ok_and(|document| document.stopped_services.contains(&name))
-        };
-        let deletes_entry = !is_stop && is_listed(&client::committed(&paths.socket)?.body);
+        let deletes_entry = !is_stop && is_listed_as_stopped(&paths.socket, &name)?;
         if !deletes_entry && let Err(failure) = report {
             return Err(failure);
         }
@@ -66,6 +62,13 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
         let expected = if is_stop { ServiceState::Stopped } else { ServiceState::Running };
         await_state(&paths.socket, &name, expected, None, console).map(Exit::code)
     })
+}
+
+/// Returns whether cluster.yaml lists the service `name` as stopped.
+pub(super) fn is_listed_as_stopped(socket: &ResolvedPath, name: &str) -> Result<bool, Failure> {
+    let committed = client::committed(socket)?;
+    Ok(ClusterDocument::committed(&committed.body)
+        .is_ok_and(|document| document.stopped_services.contains(name)))
 }
 
 /// Parses `service restart`.

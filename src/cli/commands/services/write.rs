@@ -21,6 +21,7 @@ use quorate_system::atomic_file;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
+use super::control::is_listed_as_stopped;
 use super::file::{file_of, read, store, unchanged};
 use super::preflight::run_preflight;
 use super::rollout::{activate, advise_pull, record_as_wanted};
@@ -98,6 +99,14 @@ pub(super) fn parse(args: &mut Args) -> Parsed {
         }
 
         let exit = change.install(paths, console)?;
+
+        // A service that was removed while it was stopped is still listed as stopped. If the daemon
+        // does not answer, `install` has already reported that.
+        if is_add && matches!(is_listed_as_stopped(&paths.socket, &name), Ok(true)) {
+            console.note(&format!(
+                "next: cluster.yaml lists {name} as stopped, so run quorate service start {name}"
+            ));
+        }
 
         // Recommend a monitoring check for addresses that the old file did not have. For `service
         // add`, pretend that the old file was empty, so that all addresses count as new.

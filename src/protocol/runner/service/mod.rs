@@ -108,6 +108,9 @@ pub(super) struct ServiceRun {
     wanted: Option<(Role, u64)>,
     /// Whether the service has been stopped or removed cluster-wide.
     is_stopped: bool,
+    /// Whether a failure of the `health` probes was discarded, and they have no new result yet. The
+    /// service is reported as starting meanwhile (R294).
+    is_rechecking_health: bool,
     master_failures: Failures,
     backup_failures: Failures,
     /// The failure message of a service that is down and is not restarted because of maintenance
@@ -198,6 +201,7 @@ impl ServiceRun {
             self.was_started_offline = false;
         }
 
+        self.is_rechecking_health &= observed.health == ProbeState::Unknown;
         self.observed = observed;
     }
 
@@ -236,6 +240,7 @@ impl ServiceRun {
     fn recheck_failed_health(&mut self, round: &mut Round<'_>) {
         if matches!(self.observed.health, ProbeState::Fails(_)) {
             self.observed.health = ProbeState::Unknown;
+            self.is_rechecking_health = true;
             self.order(ServiceOrder::RestartHealth, round);
         }
     }

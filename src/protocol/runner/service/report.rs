@@ -131,7 +131,8 @@ impl ServiceRun {
     /// Returns the state to report, provided that the service has not failed on this master.
     fn progress(&self) -> ServiceState {
         if self.is_master() {
-            return if self.works() { ServiceState::Running } else { ServiceState::Starting };
+            let is_running = self.works() && !self.is_rechecking_health;
+            return if is_running { ServiceState::Running } else { ServiceState::Starting };
         }
         if self.master_sequence().is_some() {
             return ServiceState::Stopping;

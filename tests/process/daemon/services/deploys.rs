@@ -49,11 +49,12 @@ fn start_and_restart_fail_with_the_cause_if_the_program_crashes_after_a_moment()
 #[test]
 fn the_start_of_a_stopped_service_is_judged_by_a_new_run_of_its_health_probe() {
     let mut scene = ServiceCluster::new();
-    // By itself, the probe would need 100 s to recover.
+    // By itself, the probe would need 20 minutes to recover. It takes longer to fail than `service
+    // start` watches a running service.
     let master = scene.start(
         "run: {command: [STEP, c, stay]}\n\
-         health: {command: [/bin/sh, -c, 'test ! -e STEP.broken || exit 7'], every: 1s, fails: 1, \
-         rises: 100}",
+         health: {command: [/bin/sh, -c, 'test ! -e STEP.broken || { sleep 7; exit 7; }'], \
+         every: 12s, timeout: 12s, fails: 1, rises: 100}",
     );
     scene.order("step.broken");
     scene.until(master, "the probe has failed on all nodes", |web| {
@@ -69,6 +70,26 @@ fn the_start_of_a_stopped_service_is_judged_by_a_new_run_of_its_health_probe() {
     fs::remove_file(scene.file("step.broken")).unwrap();
     let repaired = ask(&scene, master, "service start web").printed();
     assert!(repaired.contains("\nweb is running on "), "{repaired}");
+}
+
+#[test]
+fn adding_a_service_that_was_removed_while_it_was_stopped_says_how_to_start_it() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start("run: {command: [STEP, c, stay]}");
+    let add = || {
+        let outcome = ask(&scene, master, "service add tool run.command=[/bin/sleep,1d]");
+        assert_eq!(outcome.code, 0, "{}", outcome.stderr);
+        outcome.stderr
+    };
+    let advice = "quorate service start tool";
+    assert!(!add().contains(advice));
+
+    ask(&scene, master, "service stop tool").printed();
+    ask(&scene, master, "service remove tool").printed();
+    let notes = add();
+    assert!(notes.contains(advice), "{notes}");
+    let started = ask(&scene, master, "service start tool").printed();
+    assert!(started.contains("\ntool is running on "), "{started}");
 }
 
 #[test]
