@@ -233,6 +233,9 @@ impl Cell {
         let term = self.stage.cluster.await_settled_on("alpha", &["bravo", "charlie"]);
 
         self.inject_failure();
+        if self.awaits_operator() {
+            self.restart_daemon_as_advised();
+        }
 
         // If alpha is still master after the failure, transfer mastership to bravo. That is the
         // case if the failure did not hit alpha's daemon, or if alpha was elected again.
@@ -252,6 +255,35 @@ impl Cell {
             (lines.count() >= LATER_LINES).then_some(())
         });
         self.stage.assert_no_overlap();
+    }
+
+    /// Returns whether the other nodes wait for a cleanup that alpha cannot confirm. That is the
+    /// case if alpha has run a `master` hook, and its daemon survives a client whose processes
+    /// /proc may hide.
+    fn awaits_operator(&self) -> bool {
+        self.platform == Platform::HiddenProcesses
+            && matches!(self.failure, Failure::Kill(_))
+            && self.failure.hits(Victim::Client)
+            && self.failure.hits(Victim::Guard)
+            && !self.failure.hits(Victim::Daemon)
+    }
+
+    /// Waits until alpha's daemon asks for a restart, and restarts it.
+    fn restart_daemon_as_advised(&mut self) {
+        let advice = "(hidepid=): kill them by hand, then restart the daemon";
+        eventually("alpha asks for a restart", || {
+            self.alpha().log().contains(advice).then_some(())
+        });
+        self.restart_daemon(Signal::TERM);
+    }
+
+    /// Sends `signal` to alpha's daemon, waits for its exit, and starts it as a service manager
+    /// would.
+    fn restart_daemon(&mut self, signal: Signal) {
+        let alpha = self.stage.cluster.node("alpha");
+        alpha.end(signal);
+        self.platform.start(alpha);
+        alpha.await_start();
     }
 
     /// Waits until alpha's test programs run, and its daemon is able to find their processes.
@@ -376,12 +408,8 @@ impl Cell {
         }
 
         if victims.contains(&Victim::Daemon) && self.machine.is_none() {
-            // Wait for the killed daemon to exit, and restart it as a service manager would. The
-            // helper `end` always sends a signal before it waits, so give it the harmless SIGCONT.
-            let alpha = self.stage.cluster.node("alpha");
-            alpha.end(Signal::CONT);
-            self.platform.start(alpha);
-            alpha.await_start();
+            // The daemon is already killed, so give it only the harmless SIGCONT.
+            self.restart_daemon(Signal::CONT);
         }
     }
 
