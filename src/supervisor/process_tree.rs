@@ -123,7 +123,32 @@ impl ProcessTree {
     /// Makes one attempt to kill all processes. The caller repeats this until `reap` finds none
     /// left.
     pub fn kill(&self) {
-        kill_all(|| self.find());
+        let mut has_found_any = false;
+        kill_all(|| {
+            let found = self.find();
+            has_found_any |= !found.is_empty();
+            found
+        });
+
+        // The scan finds nothing if memory is exhausted, because listing a directory needs a buffer.
+        if !has_found_any {
+            self.kill_children();
+        }
+    }
+
+    /// Kills some of the direct children, without allocating memory. Their children are then
+    /// reparented to this process, so repeated calls kill the whole tree.
+    fn kill_children(&self) {
+        let mut buffer = [0; 512];
+        // Errors are ignored, because `reap` shows later whether a process is still alive.
+        let Ok(children) = procfs::first_children_of(self.root, &mut buffer) else { return };
+        for child in children {
+            let is_in_our_session =
+                self.session.is_some() && procfs::session_of(child) == self.session;
+            if !is_in_our_session && !self.spared.contains(&child) {
+                send(child, Signal::KILL).ok();
+            }
+        }
     }
 
     /// Reaps dead children, and returns whether any process is left. Calls `report` for each child
@@ -175,7 +200,7 @@ fn living_below(roots: &[i32], is_spared: impl Fn(&Process) -> bool) -> Vec<Proc
 
 /// Freezes the processes that `find` returns with `SIGSTOP`, and then kills them. `find` is called
 /// repeatedly, to catch newly forked processes.
-fn kill_all(find: impl Fn() -> Vec<Process>) {
+fn kill_all(mut find: impl FnMut() -> Vec<Process>) {
     // Errors are ignored here. If a process survives, the caller finds it in its next `reap`, and
     // reports it then.
     kill::stop_then_kill(|| find().into_iter().map(Descendant).collect()).ok();

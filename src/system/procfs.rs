@@ -5,9 +5,9 @@
 //! always reported to the caller.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{CStr, OsStr};
 use std::fs;
-use std::io;
+use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -220,6 +220,20 @@ pub fn children_of(parent: i32) -> io::Result<Vec<i32>> {
         }
         outcome => outcome,
     }
+}
+
+/// Returns the ids of as many children of the main thread of `parent` as fit into `buffer`, without
+/// allocating memory. A subreaper's orphans are children of that thread (`find_new_reaper` in
+/// Linux's kernel/exit.c).
+pub fn first_children_of(parent: i32, buffer: &mut [u8]) -> io::Result<impl Iterator<Item = i32>> {
+    let mut path = [0; 64];
+    write!(path.as_mut_slice(), "/proc/{parent}/task/{parent}/children")?;
+    let path = CStr::from_bytes_until_nul(&path).map_err(|_| io::ErrorKind::InvalidInput)?;
+
+    let length = fs::File::open(OsStr::from_bytes(path.to_bytes()))?.read(buffer)?;
+    let list = str::from_utf8(&buffer[..length]).map_err(|_| io::ErrorKind::InvalidData)?;
+    // A space follows each id, so a last id without one has been cut off.
+    Ok(list.split_inclusive(' ').filter_map(|id| id.strip_suffix(' ')?.parse().ok()))
 }
 
 /// Reads the ids of the children of `parent` from /proc/PID/task/TID/children. The hidepid= mount

@@ -4,14 +4,19 @@
 //! the program. The program must be dead before its node votes again, and the node must eventually
 //! vote.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_system::cgroup::Own;
+use quorate_system::procfs::status_value;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
+use super::containment::without_cgroups;
 use crate::lab::support::extensions::freeze_run;
+use crate::lab::support::network::require;
+use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::command::Running;
 use crate::support::polling::{eventually, mentions};
 use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::skipping::skip;
@@ -169,6 +174,32 @@ fn a_client_and_supervisor_without_descriptors_or_memory_still_kill_their_progra
     let is_of_old_master = |pid: &i32| mentions(*pid, "environ", &format!("QUORATE_NODE={master}"));
     assert_eq!(stage.running_pids().into_iter().find(is_of_old_master), None);
     stage.assert_no_overlap();
+}
+
+/// F61: musl needs new memory to list a directory. glibc usually has some left, so strace injects
+/// the error.
+#[test]
+fn a_supervisor_that_cannot_list_processes_kills_its_program_without_a_control_group() {
+    let Some(()) = require(&["strace"]) else { return };
+    let Some(prefix) = without_cgroups() else { return };
+    let mut cluster = ClusterBuilder::of(1).prefixes(&[prefix]).found();
+    cluster.start();
+    cluster.await_settled();
+    let mut stage = RunCluster::over(cluster);
+    let client = stage.start("alpha", &[], "stubborn");
+    stage.await_term_after(0);
+
+    let supervisor = keeper_of(client.pid()).as_raw_pid().to_string();
+    let line = format!("strace -e inject=getdents64:error=ENOMEM -p {supervisor}");
+    let log = File::create(stage.cluster.place().join("strace")).unwrap();
+    let _tracer = Running::start(&[], line.split(' '), log);
+    eventually("strace has attached to the supervisor", || {
+        status_value(&supervisor, "TracerPid").filter(|tracer| tracer != "0")
+    });
+
+    client.signal(Signal::STOP);
+    stage.cluster.crash("alpha");
+    stage.await_all_exited();
 }
 
 /// When a node becomes master, its daemon sends `quorate run` a *grant*, the permission to start

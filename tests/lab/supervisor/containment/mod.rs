@@ -27,6 +27,12 @@ use crate::support::skipping::{NO_CELLS, skip};
 /// How many cells run in parallel.
 const THREADS: usize = 16;
 
+/// Returns a command prefix under which no control group can be made. Skips the test and returns
+/// `None` if this machine cannot provide that.
+pub(super) fn without_cgroups() -> Option<Vec<String>> {
+    Platform::NoCgroup.prefix()
+}
+
 /// One combination of platform, test program and failure. All combinations form the containment
 /// matrix, so a case is also called a cell.
 #[derive(Clone, Copy)]
