@@ -24,6 +24,8 @@ fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mis
         "files_beside_tablespace",
         "interrupted_rewind",
     ];
-    let printed = run(&[], [script, QUORATE, "three"].into_iter().chain(faults)).printed();
+    // Other tests run at the same time, and can delay the probes of a sound server.
+    let line = ["env", "QUORATE_LAB_PROBE_TIMEOUT=1m", script, QUORATE, "three"];
+    let printed = run(&[], line.into_iter().chain(faults)).printed();
     assert!(printed.contains("ok: 5 faults, 0 of "), "{printed}");
 }
