@@ -96,11 +96,12 @@ impl ProcessTree {
         describe(&self.find())
     }
 
-    /// Returns whether the process `entry` is excluded from the tree.
-    fn spares(&self, entry: &Process) -> bool {
+    /// Returns whether the process `pid` is excluded from the tree. `session` is `None` if the
+    /// session of that process is unknown.
+    fn spares(&self, pid: i32, parent: i32, session: Option<i32>) -> bool {
         let is_child_in_our_session =
-            entry.parent == self.root && self.session == Some(entry.session);
-        self.spared.contains(&entry.pid) || is_child_in_our_session
+            parent == self.root && session.is_some() && session == self.session;
+        self.spared.contains(&pid) || is_child_in_our_session
     }
 
     /// Kills all descendants of the processes `roots`. The caller must have stopped the roots, so
@@ -143,9 +144,7 @@ impl ProcessTree {
         // Errors are ignored, because `reap` shows later whether a process is still alive.
         let Ok(children) = procfs::first_children_of(self.root, &mut buffer) else { return };
         for child in children {
-            let is_in_our_session =
-                self.session.is_some() && procfs::session_of(child) == self.session;
-            if !is_in_our_session && !self.spared.contains(&child) {
+            if !self.spares(child, self.root, procfs::session_of(child)) {
                 send(child, Signal::KILL).ok();
             }
         }
@@ -178,7 +177,7 @@ impl ProcessTree {
 
     /// Returns the living processes of the tree that a single scan of /proc finds.
     fn find(&self) -> Vec<Process> {
-        living_below(&[self.root], |process| self.spares(process))
+        living_below(&[self.root], |it| self.spares(it.pid, it.parent, Some(it.session)))
     }
 }
 
