@@ -416,7 +416,8 @@ impl<'a> Evidence<'a> {
     /// - If the node that reported `failure` sees the dependency up, only that node's probes
     ///   matter. They must have succeeded both before and after the failure.
     /// - Otherwise, every reachable node that probes the dependency must have probed it at `since`
-    ///   or later.
+    ///   or later. A probe that failed while its node was cut off is not enough, because it is no
+    ///   vote on the dependency (M31).
     fn is_dependency_probed(&self, name: &Name, failure: &NodeReport, since: LocalTime) -> bool {
         // A dependency that is paused or removed is never probed, so do not wait for it.
         let Some(dependency) = self.config.checks.get(name).filter(|it| !it.is_paused) else {
@@ -429,11 +430,14 @@ impl<'a> Evidence<'a> {
             return own.probed >= since && own.confirmed() <= failure.probed;
         }
 
+        let is_recent_vote = |report: &NodeReport| {
+            report.probed >= since && !self.reports.is_failure_during_cut(report)
+        };
         dependency
             .nodes
             .iter()
             .filter(|node| self.reports.is_reporting(node, self.now))
-            .all(|node| self.reports.of_node(name, node).is_some_and(|it| it.probed >= since))
+            .all(|node| self.reports.of_node(name, node).is_some_and(is_recent_vote))
     }
 
     /// Returns the *isolated* nodes, whose own network seems to be down (M3). A node is isolated if

@@ -37,6 +37,47 @@ fn a_node_that_reconnects_after_a_partition_soon_confirms_a_real_outage() {
     assert_eq!(world.notices_for(0), ["t0000 down"]);
 }
 
+/// Returns a cluster whose nodes have just resumed after they were all frozen for a minute. Their
+/// overdue probes run at once, so the master counts them as probes from before their return.
+///
+/// The second check needs the first one, and runs more often. Both targets are up, unless `damage`
+/// changes them while the nodes are frozen.
+fn resumed_with_dependency(damage: fn(&mut World)) -> World {
+    let mut config = config(3, 2, 1);
+    config.checks.values_mut().for_each(|it| it.fails = 1);
+    check(&mut config, 0).every = Duration::from_secs(30);
+    check(&mut config, 1).needs = vec![check_name(0)];
+    let mut world = settled(3, config);
+
+    world.end_mastership();
+    world.machines.iter_mut().for_each(|it| it.is_stopped = true);
+    damage(&mut world);
+    world.run_for(60);
+
+    world.machines.iter_mut().for_each(|it| it.is_stopped = false);
+    world.elect(0);
+    world
+}
+
+/// M5, M31
+#[test]
+fn a_check_waits_for_a_dependency_whose_failure_dates_from_before_the_return_of_its_node() {
+    let mut world = resumed_with_dependency(|world| world.targets[0].is_down = true);
+    world.run_for(60);
+    assert_eq!(world.notices_for(0), ["t0000 down"]);
+}
+
+/// M5, M31
+#[test]
+fn a_check_that_waits_for_such_a_dependency_is_reported_if_the_dependency_is_up() {
+    let mut world = resumed_with_dependency(|world| {
+        world.targets[0].glitches = [1; 5];
+        world.targets[1].is_down = true;
+    });
+    world.run_for(60);
+    assert_eq!(world.notices_for(0), ["t0001 down"]);
+}
+
 /// M31
 #[test]
 fn a_thousand_failing_daily_checks_are_probed_evenly_and_cause_no_commit() {
