@@ -172,4 +172,5 @@ def judge(file):
         line, cwd=lab.ROOT, env=environment, capture_output=True, text=True, check=False
     )
     is_proved = done.returncode == 0 and "1 passed" in done.stdout
-    return None if is_proved else (done.stdout + done.stderr)[-2000:]
+    output = (done.stdout + done.stderr)[-2000:]
+    return None if is_proved else f"the checker ended with {done.returncode}: {output}"
