@@ -69,7 +69,7 @@ fn a_check_waits_for_a_dependency_whose_failure_dates_from_before_the_return_of_
 
 /// M5, M31
 #[test]
-fn a_check_that_waits_for_such_a_dependency_is_reported_if_the_dependency_is_up() {
+fn an_outage_is_reported_if_its_dependency_failed_only_before_the_return_of_the_nodes() {
     let mut world = resumed_with_dependency(|world| {
         world.targets[0].glitches = [1; 5];
         world.targets[1].is_down = true;
