@@ -10,9 +10,10 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 /// Returns the pause before the next poll of a condition that has been awaited for `waited`.
 ///
 /// The pause grows with the wait, so that long waits use little CPU time and short waits end
-/// promptly.
+/// promptly. A wait of more than two seconds is usually for a lease, and is polled still less often.
 pub fn pause_after(waited: Duration) -> Duration {
-    (waited / 2).clamp(Duration::from_millis(10), Duration::from_millis(200))
+    let in_short_wait = (waited / 2).clamp(Duration::from_millis(10), Duration::from_millis(200));
+    in_short_wait.max(waited / 10).min(Duration::from_secs(1))
 }
 
 /// Returns the time on the monotonic clock, which all processes share until the next reboot.

@@ -4,9 +4,7 @@
 //! interface.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
-use std::process::Command;
-use std::sync::LazyLock;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use crate::lab::support::previous_release;
@@ -22,39 +20,33 @@ use crate::support::command::{Outcome, QUORATE, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
 use crate::support::shop::{Shop, await_recorded_delivery, edit};
+use crate::support::skipping::skip;
 
 /// Text that the small build's error message contains when a feature is missing.
 const FULL_BUILD: &str = "full build";
 /// A `checks` section for cluster.yaml, which only the full build can read.
 const CHECK: &str = "checks:\n  - {name: db, tcp: \"127.0.0.1:9\"}\n";
 
-/// The path of the small build. It is taken from `QUORATE_SMALL_BINARY`, or else the program is
-/// compiled on first use.
-#[expect(clippy::disallowed_methods, reason = "cargo needs the whole environment")]
-pub(crate) static SMALL: LazyLock<PathBuf> = LazyLock::new(|| {
-    env::var_os("QUORATE_SMALL_BINARY").map(PathBuf::from).unwrap_or_else(|| {
-        let root = env!("CARGO_MANIFEST_DIR");
-        let arguments = "build --package quorate --no-default-features --target-dir target/small";
-        let built =
-            Command::new(env!("CARGO")).args(arguments.split(' ')).current_dir(root).output();
-        let built = built.expect("cargo can be started");
-
-        assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-        PathBuf::from(root).join("target/small/debug/quorate")
-    })
-});
-
-/// Runs the small build with `arguments`.
-fn small<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Outcome {
-    run(&[], [SMALL.to_str().unwrap()].into_iter().chain(arguments))
+/// Returns the path of the small build, which is in `QUORATE_SMALL_BINARY`. Without that variable,
+/// skips the test and returns `None`. A compiler would starve the daemons of other tests.
+pub(crate) fn small_build() -> Option<PathBuf> {
+    let path = env::var_os("QUORATE_SMALL_BINARY").map(PathBuf::from);
+    if path.is_none() {
+        skip("QUORATE_SMALL_BINARY names no program from `cargo build --no-default-features`");
+    }
+    path
 }
 
-/// Starts three nodes and waits for a master. The nodes in `names` run the small build.
-fn with_small(names: &[&str]) -> Cluster {
-    let program = SMALL.clone();
+/// Runs `program` with `arguments`.
+fn ask<'a>(program: &'a Path, arguments: impl IntoIterator<Item = &'a str>) -> Outcome {
+    run(&[], [program.to_str().unwrap()].into_iter().chain(arguments))
+}
+
+/// Starts three nodes and waits for a master. The nodes in `names` run the build `small`.
+fn with_small(small: &Path, names: &[&str]) -> Cluster {
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
         for node in nodes.iter_mut().filter(|node| names.contains(&node.name.as_str())) {
-            node.program.clone_from(&program);
+            node.program = small.into();
         }
     });
 
@@ -73,14 +65,15 @@ fn apply(cluster: &mut Cluster, name: &str, lines: &str) -> Outcome {
 
 #[test]
 fn the_small_build_either_has_a_command_or_rejects_it_and_points_to_the_full_build() {
+    let Some(small) = small_build() else { return };
     // Collect the commands of the full build that the small build rejects. `demo-node` is internal
     // to the demo, so users never call it.
     let mut refused = Vec::new();
     for name in commands::all().map(|spec| spec.name).filter(|name| *name != "demo-node") {
-        let outcome = small(["--help"].into_iter().chain(name.split(' ')));
+        let outcome = ask(&small, ["--help"].into_iter().chain(name.split(' ')));
         if outcome.code != 0 {
             outcome.refused(2, &[FULL_BUILD]);
-            small(["help"].into_iter().chain(name.split(' '))).refused(2, &[FULL_BUILD]);
+            ask(&small, ["help"].into_iter().chain(name.split(' '))).refused(2, &[FULL_BUILD]);
             refused.push(name);
         }
     }
@@ -97,7 +90,8 @@ fn the_small_build_either_has_a_command_or_rejects_it_and_points_to_the_full_bui
 /// it did not know would be shown unmasked.
 #[test]
 fn the_small_build_declares_every_section_of_cluster_yaml() {
-    let page = small(["man", "5"]).printed();
+    let Some(small) = small_build() else { return };
+    let page = ask(&small, ["man", "5"]).printed();
     let full_only_count = page.matches("Only the full build of quorate reads it.").count();
     let core_count: usize = CORE_KEYS.iter().map(|keys| keys.len()).sum();
     assert_eq!(core_count + full_only_count, cluster::file().top.keys().len());
@@ -105,7 +99,8 @@ fn the_small_build_declares_every_section_of_cluster_yaml() {
 
 #[test]
 fn the_small_build_rejects_a_service_file_with_a_probe_that_needs_the_full_build() {
-    let mut cluster = ClusterBuilder::of(1).found_after(|nodes| nodes[0].program = SMALL.clone());
+    let Some(small) = small_build() else { return };
+    let mut cluster = ClusterBuilder::of(1).found_after(|nodes| nodes[0].program = small);
     let file = cluster.place().join("web.yaml");
     let node = &*cluster.node("alpha");
     let checked = |probe: &str| {
@@ -120,13 +115,14 @@ fn the_small_build_rejects_a_service_file_with_a_probe_that_needs_the_full_build
 
 #[test]
 fn a_service_fails_over_between_a_small_and_a_full_node() {
+    let Some(small) = small_build() else { return };
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let text =
         format!("run: {{command: [/bin/sleep, \"600\"]}}\ncheck: {{tcp: \"localhost:{port}\"}}\n");
 
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
-        nodes[0].program = SMALL.clone();
+        nodes[0].program = small;
         for node in nodes {
             fs::create_dir(node.home.join("services")).unwrap();
             fs::write(node.home.join("services/app.yaml"), &text).unwrap();
@@ -151,7 +147,8 @@ fn a_service_fails_over_between_a_small_and_a_full_node() {
 /// R195
 #[test]
 fn monitoring_cannot_be_enabled_while_a_small_node_can_become_master() {
-    let mut cluster = with_small(&["alpha"]);
+    let Some(small) = small_build() else { return };
+    let mut cluster = with_small(&small, &["alpha"]);
     cluster.make_master("alpha");
 
     // The master alpha runs the small build, so the edit must fail on either node. From bravo, the
@@ -184,7 +181,8 @@ fn monitoring_cannot_be_enabled_while_a_small_node_can_become_master() {
 /// R195
 #[test]
 fn a_small_voter_never_leads_a_cluster_with_checks_but_stores_its_incidents() {
-    let mut cluster = with_small(&[]);
+    let Some(small) = small_build() else { return };
+    let mut cluster = with_small(&small, &[]);
     cluster.make_master("bravo");
     // `Shop` is a stub web site with a check on it, and a webhook that collects the alerts.
     let shop = Shop::watched_by(cluster.node("bravo"));
@@ -198,7 +196,7 @@ fn a_small_voter_never_leads_a_cluster_with_checks_but_stores_its_incidents() {
     let before = masterships(&mut cluster);
 
     // Restart alpha with the small build.
-    cluster.node("alpha").program = SMALL.clone();
+    cluster.node("alpha").program = small;
     cluster.node("alpha").start();
     cluster.await_settled();
     cluster.until("bravo reports why alpha cannot lead", |view| {
@@ -227,7 +225,8 @@ fn a_small_voter_never_leads_a_cluster_with_checks_but_stores_its_incidents() {
 /// M26
 #[test]
 fn one_full_node_with_two_small_witnesses_reports_an_outage_and_the_recovery() {
-    let mut cluster = with_small(&["bravo", "charlie"]);
+    let Some(small) = small_build() else { return };
+    let mut cluster = with_small(&small, &["bravo", "charlie"]);
     cluster.make_master("alpha");
     for name in ["bravo", "charlie"] {
         cluster.node("alpha").ask(&["node", "set", name, "role=witness"]).printed();
@@ -260,9 +259,10 @@ fn one_full_node_with_two_small_witnesses_reports_an_outage_and_the_recovery() {
 /// R195
 #[test]
 fn a_small_master_rejects_checks_sent_by_a_release_that_predates_the_small_build() {
+    let Some(small) = small_build() else { return };
     let Some(older) = previous_release::program("0.9.0") else { return };
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
-        nodes[0].program = SMALL.clone();
+        nodes[0].program = small;
         nodes[1].program = older;
     });
     cluster.start();
@@ -274,7 +274,8 @@ fn a_small_master_rejects_checks_sent_by_a_release_that_predates_the_small_build
 
 #[test]
 fn a_small_witness_refuses_contact_list_and_recover_in_a_cluster_with_checks() {
-    let mut cluster = with_small(&["charlie"]);
+    let Some(small) = small_build() else { return };
+    let mut cluster = with_small(&small, &["charlie"]);
     cluster.make_master("alpha");
     cluster.node("alpha").ask(&["node", "set", "charlie", "role=witness"]).printed();
     apply(&mut cluster, "alpha", CHECK).printed();

@@ -17,6 +17,7 @@ use crate::lab::support::network::{Holder, require};
 use crate::lab::support::previous_release;
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::{QUORATE, must, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::node::Node;
@@ -250,7 +251,7 @@ fn a_node_whose_build_has_no_services_is_the_last_resort() {
     let term = cluster.await_settled_on("bravo", &["alpha", "charlie"]);
     assert_ne!(cluster.node("bravo").ask(&["transfer", "alpha"]).code, 0);
     let started = status_of(cluster.node("bravo")).unwrap().uptime_ms;
-    cluster.let_run_for("bravo", started + 6_000);
+    cluster.let_run_for("bravo", started + 3 * DEAD_AFTER_MS);
     assert_eq!(cluster.await_settled(), ("bravo".to_owned(), term), "there is no failback");
 
     cluster.crash("bravo");

@@ -2,6 +2,7 @@
 //! keys and codes, and the properties of the parsers. All other unit tests are in the `tests`
 //! folder of their crate.
 
+mod admission;
 mod cli;
 mod codes;
 mod keys;

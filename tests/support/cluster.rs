@@ -48,12 +48,6 @@ impl Cluster {
         ClusterBuilder::of(count).found()
     }
 
-    /// Initializes a cluster of `count` nodes with HTTP enabled, without starting the daemons.
-    /// `timing` is the value of that key in cluster.yaml.
-    pub(crate) fn timed(count: usize, timing: &str) -> Self {
-        ClusterBuilder::of(count).timing(timing).found_after(enable_http)
-    }
-
     /// Creates `count` machines that have only a node.yaml with their addresses. `quorate init` has
     /// not been run on them.
     pub(crate) fn unfounded(count: usize) -> Self {
@@ -182,6 +176,18 @@ impl Cluster {
         let start = self.until("the daemon responds", |view| Some(report(view, name)?.uptime_ms));
         self.until("the daemon has kept running", |view| {
             (report(view, name)?.uptime_ms > start + span_ms).then_some(())
+        });
+    }
+
+    /// Asserts that `master` stays master in `term`, without interruption, for longer than a lease
+    /// and an election.
+    pub(crate) fn assert_stays_master(&self, master: &str, term: u64) {
+        let began_ms =
+            self.until("the node is master", |view| Some(acting(view, master)?.uptime_ms));
+        self.until("the node is still master when its lease has been renewed", |view| {
+            let report = report(view, master)?;
+            assert_eq!((report.role.as_str(), report.term), ("master", term), "mastership moved");
+            (report.uptime_ms > began_ms + report.dead_after_ms * 3 / 2).then_some(())
         });
     }
 

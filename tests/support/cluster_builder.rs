@@ -4,16 +4,13 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::cluster::{Cluster, loopback_addresses};
-use super::load::await_room;
+use super::cluster_timing::TIMING;
+use super::load::{Weight, await_room};
 use super::node::Node;
 
 const NAMES: [&str; 5] = ["alpha", "bravo", "charlie", "delta", "echo"];
 
-/// The default `timing` of test clusters. It is shorter than the program's default, but longer than
-/// any stall of a busy test machine.
-const TIMING: &str = "{heartbeat: 200ms, dead_after: 2s, stop: 200ms}";
-
-/// The options for a new test cluster. By default the cluster has short timeouts and no failback.
+/// The options for a new test cluster. By default the cluster has a long lease and no failback.
 pub(crate) struct ClusterBuilder<'a> {
     addresses: Vec<String>,
     /// The wrapper command of each node, in the order of `addresses`.
@@ -31,7 +28,7 @@ impl<'a> ClusterBuilder<'a> {
     /// Prepares a cluster with one node at each of `addresses`.
     pub(crate) fn at(addresses: &[String]) -> Self {
         let prefixes = vec![Vec::new(); addresses.len()];
-        Self { addresses: addresses.to_vec(), prefixes, timing: TIMING, failback: "never" }
+        Self { addresses: addresses.to_vec(), prefixes, timing: &TIMING, failback: "never" }
     }
 
     /// Sets a wrapper command for each node, such as `nsenter`, through which all of the node's
@@ -40,7 +37,7 @@ impl<'a> ClusterBuilder<'a> {
         Self { prefixes: prefixes.to_vec(), ..self }
     }
 
-    /// Sets the value of `timing` in cluster.yaml.
+    /// Sets the value of `timing` in cluster.yaml, for a test whose subject is the timing.
     pub(crate) fn timing(self, timing: &'a str) -> Self {
         Self { timing, ..self }
     }
@@ -86,10 +83,10 @@ impl<'a> ClusterBuilder<'a> {
         cluster
     }
 
-    /// Creates a node with an empty home directory for each address. First waits until the load of
-    /// the machine allows another test to run.
+    /// Creates a node with an empty home directory for each address. First waits until the machine
+    /// has room for another cluster.
     pub(super) fn machines(&self) -> Cluster {
-        await_room();
+        await_room(Weight::CLUSTER);
         let place = tempfile::tempdir().expect("a temporary directory can be made");
 
         let mut nodes = Vec::new();

@@ -12,11 +12,8 @@ use rustix::process::Pid;
 use super::cluster::Cluster;
 use super::command::make_executable;
 use super::growing_file::whole_lines;
+use super::http;
 use super::polling::{child_of, eventually, mentions, pids};
-
-/// The `timing` of the cluster. It leaves a master enough time to run its cleanup hooks on a
-/// machine that is busy with other tests.
-pub(crate) const TIMING: &str = "{heartbeat: 500ms, dead_after: 10s, stop: 4s}";
 
 /// The script that serves as every hook of every node. `PLACE` is replaced by the cluster's
 /// directory.
@@ -78,7 +75,7 @@ impl HookedCluster {
     /// starting the daemons. The lines in `more` are appended to the `hooks` section of each
     /// node.yaml.
     pub(crate) fn founded(count: usize, more: &str) -> Self {
-        let cluster = Cluster::timed(count, TIMING);
+        let cluster = http::founded(count);
 
         let place = cluster.place().to_str().unwrap().to_owned();
         let script = format!("{place}/hook");

@@ -22,13 +22,14 @@ use std::time::Duration;
 use quorate_config::wire::control::{Request, Response, StatusReport};
 use quorate_config::wire::control_frame;
 
+use super::cluster_timing::DEAD_AFTER_MS;
 use super::time_scale::{PATIENCE, now, pause_after};
 
 /// The timeout of a status request. A daemon that was stopped with SIGSTOP never responds.
 const ANSWER_LIMIT: Duration = Duration::from_millis(400);
 
 /// The interval between polls while no test is waiting for a condition.
-const IDLE_PAUSE: Duration = Duration::from_millis(600);
+const IDLE_PAUSE: Duration = Duration::from_millis(DEAD_AFTER_MS / 5);
 
 /// The latest status report of each node, by name. The report is `None` if the node is down or did
 /// not respond.

@@ -5,6 +5,7 @@ pub(crate) mod acting_logs;
 pub(crate) mod cloning;
 pub(crate) mod cluster;
 pub(crate) mod cluster_builder;
+pub(crate) mod cluster_timing;
 pub(crate) mod command;
 pub(crate) mod contacts;
 pub(crate) mod fault_injection;

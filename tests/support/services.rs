@@ -13,13 +13,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::cluster::Cluster;
 use super::command::make_executable;
 use super::growing_file::whole_lines;
+use super::http;
+use super::load::{Weight, await_room};
 use super::node::Node;
 use super::polling::eventually;
-
-/// The `timing` of the cluster. The timeouts are long enough for a busy test machine. A service's
-/// IP address expires with the master's lease, so the lease must also be long enough for such an
-/// address.
-pub(crate) const TIMING: &str = "{heartbeat: 250ms, dead_after: 6s, stop: 2s}";
 
 /// The script behind every step of the test services.
 ///
@@ -75,11 +72,12 @@ pub(crate) struct ServiceCluster {
 impl ServiceCluster {
     /// Initializes three nodes and writes the step script, without starting the daemons.
     pub(crate) fn new() -> Self {
-        Self::of(Cluster::timed(3, TIMING))
+        Self::of(http::founded(3))
     }
 
     /// Wraps `cluster`, and writes the step script to its directory.
     pub(crate) fn of(cluster: Cluster) -> Self {
+        await_room(Weight::SERVICES);
         let services = Self { cluster };
         fs::write(
             services.file("step"),
@@ -120,10 +118,18 @@ impl ServiceCluster {
 
     /// Writes `text` as the definition of `service` on the node `index`. `STEP` in the text is
     /// replaced by the path of the step script.
+    ///
+    /// Unless the text sets a timeout, its probes get one that no stall of the machine reaches.
     pub(crate) fn define(&self, index: usize, service: &str, text: &str) {
         let directory = self.node(index).home.join("services");
         fs::create_dir_all(&directory).unwrap();
-        let text = text.replace("STEP", self.file("step").to_str().unwrap());
+
+        let mut text = text.replace("STEP", self.file("step").to_str().unwrap());
+        if !text.contains("timeout") {
+            for probe in ["check: {", "health: {", "position: {"] {
+                text = text.replace(probe, &format!("{probe}timeout: 20s, "));
+            }
+        }
         fs::write(directory.join(format!("{service}.yaml")), text).unwrap();
     }
 

@@ -16,15 +16,16 @@ use self::phases::{
     silences_and_notes, test_messages, without_a_master, without_checks,
 };
 use crate::lab::support::stub_site::StubSite;
+use crate::lab::support::weights;
 use crate::support::cluster::{Cluster, unused_address};
 use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::http;
+use crate::support::load::await_room;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
 /// Settings that make a check change its state within about a second.
 const QUICK: &str = "every=1s confirm=100ms";
-/// Cluster timing that is generous enough for the master to keep its lease on a busy machine.
-const STEADY: &str = "{heartbeat: 500ms, dead_after: 4s, stop: 500ms}";
 
 /// Runs a quorate command on `node`. `line` is split at spaces, and `~` stands for a space within
 /// an argument.
@@ -72,7 +73,7 @@ fn file(node: &Node, text: &str) -> String {
 
 /// Starts a cluster of `count` nodes, and waits until it has a master.
 fn started(count: usize) -> Cluster {
-    let mut cluster = Cluster::timed(count, STEADY);
+    let mut cluster = http::founded(count);
     cluster.start();
     cluster.await_settled();
     cluster
@@ -244,11 +245,9 @@ fn apply_warns_of_a_rename_that_it_does_not_recognize() {
 
 #[test]
 fn a_report_on_a_thousand_checks_may_exceed_the_maximum_frame_size() {
-    // The timeout is long because an unoptimized build on a busy machine takes seconds to parse a
-    // cluster.yaml with 1000 checks.
-    let mut cluster = Cluster::timed(2, "{heartbeat: 500ms, dead_after: 20s, stop: 500ms}");
-    cluster.start();
-    cluster.await_settled();
+    // An unoptimized build takes seconds to parse a cluster.yaml with 1000 checks.
+    await_room(weights::BUSY);
+    let cluster = started(2);
     let node = &cluster.nodes[0];
 
     let check = |number| {

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::node::Node;
 use crate::support::polling::{eventually, pids};
 use crate::support::time_scale::PATIENCE;
@@ -134,7 +135,7 @@ fn a_daemon_notifies_its_service_manager_of_reloads_and_of_its_shutdown() {
         .strip_prefix("STOPPING=1\nEXTEND_TIMEOUT_USEC=")
         .expect("the daemon extends its stop timeout");
     assert!(
-        extension_us.parse::<u64>().unwrap() > 2_000_000,
+        extension_us.parse::<u64>().unwrap() > DEAD_AFTER_MS * 1_000,
         "the extension does not cover the lease: {last}"
     );
     // Wait for the daemon, which is already exiting because of SIGTERM. `end` always sends a signal

@@ -16,7 +16,7 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::generated::assert_snapshot;
 use crate::support::polling::eventually;
 use crate::support::rejoining::stored;
-use crate::support::services::{ONE, ServiceCluster, TIMING};
+use crate::support::services::{ONE, ServiceCluster};
 use crate::support::shop::edit;
 use crate::support::stub_server::{Request, StubServer, response};
 use crate::support::time_scale::now;
@@ -38,7 +38,7 @@ struct Scene {
 impl Scene {
     fn new() -> Option<Self> {
         let network = Network::of(4)?;
-        let builder = ClusterBuilder::at(&network.addresses()[..3]).timing(TIMING);
+        let builder = ClusterBuilder::at(&network.addresses()[..3]);
         let mut web = ServiceCluster::of(builder.prefixes(&network.prefixes()[..3]).found());
         web.start(ONE);
         web.cluster.make_master("alpha");

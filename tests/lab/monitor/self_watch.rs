@@ -7,6 +7,7 @@ use quorate_monitor::daemon::stored_record::decode_record;
 use serde_json::Value;
 
 use crate::support::cluster::Cluster;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::polling::eventually;
 use crate::support::rejoining::stored;
 use crate::support::shop::Shop;
@@ -63,7 +64,8 @@ fn a_crashed_master_is_reported_without_any_check_and_a_stopped_voter_is_not() {
 fn a_master_lost_during_maintenance_is_reported_when_the_maintenance_expires() {
     let (mut cluster, shop) = watched(3, "watch: {nodes: 1s}\n");
     let (master, _) = cluster.await_settled();
-    cluster.nodes[0].ask(&["maintenance", "on", "--for", "10s"]).printed();
+    let span = format!("{}ms", 2 * DEAD_AFTER_MS);
+    cluster.nodes[0].ask(&["maintenance", "on", "--for", &span]).printed();
     for node in cluster.nodes.iter().filter(|node| node.name != master) {
         eventually("the follower has stored the master's name", || stored(node)?.incumbent);
     }
@@ -80,7 +82,9 @@ fn a_master_lost_during_maintenance_is_reported_when_the_maintenance_expires() {
 
 #[test]
 fn the_survivor_of_two_nodes_reports_the_lost_quorum_once_despite_a_restart() {
-    let (mut cluster, shop) = watched(2, "watch: {quorum: 3s, nodes: off, reboot: 1s}\n");
+    // The alert names bravo only if alpha has counted it as unreachable by then.
+    let watch = format!("watch: {{quorum: {DEAD_AFTER_MS}ms, nodes: off, reboot: 1s}}\n");
+    let (mut cluster, shop) = watched(2, &watch);
 
     cluster.crash("bravo");
     let down = shop.await_alerts(&["down"]).remove(0);

@@ -6,10 +6,12 @@
 use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, acting};
+use crate::support::cluster_builder::ClusterBuilder;
 
 #[test]
 fn promises_shrink_then_grow_when_a_voter_stalls_and_the_status_gives_the_reason() {
-    let mut cluster = Cluster::timed(3, "{heartbeat: 400ms, dead_after: 4s, adapt: 4s}");
+    let mut cluster =
+        ClusterBuilder::of(3).timing("{heartbeat: 400ms, dead_after: 4s, adapt: 4s}").found();
     cluster.start();
     let (master, _) = cluster.await_settled();
 
@@ -39,7 +41,7 @@ fn promises_shrink_then_grow_when_a_voter_stalls_and_the_status_gives_the_reason
 
 #[test]
 fn the_auto_preset_is_stored_as_keys_that_earlier_releases_ignore() {
-    let mut cluster = Cluster::timed(3, "auto");
+    let mut cluster = ClusterBuilder::of(3).timing("auto").found();
     cluster.start();
     cluster.await_settled();
 

@@ -11,6 +11,7 @@
 use crate::lab::support::network::Network;
 use crate::support::cluster::{acting, report};
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::fault_injection::{Faults, FaultyCluster};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -74,7 +75,7 @@ fn a_slow_master_and_fast_voters_within_the_drift_limit_never_cause_two_masters(
     // Make the master's clocks 1 % slow, and the voters' clocks 1 % fast.
     faulty.order(&master, &all_clocks(-10_000));
     others.iter().for_each(|name| faulty.order(name, &all_clocks(10_000)));
-    faulty.cluster.let_run_for(&master, 4_000);
+    faulty.cluster.let_run_for(&master, 2 * DEAD_AFTER_MS);
 
     faulty.cut_off(&network, &master, || ());
 }
@@ -84,8 +85,10 @@ fn a_slow_master_and_fast_voters_within_the_drift_limit_never_cause_two_masters(
 /// R27
 #[test]
 fn a_voter_with_much_too_fast_clocks_is_detected_and_does_not_count_for_the_lease() {
-    let timing = "{heartbeat: 1s, dead_after: 10s, stop: 1s}";
-    let Some(mut faulty) = FaultyCluster::timed(3, timing) else { return };
+    // In real time, the lease is as long as in other tests.
+    let dead_after_ms = 4 * DEAD_AFTER_MS;
+    let timing = format!("{{heartbeat: 1s, dead_after: {dead_after_ms}ms, stop: 1s}}");
+    let Some(mut faulty) = FaultyCluster::timed(3, &timing) else { return };
 
     let fast = "charlie";
     let sound = ["alpha", "bravo"];
@@ -124,7 +127,7 @@ fn a_voter_with_much_too_fast_clocks_is_detected_and_does_not_count_for_the_leas
         (is_idle && acting(view, fast).is_some()).then_some(())
     });
 
-    faulty.cluster.let_run_for(survivor, 20_000);
+    faulty.cluster.let_run_for(survivor, 2 * dead_after_ms);
     let log = faulty.log(survivor);
     assert!(log.contains("lease not renewed: too few voters answered"), "{log}");
 

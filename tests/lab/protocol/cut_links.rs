@@ -92,7 +92,7 @@ fn a_master_that_can_send_but_not_receive_stops_and_is_replaced() {
 
     let (successor, new_term) = scene.await_successor(&["bravo", "charlie"]);
     scene.await_no_quorum(&["alpha"]);
-    scene.assert_stays_master(&successor, new_term);
+    scene.cluster.assert_stays_master(&successor, new_term);
 
     scene.network.heal();
     assert_eq!(scene.cluster.await_settled(), (successor, new_term));

@@ -3,6 +3,7 @@
 
 use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::support::cluster::report;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 
 /// How often the partition changes in the flapping test.
 const FLIPS: u64 = 8;
@@ -37,12 +38,12 @@ fn two_groups_that_share_one_node_have_one_stable_master() {
     partition(&scene, &[0, 1], &[3, 4]);
     scene.await_unreachable("delta", "alpha");
     scene.await_unreachable("bravo", "echo");
-    scene.assert_stays_master("alpha", scene.term);
+    scene.cluster.assert_stays_master("alpha", scene.term);
 
     // Without alpha, only charlie, delta and echo can still form a majority.
     scene.cluster.crash("alpha");
     let (successor, new_term) = scene.await_successor(&["charlie", "delta", "echo"]);
-    scene.assert_stays_master(&successor, new_term);
+    scene.cluster.assert_stays_master(&successor, new_term);
 
     scene.network.heal();
     scene.cluster.node("alpha").start();
@@ -77,11 +78,11 @@ fn a_flapping_partition_costs_at_most_one_term_for_each_change() {
             _ => partition(&scene, &[0, 1, 2], &[3, 4]),
         }
 
-        // Wait one second, which is half of `dead_after`, measured by the clock of bravo's daemon.
+        // Wait for half of `dead_after`, measured by the clock of bravo's daemon.
         let began_ms =
             scene.cluster.until("bravo answers", |view| Some(report(view, "bravo")?.uptime_ms));
-        scene.cluster.until("bravo answers a second later", |view| {
-            (report(view, "bravo")?.uptime_ms > began_ms + 1_000).then_some(())
+        scene.cluster.until("bravo answers half a lease later", |view| {
+            (report(view, "bravo")?.uptime_ms > began_ms + DEAD_AFTER_MS / 2).then_some(())
         });
     }
 

@@ -16,6 +16,7 @@ use super::containment::without_cgroups;
 use crate::lab::support::extensions::freeze_run;
 use crate::lab::support::network::require;
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::Running;
 use crate::support::polling::{eventually, mentions};
 use crate::support::run_cluster::{RunCluster, keeper_of};
@@ -231,8 +232,9 @@ fn a_client_that_never_read_its_grant_does_not_keep_its_node_from_voting() {
 
     // The suspended client was sent a grant (the permission to start its program), but has not read
     // it. The client might resume and use the grant at any time. So the second transfer has to wait
-    // until the grant expires, which takes more than 1 s with a `dead_after` of 2 s.
-    assert!(now() - before_grant > Duration::from_secs(1), "the unread grant is still valid");
+    // until the grant expires, which takes more than half of `dead_after`.
+    let half_a_lease = Duration::from_millis(DEAD_AFTER_MS / 2);
+    assert!(now() - before_grant > half_a_lease, "the unread grant is still valid");
     assert!(stage.terms().is_empty());
 
     // Once resumed, the client works normally and starts the program when its node becomes master

@@ -2,9 +2,12 @@
 
 use std::fs;
 
-use crate::support::cluster::{Cluster, acting};
+use crate::lab::support::weights;
+use crate::support::cluster::acting;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, run};
 use crate::support::growing_file::whole_lines;
+use crate::support::load::await_room;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::skipping::{NO_OOM_SCORE, skip};
@@ -31,9 +34,8 @@ fn twenty_concurrent_programs_are_all_dead_when_their_node_gives_up_mastership()
 /// starting their program.
 #[test]
 fn sixty_programs_launched_at_once_all_start_within_one_mastership() {
-    let mut cluster = Cluster::timed(1, "lan");
-    cluster.start();
-    let stage = RunCluster::over(cluster);
+    await_room(weights::BUSY);
+    let stage = RunCluster::over(ClusterBuilder::of(1).timing("lan").start());
 
     for _ in 0..TRIES {
         let (_, term) = stage.cluster.await_settled();

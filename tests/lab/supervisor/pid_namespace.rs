@@ -15,9 +15,6 @@ use crate::support::pages::page;
 use crate::support::run_cluster::RunCluster;
 use crate::support::skipping::skip;
 
-/// A timing whose `stop` is long enough for a shell to exit on a busy machine.
-const TIMING: &str = "{heartbeat: 500ms, dead_after: 6s, stop: 2s}";
-
 /// Calls `check` with a one-node cluster and the `unshare` wrapper from hooks.md, which goes in
 /// front of the program.
 ///
@@ -50,14 +47,11 @@ fn for_each_user(check: impl Fn(RunCluster, &[&str])) {
         }
 
         let addresses = loopback_addresses(1);
-        let mut cluster = ClusterBuilder::at(&addresses)
-            .prefixes(&prefixes)
-            .timing(TIMING)
-            .found_after(|nodes| {
-                if is_nobody {
-                    chown(&nodes[0].home, Some(65534), Some(65534)).unwrap();
-                }
-            });
+        let mut cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).found_after(|nodes| {
+            if is_nobody {
+                chown(&nodes[0].home, Some(65534), Some(65534)).unwrap();
+            }
+        });
         cluster.start();
         cluster.await_settled();
 

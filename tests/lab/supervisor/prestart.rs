@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::Running;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
@@ -19,7 +20,7 @@ use crate::support::time_scale::now;
 
 /// A duration longer than any lease in these tests. Waiting this long makes sure that an earlier
 /// lease has expired.
-const LONGER_THAN_LEASE: Duration = Duration::from_secs(3);
+const LONGER_THAN_LEASE: Duration = Duration::from_millis(DEAD_AFTER_MS + 1_000);
 
 /// Starts three nodes, and a client that waits for mastership on a follower. Returns the cluster,
 /// the follower's name and the client.

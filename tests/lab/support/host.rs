@@ -5,6 +5,7 @@ use std::thread;
 
 use super::network::{Holder, require};
 use crate::support::command::{must, run};
+use crate::support::load::{Weight, await_room};
 use crate::support::skipping::skip;
 
 /// Returns whether the path `program` exists, and skips the test if it does not.
@@ -27,6 +28,8 @@ pub(crate) fn is_isolated() -> bool {
     }
 
     let Some(()) = require(&["ip"]) else { return false };
+    // The child process does not see the other tests, so this process takes the room for it.
+    await_room(Weight::CLUSTER);
     let Some(holder) = Holder::try_new(&["--net", "--mount"]) else { return false };
     must(&holder.prefix, "ip link set lo up");
 

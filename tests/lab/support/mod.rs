@@ -16,3 +16,4 @@ pub(crate) mod own_network;
 pub(crate) mod previous_release;
 pub(crate) mod relay;
 pub(crate) mod stub_site;
+pub(crate) mod weights;

@@ -39,22 +39,11 @@ impl NamespaceCluster {
         });
     }
 
-    /// Asserts that alpha stays master in its initial term for three more seconds, and that all
+    /// Asserts that alpha stays master in its initial term for longer than a lease, and that all
     /// nodes know this, directly or through another node.
     pub(crate) fn assert_alpha_stays_master(&self) {
-        self.assert_stays_master("alpha", self.term);
+        self.cluster.assert_stays_master("alpha", self.term);
         assert_eq!(self.cluster.await_agreed_master(), ("alpha".to_owned(), self.term));
-    }
-
-    /// Asserts that `master` stays master in `term`, without interruption, for three more seconds.
-    pub(crate) fn assert_stays_master(&self, master: &str, term: u64) {
-        let began_ms =
-            self.cluster.until("the node is master", |view| Some(acting(view, master)?.uptime_ms));
-        self.cluster.until("the node is still master three seconds later", |view| {
-            let report = report(view, master)?;
-            assert_eq!((report.role.as_str(), report.term), ("master", term), "mastership moved");
-            (report.uptime_ms > began_ms + 3_000).then_some(())
-        });
     }
 
     /// Waits until one of `candidates` is master, and returns its name and term. Asserts that the

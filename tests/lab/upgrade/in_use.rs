@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::becomes;
 use crate::lab::daemon::http::web::{Browser, PASSWORD, enable, is_open, token_in};
-use crate::lab::small_build::SMALL;
+use crate::lab::small_build::small_build;
 use crate::lab::support::network::require;
 use crate::lab::support::previous_release::{program, small_program};
 use crate::support::cluster::Cluster;
@@ -18,7 +18,6 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, run};
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
-use crate::support::services::TIMING;
 use crate::support::shop::{Shop, await_recorded_delivery, edit};
 
 /// The service's script, which logs each start. It holds a lock while it runs, so that a second
@@ -60,13 +59,13 @@ fn upgrading_from_0_9_0_to_a_small_witness_loses_and_repeats_nothing() {
 /// old binaries.
 fn upgrade_from(voters: &Path, witness: &Path) {
     let Some(()) = require(&["flock"]) else { return };
-    let small = SMALL.to_str().unwrap();
+    let Some(small) = small_build() else { return };
     let mut site = Site::start(voters, witness);
     // `assert_intact` takes the expected log of service starts, with one node name per start. So
     // far only alpha has started the service.
     site.assert_intact("alpha\n");
 
-    site.upgrade("charlie", small);
+    site.upgrade("charlie", small.to_str().unwrap());
     site.assert_intact("alpha\n");
     site.upgrade("bravo", QUORATE);
     site.assert_intact("alpha\n");
@@ -95,7 +94,7 @@ impl Site {
     /// Starts the cluster and sets up the service, the web login and an open incident, all with the
     /// commands of the old release.
     fn start(voters: &Path, witness: &Path) -> Self {
-        let mut cluster = ClusterBuilder::of(3).timing(TIMING).found_after(|nodes| {
+        let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
             for (node, program) in nodes.iter_mut().zip([voters, voters, witness]) {
                 node.program = PathBuf::from(program);
             }

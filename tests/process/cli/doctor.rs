@@ -11,6 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 use serde_json::Value;
 
 use crate::support::cluster::Cluster;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::Outcome;
 use crate::support::polling::eventually;
 
@@ -55,7 +56,9 @@ fn a_healthy_cluster_has_no_findings_and_doctor_predicts_each_single_failure() {
         ["alpha fails", "bravo fails", "charlie fails", "the link alpha - bravo is cut"]
     );
     let successors = outlook[0]["outcome"].as_str().unwrap();
-    assert!(successors.contains("bravo or charlie") && successors.contains("2020 ms"), "{report}");
+    // A promise lasts longest on a clock that is 1 % slow.
+    let failover = format!("{} ms", DEAD_AFTER_MS * 100 / 99);
+    assert!(successors.contains("bravo or charlie") && successors.contains(&failover), "{report}");
     assert!(outlook.iter().all(|prediction| prediction["fatal"] == false), "{outlook:?}");
 
     let page = cluster.node("bravo").ask(&["doctor", "--all"]).stdout;

@@ -9,7 +9,9 @@ use serde_json::Value;
 
 use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::Outcome;
+use crate::support::load::side_by_side;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
@@ -224,7 +226,9 @@ fn standby_moves_mastership_shows_its_author_and_expires() {
     cluster.make_master("alpha");
     let before = shown(&mut cluster, "bravo");
 
-    cluster.node("charlie").ask(&["standby", "alpha", "--for", "9s"]).printed();
+    // The standby must outlast the two leases for which a new master keeps its role.
+    let span = format!("{}ms", 3 * DEAD_AFTER_MS);
+    cluster.node("charlie").ask(&["standby", "alpha", "--for", &span]).printed();
     let status = cluster.node("charlie").ask(&["status", "--json"]).printed();
     let entry = serde_json::from_str::<Value>(&status).unwrap()["overrides"][0].take();
     assert_eq!([&entry["what"], &entry["node"]], ["standby", "alpha"]);
@@ -294,7 +298,7 @@ fn maintenance_blocks_failover_and_is_shown_until_it_is_turned_off() {
 /// The maintenance must expire on time in both cases.
 #[test]
 fn maintenance_expires_after_the_loss_of_the_master_with_and_without_a_caretaker() {
-    for checks in ["", "checks: [{name: job, beat: 1h}]\n"] {
+    side_by_side(["", "checks: [{name: job, beat: 1h}]\n"], |checks| {
         let mut cluster = Cluster::of(3);
         cluster.make_master("alpha");
         let before = shown(&mut cluster, "alpha") + checks;
@@ -302,7 +306,8 @@ fn maintenance_expires_after_the_loss_of_the_master_with_and_without_a_caretaker
         fs::write(&file, &before).unwrap();
         cluster.node("alpha").ask(&["apply", file.to_str().unwrap()]).printed();
 
-        cluster.node("bravo").ask(&["maintenance", "on", "--for", "8s"]).printed();
+        let span = format!("{}ms", 2 * DEAD_AFTER_MS);
+        cluster.node("bravo").ask(&["maintenance", "on", "--for", &span]).printed();
         cluster.crash("alpha");
 
         cluster.until("bravo or charlie acts", |view| {
@@ -311,7 +316,7 @@ fn maintenance_expires_after_the_loss_of_the_master_with_and_without_a_caretaker
         eventually("the maintenance is removed from cluster.yaml", || {
             (shown(&mut cluster, "bravo") == before).then_some(())
         });
-    }
+    });
 }
 
 #[test]

@@ -13,6 +13,7 @@ use std::fs::File;
 use rustix::process::Signal;
 
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::{DEAD_AFTER_MS, STOP_MS};
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
 use crate::support::rejoining::try_status;
@@ -163,7 +164,9 @@ fn a_transfer_waits_for_a_running_job_and_records_its_result() {
 fn a_transfer_stops_a_job_after_its_grace_period() {
     let fixture = RunCluster::of(3);
     let [master, second, _] = fixture.roles();
-    let mut running = fixture.fire(&master, &[&ONE_SLOT[..], &["--grace", "3s"]].concat());
+    // The grace period is longer than the usual time for stopping.
+    let grace = format!("{}ms", STOP_MS + 3_000);
+    let mut running = fixture.fire(&master, &[&ONE_SLOT[..], &["--grace", &grace]].concat());
     fixture.starts(1);
 
     fixture.cluster.hand_to(&second);
@@ -257,14 +260,16 @@ fn a_failback_waits_for_a_job_even_beyond_its_grace_period() {
     let mut fixture = RunCluster::over(ClusterBuilder::of(3).failback("1s").found());
     fixture.cluster.start_without(&["alpha"]);
     fixture.cluster.await_settled_on("bravo", &["charlie"]);
-    let mut running = fixture.fire("bravo", &[&ONE_SLOT[..], &["--grace", "1s"]].concat());
+    let grace = format!("{}ms", STOP_MS + 1_000);
+    let mut running = fixture.fire("bravo", &[&ONE_SLOT[..], &["--grace", &grace]].concat());
     fixture.starts(1);
 
-    // Start the preferred node alpha, which triggers a failback. Wait for 6 s, much longer than the
-    // failback delay (1 s) plus the job's grace period (1 s). The job must keep running.
+    // Start the preferred node alpha, which triggers a failback. That is due after the shortest
+    // term of two leases. Wait much longer than this plus the job's grace period. The job must
+    // keep running.
     fixture.cluster.node("alpha").start();
     fixture.cluster.watch_without(&[]);
-    fixture.cluster.let_run_for("alpha", 6_000);
+    fixture.cluster.let_run_for("alpha", 2 * DEAD_AFTER_MS + 2 * STOP_MS);
 
     fixture.let_finish();
     assert_eq!(running.wait(), 0);

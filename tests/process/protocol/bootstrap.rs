@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use crate::process::cli::node_commands::words_of;
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::{SHORT_LEASE, TIMING};
 use crate::support::polling::eventually;
 use crate::support::rejoining::try_status;
 
@@ -123,10 +124,7 @@ fn write_both_versions(cluster: &mut Cluster) -> [PathBuf; 2] {
     // otherwise one entry for `nodes`.
     let text = cluster.node("alpha").identify(&["--cluster", "shop"]);
 
-    // A restarted node gives its peers time to connect before it becomes master. That time grows
-    // with `dead_after`. Use 8 s, so that it is enough even on a busy machine.
-    let timing = "timing: {heartbeat: 500ms, dead_after: 8s, stop: 500ms}\nnodes:\n";
-    let mut text = text.replace("nodes:\n", timing);
+    let mut text = text.replace("nodes:\n", &format!("timing: {}\nnodes:\n", *TIMING));
     fs::write(&one_node_file, &text).unwrap();
 
     let newcomers = ["bravo", "charlie"];
@@ -191,7 +189,7 @@ fn two_new_nodes_cannot_create_a_second_cluster_next_to_the_running_one() {
 /// must give them time to contact it before it becomes master.
 #[test]
 fn a_cluster_of_one_that_was_never_edited_waits_after_a_clean_restart() {
-    let mut cluster = Cluster::of(1);
+    let mut cluster = ClusterBuilder::of(1).timing(SHORT_LEASE).start();
     cluster.await_settled();
 
     cluster.stop("alpha");

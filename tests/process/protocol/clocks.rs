@@ -31,7 +31,7 @@ fn a_wall_clock_jump_is_logged_and_does_not_change_the_master() {
         }
         faulty.cluster.let_run_for(&master, 1_000);
     }
-    faulty.cluster.let_run_for(&master, 2_500);
+    faulty.cluster.assert_stays_master(&master, term);
 
     for name in nodes {
         let log = faulty.log(name);

@@ -5,11 +5,17 @@
 
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 
-/// Starts three nodes with a failback delay of three seconds, and waits until alpha is master.
-/// Returns the cluster and alpha's term.
+/// The failback delay. It is longer than the time for which a restarted node does not vote.
+const DELAY_MS: u64 = DEAD_AFTER_MS * 3 / 2;
+/// How much earlier than a takeover the last status report may have been sampled.
+const SAMPLING_MS: u64 = 2_500;
+
+/// Starts three nodes with a failback delay of `DELAY_MS`, and waits until alpha is master. Returns
+/// the cluster and alpha's term.
 fn led_by_alpha() -> (Cluster, u64) {
-    let cluster = ClusterBuilder::of(3).failback("3s").start();
+    let cluster = ClusterBuilder::of(3).failback(&format!("{DELAY_MS}ms")).start();
     // If another node wins the first election, the failback makes alpha master.
     let term = cluster.await_settled_on("alpha", &["bravo", "charlie"]);
     (cluster, term)
@@ -59,9 +65,8 @@ fn a_returning_preferred_node_takes_over_after_its_cooldown_and_not_before() {
     cluster.node("alpha").start();
     let (successor, reachable_ms) = await_failback(&cluster);
 
-    // alpha must have been reachable for the failback delay of 3 s before it takes over.
-    // `reachable_ms` was sampled a little before the takeover, so require only 2.5 s.
-    assert!(reachable_ms > 2_500, "alpha took over after {reachable_ms} ms");
+    // alpha must have been reachable for the failback delay before it takes over.
+    assert!(reachable_ms > DELAY_MS - SAMPLING_MS, "alpha took over after {reachable_ms} ms");
     let log = cluster.node(&successor).log();
     assert!(log.contains("handing over to alpha: failback to the preferred node"), "{log}");
 }
@@ -82,7 +87,9 @@ fn a_flap_of_the_preferred_node_restarts_its_cooldown() {
 
     cluster.node("alpha").start();
     let (_, reachable_ms) = await_failback(&cluster);
-    assert!((2_500..8_000).contains(&reachable_ms), "alpha took over after {reachable_ms} ms");
+    // The cooldown may have been doubled once, but not twice.
+    let expected_ms = DELAY_MS - SAMPLING_MS..DELAY_MS * 8 / 3;
+    assert!(expected_ms.contains(&reachable_ms), "alpha took over after {reachable_ms} ms");
 }
 
 /// F93

@@ -11,6 +11,7 @@ use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::Running;
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
@@ -18,13 +19,15 @@ use crate::support::run_cluster::RunCluster;
 
 #[test]
 fn a_transfer_lasts_for_the_whole_failback_delay_and_announces_the_failback() {
-    let mut cluster = ClusterBuilder::of(3).failback("5s").start();
+    // The delay is longer than the two leases for which any new master keeps its role.
+    let delay_ms = 2 * DEAD_AFTER_MS + 1_000;
+    let mut cluster = ClusterBuilder::of(3).failback(&format!("{delay_ms}ms")).start();
     cluster.await_settled_on("alpha", &["bravo", "charlie"]);
 
-    // The failback delay (5 s) must count from the transfer, not from alpha's start. To test that,
-    // first let alpha run for 6 s. If the delay counted from the start, alpha would get mastership
-    // back right after the transfer.
-    cluster.let_run_for("alpha", 6_000);
+    // The failback delay must count from the transfer, not from alpha's start. To test that, first
+    // let alpha run for longer than the delay. If the delay counted from the start, alpha would get
+    // mastership back early.
+    cluster.let_run_for("alpha", delay_ms + 1_000);
 
     let since_transfer = Stopwatch::start();
     let output = cluster.node("charlie").ask(&["transfer", "bravo"]).printed();
@@ -46,7 +49,10 @@ fn a_transfer_lasts_for_the_whole_failback_delay_and_announces_the_failback() {
     assert!(explanation.contains("alpha gets mastership back "), "{explanation}");
 
     cluster.await_settled_on("alpha", &["bravo", "charlie"]);
-    assert!(since_transfer.left_of(Duration::from_secs(5)).is_zero(), "alpha is back early");
+    assert!(
+        since_transfer.left_of(Duration::from_millis(delay_ms)).is_zero(),
+        "alpha is back early"
+    );
 }
 
 #[test]

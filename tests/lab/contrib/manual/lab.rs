@@ -15,12 +15,10 @@ use crate::lab::support::network::require;
 use crate::lab::support::stub_site::StubSite;
 use crate::support::cluster::Cluster;
 use crate::support::command::{QUORATE, make_executable, run};
+use crate::support::http;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::try_status;
-
-/// Cluster timing that keeps the tests short, but tolerates a busy machine.
-const TIMING: &str = "{heartbeat: 100ms, dead_after: 1s, stop: 100ms}";
 
 /// The read-only commands. They are retried until their output matches the page.
 const READ_ONLY_COMMANDS: [&str; 18] = [
@@ -59,11 +57,8 @@ impl Lab {
     /// Creates the machines. If `founded` is set, they form a running cluster whose master is
     /// `names[0]`.
     pub(super) fn of(names: &[&str], founded: bool) -> Self {
-        let cluster = if founded {
-            Cluster::timed(names.len(), TIMING)
-        } else {
-            Cluster::unfounded(names.len())
-        };
+        let cluster =
+            if founded { http::founded(names.len()) } else { Cluster::unfounded(names.len()) };
         let actual_names: Vec<String> =
             cluster.nodes.iter().map(|node| node.name.clone()).collect();
         assert_eq!(actual_names, names, "the machines of a story have these names");

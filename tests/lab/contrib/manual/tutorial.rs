@@ -2,9 +2,8 @@
 //! No part of quorate is simulated. A shell replaces nginx, and a stub server on a fourth host
 //! replaces the ntfy notification service.
 //!
-//! A hidden directive in the page increases `timing.stop`, the time that a master has for stopping
-//! its services. The tutorial unplugs the master at one point, and on a busy host OpenRC then needs
-//! more than the default time to stop nginx. `doctor` would show an alarm about that for an hour.
+//! The cluster has quorate's default timing, in which the unplugged master gets half a second to
+//! stop nginx. OpenRC needs longer on a busy host, so no other cluster runs beside the tutorial.
 
 use std::os::unix::fs::MetadataExt;
 use std::{fs, thread};
@@ -14,7 +13,9 @@ use super::script::{Step, steps};
 use crate::lab::contrib::recipes::inits::{INITS, Machine, WILLING};
 use crate::lab::support::network::Network;
 use crate::lab::support::stub_site::StubSite;
+use crate::lab::support::weights;
 use crate::support::command::run;
+use crate::support::load::await_room;
 use crate::support::pages::{self, Piece};
 use crate::support::polling::eventually;
 
@@ -72,6 +73,7 @@ impl Machines {
     /// Boots the machines with quorate and nginx installed, but no node set up. Returns `None` if
     /// this host cannot run them.
     fn installed() -> Option<Self> {
+        await_room(weights::ALONE);
         // The two extra hosts are for the stub servers.
         let network = Network::of(NAMES.len() + 2)?;
         let inits = INITS.into_iter().zip(network.prefixes());

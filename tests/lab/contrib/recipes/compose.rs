@@ -5,10 +5,13 @@
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
+use crate::lab::support::weights;
 use crate::support::command::{QUORATE, run};
+use crate::support::load::await_room;
 
 #[test]
 fn a_former_master_stops_its_containers_whatever_has_become_of_the_compose_file() {
+    await_room(weights::THREE_INITS);
     if require(&["mmdebstrap", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none() {
         return;
     }

@@ -11,6 +11,7 @@ use std::process::{Child, ChildStdin};
 
 use super::{eventually, shipped};
 use crate::lab::support::network::{held, require};
+use crate::lab::support::weights;
 use crate::support::command::{Outcome, copy_program, make_executable, must, run};
 use crate::support::load::await_room;
 use crate::support::skipping::skip;
@@ -52,7 +53,7 @@ impl Machine {
         folders: &[&Path],
     ) -> Option<Self> {
         require(&["ip"])?;
-        await_room();
+        await_room(weights::INIT);
 
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/lab/init");
         let mut line = prefix.to_vec();

@@ -6,10 +6,13 @@
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
+use crate::lab::support::weights;
 use crate::support::command::{QUORATE, run};
+use crate::support::load::await_room;
 
 #[test]
 fn postgresql_keeps_every_commit_despite_full_connections_a_lost_primary_and_mistakes() {
+    await_room(weights::POSTGRESQL);
     if require(&["pg_createcluster", "pgbouncer", "python3", "nft"]).is_none()
         || Machine::alone("systemd").is_none()
     {

@@ -5,10 +5,13 @@
 
 use super::inits::Machine;
 use crate::lab::support::network::require;
+use crate::lab::support::weights;
 use crate::support::command::{QUORATE, run};
+use crate::support::load::await_room;
 
 #[test]
 fn redis_keeps_its_keys_when_a_server_returns_empty_or_outdated_or_refuses_writes() {
+    await_room(weights::THREE_INITS);
     if require(&["redis-server", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none()
     {
         return;

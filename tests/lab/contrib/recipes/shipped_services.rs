@@ -8,10 +8,12 @@ use super::eventually;
 use super::inits::{INITS, Machine, WILLING};
 use crate::lab::support::checkers::check;
 use crate::lab::support::network::Network;
+use crate::lab::support::weights;
 use crate::support::cluster::acting;
+use crate::support::cluster_timing::TIMING;
 use crate::support::command::QUORATE;
 use crate::support::growing_file::whole_lines;
-use crate::support::hooked_cluster;
+use crate::support::load::await_room;
 use crate::support::master_poller::Watch;
 
 const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];
@@ -35,6 +37,7 @@ struct InitCluster {
 impl InitCluster {
     /// Boots the machines and starts their daemons. Returns `None` if the test must be skipped.
     fn new() -> Option<Self> {
+        await_room(weights::THREE_INITS);
         let network = Network::of(NAMES.len())?;
         let inits = INITS.into_iter().zip(network.prefixes());
         let machines: Vec<_> =
@@ -109,7 +112,7 @@ fn create_cluster(machines: &[Machine], addresses: &[String]) {
         machine.install("usr/local/bin/quorate", Path::new(QUORATE));
         let init = format!("quorate init --name {name} --advertise {address}");
         if cluster_yaml.is_empty() {
-            let timing = format!("timing: {}\nnodes:\n", hooked_cluster::TIMING);
+            let timing = format!("timing: {}\nnodes:\n", *TIMING);
             let printed = machine.must(&format!("{init} --cluster shop"));
             cluster_yaml = printed.replace("nodes:\n", &timing);
         } else {

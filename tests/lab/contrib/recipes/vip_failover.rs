@@ -10,7 +10,6 @@ use crate::lab::support::network::Network;
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{copy_program, must};
-use crate::support::hooked_cluster;
 use crate::support::skipping::skip;
 
 const ADDRESS: &str = "10.99.0.100";
@@ -36,8 +35,7 @@ impl AddressCluster {
 
         let addresses = &network.addresses()[..NODES];
         let prefixes = &network.prefixes()[..NODES];
-        let mut cluster =
-            ClusterBuilder::at(addresses).prefixes(prefixes).timing(hooked_cluster::TIMING).found();
+        let mut cluster = ClusterBuilder::at(addresses).prefixes(prefixes).found();
 
         // Copy the hook out of the checkout. Any user may own the checkout, but a daemon that runs
         // as root rejects hooks that belong to other users.

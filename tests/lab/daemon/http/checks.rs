@@ -16,8 +16,10 @@ use super::{
 use crate::lab::support::host::python;
 use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::lab::support::stub_site::StubSite;
+use crate::lab::support::weights;
 use crate::support::cluster::{Cluster, unused_address};
 use crate::support::command::run;
+use crate::support::load::await_room;
 use crate::support::polling::eventually;
 
 /// The monitoring configuration. `DOOR` is a placeholder for a node's HTTP address. The names and
@@ -40,6 +42,7 @@ const FILES: [&str; 7] =
 
 #[test]
 fn the_public_sees_an_outage_without_its_details_and_operators_see_everything() {
+    await_room(weights::BROWSER);
     let mut cluster = founded(3);
     let bravo = http_address(&cluster, "bravo");
     start_monitoring(&mut cluster, &CHECKS.replace("DOOR", &bravo));

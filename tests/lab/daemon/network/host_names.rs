@@ -10,7 +10,7 @@ use std::net::{IpAddr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 
 use crate::lab::support::network::Holder;
-use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
+use crate::support::cluster::{Cluster, acting, loopback_addresses};
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::must;
 use crate::support::polling::eventually;
@@ -130,13 +130,7 @@ fn open_connections_survive_a_dns_outage_and_a_peer_with_the_wrong_key_is_reject
 
     // Make all names unresolvable. The existing connections keep the master in its term.
     NODES.iter().for_each(|node| named.set_hosts(node, &[]));
-    let uptime_before_ms =
-        named.cluster.until("the master is active", |view| Some(acting(view, &master)?.uptime_ms));
-    named.cluster.until("the master is active 3 s after all names are gone", |view| {
-        let report = report(view, &master)?;
-        assert_eq!((report.role.as_str(), report.term), ("master", term), "mastership changed");
-        (report.uptime_ms > uptime_before_ms + 3_000).then_some(())
-    });
+    named.cluster.assert_stays_master(&master, term);
 
     let (first, second) = match master.as_str() {
         "alpha" => ("bravo", "charlie"),

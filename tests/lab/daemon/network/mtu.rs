@@ -52,7 +52,7 @@ fn a_low_mtu_link_to_one_follower_neither_blocks_an_edit_nor_causes_a_failover()
 
     let (text, code) = apply_large_edit(&mut scene);
     assert_eq!(code, 0, "alpha and charlie should commit the edit");
-    scene.assert_stays_master("alpha", scene.term);
+    scene.cluster.assert_stays_master("alpha", scene.term);
 
     // bravo cannot receive the edit from alpha, but gets it from charlie.
     all_have(&mut scene, &text);
@@ -74,7 +74,7 @@ fn a_master_with_only_low_mtu_links_is_replaced_and_the_outcome_of_its_edit_is_u
     // `quorate apply` exits with code 75 if it cannot tell whether the edit was committed.
     assert_eq!(code, 75, "no follower should receive the edit");
     let (successor, term) = scene.await_successor(&["bravo", "charlie"]);
-    scene.assert_stays_master(&successor, term);
+    scene.cluster.assert_stays_master(&successor, term);
 
     scene.network.heal();
     let file = scene.cluster.place().join("large.yaml");

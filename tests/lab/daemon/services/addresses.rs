@@ -8,7 +8,7 @@
 
 use std::fs::File;
 
-use super::{ServiceCluster, TIMING};
+use super::ServiceCluster;
 use crate::lab::support::findings::await_all_is_well;
 use crate::lab::support::host::python;
 use crate::lab::support::network::Network;
@@ -54,10 +54,8 @@ impl AddressCluster {
         // failed. Linux would then ignore the new master's announcement.
         must(&machines[CLIENT], "ip ntable change name ndisc_cache dev wire delay_probe 600000");
 
-        let cluster = ClusterBuilder::at(&network.addresses()[..3])
-            .prefixes(&machines[..3])
-            .timing(TIMING)
-            .found();
+        let cluster =
+            ClusterBuilder::at(&network.addresses()[..3]).prefixes(&machines[..3]).found();
         let mut services = ServiceCluster::of(cluster);
 
         let monitor = |index: usize| {

@@ -13,7 +13,7 @@ use std::fs;
 use quorate_config::wire::services::ServiceState;
 use rustix::process::Signal;
 
-use super::{ServiceCluster, TIMING, problems};
+use super::{ServiceCluster, problems};
 use crate::lab::support::findings::await_cause;
 use crate::lab::support::network::Holder;
 use crate::support::cluster::loopback_addresses;
@@ -152,8 +152,7 @@ fn a_node_whose_disk_has_filled_up_still_starts_its_service() {
     };
     let addresses = loopback_addresses(3);
     let prefixes = vec![holder.prefix.clone(); 3];
-    let cluster =
-        ClusterBuilder::at(&addresses).prefixes(&prefixes).timing(TIMING).found_after(small_disks);
+    let cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).found_after(small_disks);
     let mut scene = ServiceCluster::of(cluster);
 
     // Fill the disk of a follower, and make it master.

@@ -16,6 +16,7 @@ use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
+use crate::support::cluster_timing::{DEAD_AFTER_MS, STOP_MS};
 use crate::support::command::Running;
 use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
@@ -188,10 +189,10 @@ fn a_failed_start_is_remembered_after_reload_and_restart_until_a_transfer_retrie
     let after_restart =
         eventually("the new runner has reported", || scene.status(0).filter(reports_failed_start));
 
-    // Verify that mastership does not return to the broken node within 15 s. A failback would have
+    // Verify that mastership does not return to the broken node within 2.5 leases. A failback would have
     // happened by then. It only has to wait until the restarted node may vote again, and for the
     // failback delay, which the failed start has doubled.
-    scene.cluster.let_run_for(&broken, after_restart.uptime_ms + 15_000);
+    scene.cluster.let_run_for(&broken, after_restart.uptime_ms + DEAD_AFTER_MS * 5 / 2);
     let status = scene.status(2).unwrap();
     assert!(reports_failed_start(&status) && status.ranking.failback.is_none(), "{status:?}");
     assert_eq!((status.term, &status.services[0].node), (after_restart.term, &node_of_service));
@@ -242,14 +243,13 @@ fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
     let mut job = Running::start(&[], line, log());
     assert_eq!(scene.take_steps(old, 1), ["A job begins"]);
 
-    // Request a transfer, and wait 2.5 s. That exceeds the 2 s that the cluster allows a master for
-    // stopping.
+    // Request a transfer, and wait for longer than the cluster allows a master for stopping.
     let mut transfer = node.start_words(&["transfer"], log());
     let uptime_while_stopping =
         || scene.status(old).filter(|it| it.role.as_str() == "stopping").map(|it| it.uptime_ms);
     let began = eventually("the transfer has begun", uptime_while_stopping);
     eventually("the stop time has passed", || {
-        uptime_while_stopping().filter(|now| *now > began + 2_500)
+        uptime_while_stopping().filter(|now| *now > began + STOP_MS + 500)
     });
 
     // While the job runs, the old master keeps serving.

@@ -149,7 +149,7 @@ fn a_failed_pull_keeps_the_local_file_and_does_not_block_other_services() {
     // Without `--force`, a pull never replaces a local file that has a machine-specific key such as
     // `interface`. If that key is the only difference, the pull succeeds without a change. If there
     // are other differences too, the pull is refused with exit code 107.
-    for (more, code) in [("", 0), ("health: {command: [/bin/true]}\n", 107)] {
+    for (more, code) in [("", 0), ("health: {command: [/bin/true], timeout: 20s}\n", 107)] {
         let local = format!("{PLAIN}interface: lo\n{more}");
         scene.define(1, "db", &local);
         assert_eq!((pull("").code, text(&scene, 1, "db")), (code, Some(local)));

@@ -8,7 +8,7 @@ use std::fs;
 
 use quorate_config::wire::services::ServiceState;
 
-use super::{ServiceCluster, TIMING};
+use super::ServiceCluster;
 use crate::lab::support::network::Network;
 use crate::lab::support::own_network::{self, AWKWARD_ADDRESSES};
 use crate::support::cluster_builder::ClusterBuilder;
@@ -42,8 +42,7 @@ impl Routers {
         }
 
         machines.iter().for_each(|machine| own_network::set_up(machine));
-        let cluster =
-            ClusterBuilder::at(&network.addresses()).prefixes(&machines).timing(TIMING).found();
+        let cluster = ClusterBuilder::at(&network.addresses()).prefixes(&machines).found();
         Some(Self { services: ServiceCluster::of(cluster), network })
     }
 

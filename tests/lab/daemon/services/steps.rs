@@ -11,6 +11,7 @@ use quorate_system::cgroup::{Own, place_in};
 use rustix::process::{Signal, kill_process};
 
 use super::{ONE, ServiceCluster, problems};
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
 
@@ -56,7 +57,7 @@ fn a_planned_stop_may_outlast_the_lease_and_is_cut_short_when_the_daemon_dies() 
     let name = scene.name(old).to_owned();
     let began = scene.status(old).unwrap().uptime_ms;
     eventually("two leases have passed", || {
-        scene.status(old).filter(|status| status.uptime_ms > began + 12_000)
+        scene.status(old).filter(|status| status.uptime_ms > began + 2 * DEAD_AFTER_MS)
     });
     assert_eq!(fs::read_to_string(scene.file("steps")).unwrap(), "");
 

@@ -134,11 +134,7 @@ fn a_blocked_log_pipe_does_not_stall_the_daemon() {
         daemon.signal(Signal::USR1);
     }
 
-    let start = cluster.until("alpha is master", |view| Some(acting(view, "alpha")?.uptime_ms));
-    cluster.until("alpha is still master two leases later, in the same term", |view| {
-        let status = acting(view, "alpha")?;
-        (status.term == term && status.uptime_ms > start + 4_000).then_some(())
-    });
+    cluster.assert_stays_master("alpha", term);
 
     daemon.signal(Signal::TERM);
     assert_eq!(daemon.wait(), 0);

@@ -4,7 +4,7 @@
 //! The faults are injected with `order_disk`. For example, `disk fsync 1+ fail 5` makes every
 //! further `fsync` fail with error 5 (`EIO`), and `stall 600000` makes it hang for ten minutes.
 
-use crate::support::cluster::{acting, report};
+use crate::support::cluster::{Cluster, acting, report};
 use crate::support::fault_injection::FaultyCluster;
 
 impl FaultyCluster {
@@ -96,19 +96,25 @@ fn a_master_whose_disk_hangs_keeps_responding_and_hands_over() {
 #[test]
 fn a_voter_whose_disk_hangs_stays_reachable_and_does_not_delay_the_election() {
     let Some((mut faulty, master, _)) = FaultyCluster::settled(3) else { return };
-    let voter = faulty.others(&master).remove(0);
+    let [voter, successor] = faulty.others(&master).try_into().unwrap();
 
+    // An edit makes the voter write to its disk.
     faulty.order_disk(&voter, "disk fsync 1+ stall 600000");
-    faulty.cluster.node(&master).ask(&["step-down", "--for", "1s"]);
+    faulty.cluster.node(&master).ask(&["set", "election.failback=1h"]).printed();
     faulty.cluster.until("the voter's disk hangs", |_| {
         faulty.faults(&voter).has_logged("hit fsync stall").then_some(())
     });
 
-    faulty.cluster.until("the master reports the voter as reachable but unable to vote", |view| {
-        let status = view.values().flatten().find(|node| node.role.as_str() == "master")?;
-        let peer = status.peers.iter().find(|peer| peer.id == voter)?;
-        (peer.heard && peer.vote_ready == Some(false)).then_some(())
-    });
+    let await_report_of = |cluster: &Cluster, name: &str| {
+        cluster.until("the master reports the voter as reachable but unable to vote", |view| {
+            let peer = acting(view, name)?.peers.iter().find(|peer| peer.id == voter)?;
+            (peer.heard && peer.vote_ready == Some(false)).then_some(())
+        });
+    };
+    await_report_of(&faulty.cluster, &master);
+
+    faulty.cluster.node(&master).ask(&["step-down"]).printed();
+    await_report_of(&faulty.cluster, &successor);
 
     faulty.order_disk(&voter, "");
     faulty.cluster.await_settled();

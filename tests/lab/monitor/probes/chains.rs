@@ -264,8 +264,7 @@ fn a_node_reports_the_certificate_expiry_that_another_node_has_probed() {
     let expiry = server.probe("insecure: true").up("200").0.certificate_expiry.unwrap();
     assert_eq!(expiry.since(server.context.now()).as_secs() / 3600 / 24, 49);
 
-    let mut cluster = Cluster::timed(2, "{heartbeat: 500ms, dead_after: 4s, stop: 500ms}");
-    cluster.start();
+    let cluster = Cluster::of(2);
     cluster.await_settled();
     let alpha = &cluster.nodes[0];
     // Turn `http: URL` into the command-line form `http=URL`.

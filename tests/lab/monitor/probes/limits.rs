@@ -237,8 +237,7 @@ fn missing_multicast_dns_is_named_and_a_lack_of_free_ports_is_a_probe_error() {
 /// M6
 #[test]
 fn a_timeout_while_the_node_is_frozen_is_an_error() {
-    let mut cluster = Cluster::timed(1, "{heartbeat: 500ms, dead_after: 4s, stop: 500ms}");
-    cluster.start();
+    let cluster = Cluster::of(1);
     cluster.await_settled();
 
     let node = &cluster.nodes[0];

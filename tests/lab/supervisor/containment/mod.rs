@@ -17,7 +17,7 @@ mod table;
 use std::panic::catch_unwind;
 use std::sync::Mutex;
 
-use crate::support::load::await_room;
+use crate::support::load::{Weight, await_room};
 use cell::Cell;
 pub(crate) use platforms::AS_NOBODY;
 use table::{FAILURES, Failure, PLATFORMS, PROGRAMS, Platform};
@@ -205,8 +205,7 @@ fn every_cell_of_the_matrix_keeps_its_promise() {
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {
-                // Wait until the machine's load allows another test.
-                await_room();
+                await_room(Weight::CLUSTER);
                 while let Some(case) = next() {
                     let verdict = case.verdict();
                     println!("{verdict:?}: {}", case.names.join(", "));

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::STOP_MS;
 use crate::support::command::{QUORATE, Running, make_executable};
 use crate::support::polling::eventually;
 
@@ -178,10 +179,11 @@ fn an_edit_shortly_before_the_lease_expires_fails_with_a_temporary_error() {
     cluster.crash("bravo");
     cluster.crash("charlie");
     let alpha = cluster.node("alpha");
+    // The master begins to stop when about `STOP_MS` of its lease are left.
     eventually("the lease is about to expire", || {
         let status: serde_json::Value =
             serde_json::from_str(&alpha.ask(&["status", "--json"]).stdout).unwrap();
-        status["lease_left_ms"].as_u64().is_none_or(|left| left < 600).then_some(())
+        status["lease_left_ms"].as_u64().is_none_or(|left| left < STOP_MS + 500).then_some(())
     });
 
     let outcome = alpha.ask(&["apply", file.to_str().unwrap(), "--wait", "1s"]);

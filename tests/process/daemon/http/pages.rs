@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::{founded, get, http_address, send_raw, send_request};
 use crate::support::cluster::Cluster;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::polling::eventually;
 
 /// Returns the `id` of each entry in the JSON array `list`.
@@ -98,7 +99,7 @@ fn no_endpoint_reveals_keys_storage_ids_invitations_or_comments() {
     });
     assert_eq!(ids(&page.json()["nodes"]), BTreeSet::from(["alpha", "bravo", "charlie"]));
     assert_eq!(page.json()["election"]["policy"], "lowest-id");
-    assert_eq!(page.json()["timing"]["dead_after_ms"], 2000);
+    assert_eq!(page.json()["timing"]["dead_after_ms"], DEAD_AFTER_MS);
 
     // Collect the texts that no page may reveal. In cluster.yaml, every word of more than 30
     // characters is a key fingerprint, a storage id or the like. Treat all of them as secret,

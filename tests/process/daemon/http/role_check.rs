@@ -11,6 +11,7 @@ use super::Reply;
 use super::await_listening;
 use super::{connect, founded, founded_with, get, http_address, read_to_end, send_request};
 use crate::support::cluster::{Cluster, acting, report};
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::polling::eventually;
 
 /// The endpoints that succeed only on the master.
@@ -84,7 +85,7 @@ fn role_endpoints_answer_correctly_on_a_master_a_follower_and_an_isolated_node()
     let reply = get(&alpha, "/primary");
     assert_eq!(role_headers(&reply), ["master", "alpha", "alpha", &term]);
     let left: u64 = reply.line("X-Quorate-Lease-Ms").unwrap().parse().unwrap();
-    assert!((1..=2_000).contains(&left), "{left}");
+    assert!((1..=DEAD_AFTER_MS).contains(&left), "{left}");
     assert_eq!(reply.json()["lease_ms"], left);
 
     let reply = get(&bravo, "/primary");

@@ -231,10 +231,10 @@ fn a_token_stays_valid_after_a_failover_and_is_accepted_by_a_follower() {
     cluster.crash("alpha");
 
     let mut delta = fresh_node(&cluster, "delta", &others[0]);
-    // `join` contacts the members in `token.seeds` in order. Rotate the list so that charlie comes
-    // first. Joining needs a master, and the master has just crashed, so `--wait` allows time for
-    // an election.
-    token.seeds.rotate_left(2);
+    // `join` contacts the members in `token.seeds` in order. Leave only charlie in the list.
+    // Joining needs a master, and the master has just crashed, so `--wait` allows time for an
+    // election.
+    token.seeds.drain(..2);
     let outcome = join(&delta, &token.spell(), &["--wait", "60s"]);
     assert_eq!(outcome.code, 0, "{outcome:?}");
     cluster.hand_to("bravo");

@@ -12,6 +12,7 @@ use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, report};
 use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::cluster_timing::SHORT_LEASE;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::recovering::{
@@ -80,13 +81,14 @@ fn the_old_nodes_elect_no_master_after_a_recovery_with_a_new_key() {
 /// not know their keys.
 #[test]
 fn the_old_nodes_elect_no_master_after_a_recovery_from_a_backup_that_lacks_them() {
-    // Create a cluster that consists of alpha alone, with short timeouts.
+    // Create a cluster that consists of alpha alone. After the recovery, alpha waits for two leases
+    // or for the calls of unknown nodes, whichever takes longer. This test is about the latter.
     let mut cluster = Cluster::unfounded(3);
     let text = cluster.node("alpha").identify(&["--cluster", "shop"]);
-    let timing = "timing: {heartbeat: 200ms, dead_after: 2s, stop: 200ms}\nnodes:\n";
+    let timing = format!("timing: {SHORT_LEASE}\nnodes:\n");
     let file = cluster.place().join("cluster.yaml");
     let backup = cluster.place().join("old.backup");
-    fs::write(&file, text.replace("nodes:\n", timing)).unwrap();
+    fs::write(&file, text.replace("nodes:\n", &timing)).unwrap();
     cluster.node("alpha").found(&file);
     cluster.node("alpha").start();
     await_mastership(cluster.node("alpha"));

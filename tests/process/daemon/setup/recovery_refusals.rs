@@ -8,6 +8,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use crate::support::cluster::Cluster;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::{QUORATE, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -102,8 +103,8 @@ fn a_recovered_node_waits_for_a_full_lease_even_if_it_never_granted_one() {
     let (_, after_key) = state.rsplit_once("\"promise_high_water_ns\":").unwrap();
     let wait_ns = after_key.split(|c: char| !c.is_ascii_digit()).next().unwrap();
 
-    // The wait must be at least the cluster's failure timeout `dead_after`, which is 2 s.
-    assert!(wait_ns.parse::<u64>().unwrap() >= 2_000_000_000, "quiet for {wait_ns} ns");
+    // The wait must be at least the cluster's failure timeout `dead_after`.
+    assert!(wait_ns.parse::<u64>().unwrap() >= DEAD_AFTER_MS * 1_000_000, "quiet for {wait_ns} ns");
 }
 
 /// Two operators run `recover` on two machines at the same time, before either daemon is restarted.

@@ -25,6 +25,7 @@ use quorate_protocol::durable::Durable;
 use rustix::io::Errno;
 
 use crate::support::cluster::{acting, report};
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::command::Outcome;
 use crate::support::fault_injection::FaultyCluster;
 use crate::support::load::side_by_side;
@@ -186,8 +187,7 @@ fn the_cluster_elects_a_master_without_a_restart_once_its_full_disks_have_space(
 
     // Wait for twice the failure timeout `dead_after`. With working disks, that would be enough to
     // elect a master.
-    let dead_after_ms = 2_000;
-    faulty.cluster.let_run_for(&others[0], dead_after_ms * 2);
+    faulty.cluster.let_run_for(&others[0], DEAD_AFTER_MS * 2);
     faulty.cluster.until("no node is master while votes cannot be stored", |view| {
         assert!(others.iter().all(|name| acting(view, name).is_none()));
         Some(())

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::lab::contrib::recipes::eventually;
 use crate::lab::contrib::recipes::inits::{Machine, command};
+use crate::support::cluster_timing::TIMING;
 use crate::support::command::{Outcome, QUORATE};
 use crate::support::installing::SHIPPED;
 
@@ -85,9 +86,11 @@ impl Host {
             text.push_str(&self.machine.must(&format!("{init} {cluster}")));
         }
 
-        let cluster_settings = "timing: {heartbeat: 200ms, dead_after: 2s, stop: 200ms}\n\
-                       election: {policy: lowest-id, failback: never}\nnodes:\n";
-        self.machine.write("opt/cluster.yaml", &text.replace("nodes:\n", cluster_settings));
+        let cluster_settings = format!(
+            "timing: {}\nelection: {{policy: lowest-id, failback: never}}\nnodes:\n",
+            *TIMING
+        );
+        self.machine.write("opt/cluster.yaml", &text.replace("nodes:\n", &cluster_settings));
 
         for (_, path_options) in NODES {
             self.machine

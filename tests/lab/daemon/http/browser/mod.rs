@@ -3,28 +3,27 @@
 //! dependencies of those scripts.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use serde_json::json;
 
 use super::web::{address_of, started};
 use super::{founded, start_monitoring};
 use crate::lab::support::network::require;
+use crate::lab::support::weights;
 use crate::support::cluster::Cluster;
 use crate::support::command::run;
+use crate::support::load::await_room;
 use crate::support::shop::Shop;
 use crate::support::skipping::skip;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/daemon/http/browser");
 const MODULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/browser/node_modules");
 
-/// A lock that lets only one browser run at a time. A browser occupies a whole core, and would
-/// starve the daemons of other tests.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-
 /// Runs the browser script `script` with Node.js, and asserts that it succeeds. The script receives
 /// a JSON list of the cluster's nodes, followed by `arguments`. If the browser tools are not
 /// installed, the test is skipped.
+///
+/// The test must have awaited the room for a browser before it started the cluster.
 pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     if require(&["chromium", "node"]).is_none() {
         return;
@@ -41,12 +40,12 @@ pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
     let nodes = json!(nodes.collect::<Vec<_>>()).to_string();
     let script = format!("{SCRIPTS}/{script}");
 
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     run(&[], ["node", &script, &nodes].iter().chain(arguments)).printed();
 }
 
 #[test]
 fn the_read_only_page_shows_checks_incidents_and_a_failover() {
+    await_room(weights::BROWSER);
     let mut cluster = founded(3);
     start_monitoring(&mut cluster, "checks: [{name: backup, beat: 1h, group: Jobs}]");
     play("read_only.mjs", &cluster, &[]);
@@ -61,16 +60,19 @@ fn play_signed_in(script: &str, cluster: &Cluster, argument: &str) {
 
 #[test]
 fn a_newcomer_gets_an_alert_and_does_the_daily_jobs_by_keyboard() {
+    await_room(weights::BROWSER);
     play_signed_in("daily_jobs.mjs", &started(1, |_| String::new()), "desktop");
 }
 
 #[test]
 fn a_newcomer_gets_an_alert_and_does_the_daily_jobs_on_a_phone() {
+    await_room(weights::BROWSER);
     play_signed_in("daily_jobs.mjs", &started(1, |_| String::new()), "phone");
 }
 
 #[test]
 fn the_forms_need_no_yaml_and_editing_several_checks_creates_one_revision() {
+    await_room(weights::BROWSER);
     if require(&["curl"]).is_some() {
         play_signed_in("forms.mjs", &started(1, |_| String::new()), "phone");
     }
@@ -78,14 +80,14 @@ fn the_forms_need_no_yaml_and_editing_several_checks_creates_one_revision() {
 
 #[test]
 fn the_pages_show_the_findings_and_are_green_only_on_current_reports() {
+    await_room(weights::BROWSER);
     play_signed_in("findings.mjs", &started(1, |_| String::new()), "");
 }
 
 #[test]
 fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
-    // The script expects mastership to move only when it says so, also while Chromium starves the
-    // daemons.
-    let mut cluster = Cluster::timed(3, "{heartbeat: 500ms, dead_after: 10s, stop: 500ms}");
+    await_room(weights::BROWSER);
+    let mut cluster = founded(3);
     let checks = "checks:\n  - name: backup  # the nightly one\n    beat: 1h";
     start_monitoring(&mut cluster, checks);
     play_signed_in("cluster_jobs.mjs", &cluster, "");
@@ -93,6 +95,7 @@ fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
 
 #[test]
 fn many_checks_fit_on_a_screen_and_the_cluster_page_shows_a_failover() {
+    await_room(weights::BROWSER);
     let cluster = started(3, |_| String::new());
     cluster.make_master("alpha");
     let checks = "checks: [{name: job, beat: 1h}]\n";
@@ -106,5 +109,6 @@ fn many_checks_fit_on_a_screen_and_the_cluster_page_shows_a_failover() {
 
 #[test]
 fn an_operator_confirms_the_password_and_publishes_a_page_for_a_group() {
+    await_room(weights::BROWSER);
     play_signed_in("access.mjs", &started(1, |_| String::new()), "");
 }

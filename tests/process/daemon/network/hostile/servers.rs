@@ -22,6 +22,7 @@ use super::peer::Peer;
 use super::session::{framed, message_frame, read_until_closed};
 use super::setup::without;
 use crate::support::cluster::Cluster;
+use crate::support::cluster_timing::DEAD_AFTER_MS;
 use crate::support::time_scale::{PATIENCE, now};
 
 /// Two real daemons, and a listener that the test controls at charlie's address.
@@ -132,15 +133,21 @@ fn daemons_back_off_from_a_server_that_resets_every_connection() {
     let server = HostileServer::open();
     let start_ms = fresh(&server.cluster, &server.target).uptime_ms;
 
-    // Reset every connection for three seconds, measured on the daemon's clock.
+    // Reset every connection for a whole lease, and count those of the first three seconds. The
+    // times are measured on the daemon's clock.
     let mut resets = 0_u32;
     server.listener.set_nonblocking(true).unwrap();
-    while fresh(&server.cluster, &server.target).uptime_ms < start_ms + 3_000 {
+    loop {
+        let elapsed_ms = fresh(&server.cluster, &server.target).uptime_ms - start_ms;
+        if elapsed_ms > DEAD_AFTER_MS {
+            break;
+        }
+
         if let Ok((stream, _)) = server.listener.accept() {
             // With a linger time of zero, closing the socket discards unsent data and sends a
             // reset.
             sockopt::set_socket_linger(&stream, Some(Duration::ZERO)).unwrap();
-            resets += 1;
+            resets += u32::from(elapsed_ms < 3_000);
         }
     }
 

@@ -21,7 +21,7 @@ use quorate_protocol::types::{Hash, Position, StorageId, Term};
 use self::cases::{
     TargetInfo, first_flight, interrupted_handshakes, invalid_tls, send, wrong_keys,
 };
-use super::baseline::{Baseline, log, wait_for_line};
+use super::baseline::{Baseline, fresh, log, wait_for_line};
 use super::correct_replies::Actor;
 use super::peer::{Peer, honest};
 use super::session::{Session, call, framed, id, read_until_closed};
@@ -145,10 +145,18 @@ fn an_unfinished_handshake_times_out_after_five_seconds() {
     // header of a `ClientHello`. The rest is filler.
     let mut record =
         [0x16, 3, 1, 0x40, 0, 1, 0, 0x3f, 0xfc].into_iter().chain(std::iter::repeat(3));
+    let mut lease_ends_ms = Vec::new();
     while slow.write_all(&[record.next().unwrap()]).is_ok() {
+        let status = fresh(&cluster, &target);
+        lease_ends_ms.push(status.uptime_ms + status.lease_left_ms.expect("the target is master"));
+
         std::thread::park_timeout(std::time::Duration::from_millis(50));
         baseline.assert_within_limits(&cluster);
     }
+
+    // The attack is shorter than a lease, so a master that it had blocked would still be master.
+    let renewed_by_ms = lease_ends_ms.last().unwrap().saturating_sub(lease_ends_ms[0]);
+    assert!(renewed_by_ms > 400, "the lease was not renewed during the attack: {lease_ends_ms:?}");
 
     read_until_closed(&mut silent);
     read_until_closed(&mut halfway);
