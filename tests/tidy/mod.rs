@@ -15,6 +15,7 @@ mod seeds;
 mod shape;
 mod skips;
 mod snapshots;
+mod stages;
 mod words;
 
 use crate::support::{pages, shell, source};

@@ -8,6 +8,7 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, EditOutcome, Rejection};
 use crate::membership::{Failback, MemberRole};
 use crate::status::{PromiseReason, TermEnd};
+use crate::tests::short_or_long;
 use crate::tests::sim::configs::{self, Settings};
 use crate::tests::sim::plan::Plan;
 use crate::tests::sim::random::Draw;
@@ -111,10 +112,11 @@ fn a_rebooted_master_does_not_release_its_old_term() {
 /// restarts.
 /// R81
 #[test]
-fn none_of_ten_thousand_failovers_takes_much_longer_than_dead_after() {
+fn none_of_many_failovers_takes_much_longer_than_dead_after() {
     let mut longest = Duration::ZERO;
     let mut split_votes = 0;
-    for seed in 0..10_000 {
+    let seeds = short_or_long(1_000, 10_000);
+    for seed in 0..seeds {
         let mut draw = Draw::new(seed);
         let size = draw.pick(&[3, 3, 5]);
         let mut cluster = with_master(size, Timing::DEFAULT, Failback::Never, seed);
@@ -146,7 +148,7 @@ fn none_of_ten_thousand_failovers_takes_much_longer_than_dead_after() {
     }
 
     println!("longest failover {longest:?}; {split_votes} needed more than one term");
-    assert!(split_votes > 20, "only {split_votes} split votes");
+    assert!(split_votes > seeds / 500, "only {split_votes} split votes");
 }
 
 #[test]

@@ -47,3 +47,9 @@ mod topologies;
 mod transcripts;
 pub(crate) mod undoing;
 mod votes;
+
+/// Returns `long` if the variable `LONG_RUNS` is set, as in `.ci/run lab`. A plain `cargo test` gets
+/// `short`.
+fn short_or_long<T>(short: T, long: T) -> T {
+    if std::env::var_os("LONG_RUNS").is_some() { long } else { short }
+}

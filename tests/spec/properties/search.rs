@@ -1,9 +1,10 @@
 //! Runs every fuzz target on its seed inputs, on saved inputs that a fuzzer has found, and on
-//! thousands of mutations of both.
+//! many mutations of both.
 //!
 //! The random generator has a fixed seed, so every run tries the same inputs. `tests/tools/.fuzz`
 //! searches more deeply.
 
+use std::env;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +15,9 @@ use super::any::Any;
 use super::{TARGETS, Target};
 
 /// The number of mutated inputs for each target.
-const ROUNDS: usize = 2_500;
+const ROUNDS: usize = 500;
+/// The same number if the variable `LONG_RUNS` is set, as in `.ci/run lab`.
+const LONG_ROUNDS: usize = 2_500;
 /// The maximum size of a mutated input, in bytes. Separate tests cover larger inputs.
 const SIZE_MAX: usize = 8 << 10;
 
@@ -126,7 +129,7 @@ fn saved_inputs(target: Target) -> Vec<Vec<u8>> {
     paths.iter().map(|path| std::fs::read(path).expect("a saved input can be read")).collect()
 }
 
-/// Runs the target named `name` on its seeds, its saved inputs and `ROUNDS` mutations. Asserts that
+/// Runs the target named `name` on its seeds, its saved inputs and mutations of both. Asserts that
 /// the parser accepted some of these inputs and rejected some.
 fn search(name: &str) {
     let target =
@@ -136,7 +139,8 @@ fn search(name: &str) {
 
     let mut all = inputs.clone();
     let mut any = Any::from_seed(58);
-    for round in 0..ROUNDS {
+    let rounds = if env::var_os("LONG_RUNS").is_some() { LONG_ROUNDS } else { ROUNDS };
+    for round in 0..rounds {
         // Alternate between two strategies. A single edit of a seed often leaves it valid. Several
         // edits of any input explore more code.
         if round % 2 == 0 {

@@ -33,8 +33,10 @@ use std::panic::catch_unwind;
 
 use crate::mutant::{DISABLED, MonitorRule};
 
-/// The seeds that `cargo test` runs by default.
+/// The seeds of a long run, and those among which a disabled rule must be detected.
 const SEEDS: Range<u64> = 1..501;
+/// The seeds of a plain `cargo test`.
+const FIRST_SEEDS: Range<u64> = 1..61;
 
 /// Runs `scene` with `rule` disabled, and returns whether it panics.
 pub(crate) fn misses(rule: MonitorRule, scene: fn()) -> bool {
@@ -44,9 +46,11 @@ pub(crate) fn misses(rule: MonitorRule, scene: fn()) -> bool {
     outcome.is_err()
 }
 
-/// Returns the range of seeds from `MONITOR_SEEDS`, or the default range.
+/// Returns the range of seeds from `MONITOR_SEEDS`, or the default range. That range is long if the
+/// variable `LONG_RUNS` is set, as in `.ci/run lab`.
 fn seeds() -> Range<u64> {
-    env::var("MONITOR_SEEDS").map_or(SEEDS, |text| {
+    let default = if env::var_os("LONG_RUNS").is_some() { SEEDS } else { FIRST_SEEDS };
+    env::var("MONITOR_SEEDS").map_or(default, |text| {
         let (first, end) = text.split_once("..").expect("MONITOR_SEEDS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     })

@@ -12,10 +12,10 @@
 //! ```
 //!
 //! - `cargo test sim` runs a few hundred seeds and every mutant (the protocol with one rule
-//!   switched off).
+//!   switched off). With `LONG_RUNS=1`, it runs ten times as many seeds.
 //! - `tests/tools/sim/sweep 1..100000` runs many seeds, shows progress, and resumes after an
 //!   interruption.
-//! - `SIM_OPERATORS=1 SIM_SEEDS=1..50001 cargo test sim::sweep::a_thousand` runs only the seeds in
+//! - `SIM_OPERATORS=1 SIM_SEEDS=1..50001 cargo test sim::sweep::every_seed` runs only the seeds in
 //!   which operators found and recover clusters.
 //! - `SIM_SEED=17 cargo test sim::replay -- --nocapture` replays one seed.
 //! - `SIM_SEEDS=1..3001 SIM_HASHES=F cargo test sim::sweep` stores the hashes of these runs in the

@@ -10,14 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, fs, thread};
 
 use super::random::Draw;
+use crate::tests::short_or_long;
 use crate::tests::sim::counters::Counters;
 use crate::tests::sim::plan::Plan;
 use crate::tests::sim::replay::{Verdict, report, seed_verdict, seeds_or};
 use crate::tests::sim::run::run_seed;
 use crate::tests::sim::trace::Detail;
 
-/// The seeds that a plain `cargo test` runs.
-const DEFAULT_SEEDS: Range<u64> = 1..3_001;
 /// The number of seeds between two progress messages.
 const PROGRESS_INTERVAL: u64 = 10_000;
 /// A sweep of at least this many seeds must trigger every kind of event that the simulator counts,
@@ -26,6 +25,11 @@ const COVERAGE_SEEDS_MIN: usize = 1_000;
 
 /// Maps each violated invariant to the seeds that violate it.
 type Violations = BTreeMap<String, BTreeSet<u64>>;
+
+/// Returns the seeds that `SIM_SEEDS` selects, or else the default range.
+fn selected_seeds() -> Range<u64> {
+    seeds_or(short_or_long(1..301, 1..3_001))
+}
 
 /// Whether an environment variable excludes `seed` from the sweep. `SIM_COPIES` limits the sweep to
 /// runs in which machines are copied, `SIM_OPERATORS` to runs with operators, and `SIM_NAT` to runs
@@ -99,8 +103,8 @@ fn sweep(seeds: Range<u64>) -> Totals {
 
 /// F10, F68
 #[test]
-fn a_thousand_seeds_keep_every_promise() {
-    let seeds = seeds_or(DEFAULT_SEEDS);
+fn every_seed_keeps_every_promise() {
+    let seeds = selected_seeds();
     let Totals { counters, violations } = sweep(seeds.clone());
     println!("{counters}");
 
@@ -156,7 +160,7 @@ fn the_same_seed_produces_the_same_trace() {
     assert_ne!(digest(3), digest(5));
 
     let Ok(file) = env::var("SIM_HASHES") else { return };
-    let current = hashes(seeds_or(DEFAULT_SEEDS));
+    let current = hashes(selected_seeds());
     match fs::read_to_string(&file) {
         Ok(stored) => {
             let first_difference = stored.lines().zip(current.lines()).find(|(was, is)| was != is);

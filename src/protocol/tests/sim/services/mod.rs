@@ -45,15 +45,24 @@ use std::{env, thread};
 
 use super::random::Draw;
 use crate::runner::mutant::{DISABLED, RunnerRule};
+use crate::tests::short_or_long;
 use availability::Harm;
 use plan::Plan;
 use world::World;
 
-/// The seeds that a plain `cargo test` runs.
-const SEEDS: Range<u64> = 1..401;
 /// The seeds that are tried while a rule of the runner is disabled. For each rule, at least one of
 /// these seeds must fail.
 const MUTANT_SEEDS: Range<u64> = 1..3001;
+/// For the rules that few seeds depend on, the first seed that fails without the rule. It is tried
+/// first, which saves the search.
+const RECORDED_SEEDS: [(RunnerRule, u64); 6] = [
+    (RunnerRule::Confirmation, 89),
+    (RunnerRule::ConfirmationOnce, 68),
+    (RunnerRule::FailedRunLasts, 127),
+    (RunnerRule::FailedRunIsStored, 673),
+    (RunnerRule::RetryAfterSlowStart, 192),
+    (RunnerRule::FailedStopLasts, 208),
+];
 
 /// The names of counted events that must each occur in at least one seed. Otherwise the test could
 /// pass without ever exercising these cases.
@@ -81,7 +90,7 @@ const EXPECTED: [&str; 18] = [
 /// R132, R133, R139, R220
 #[test]
 fn every_seed_keeps_the_promises_of_services() {
-    let seeds = env::var("SERVICE_SEEDS").map_or(SEEDS, |text| {
+    let seeds = env::var("SERVICE_SEEDS").map_or(short_or_long(1..61, 1..401), |text| {
         let (first, end) = text.split_once("..").expect("SERVICE_SEEDS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     });
@@ -105,8 +114,9 @@ fn every_seed_keeps_the_promises_of_services() {
 fn every_rule_of_the_runner_is_needed() {
     for &rule in RunnerRule::ALL {
         DISABLED.set(Some(rule));
-        let found = MUTANT_SEEDS
-            .into_iter()
+        let recorded = RECORDED_SEEDS.iter().filter(|(it, _)| *it == rule).map(|(_, seed)| *seed);
+        let found = recorded
+            .chain(MUTANT_SEEDS)
             .find_map(|seed| World::new(seed, false).run().err().map(|why| (seed, why)));
         DISABLED.set(None);
 

@@ -32,8 +32,8 @@
 //!
 //! # Running
 //!
-//! `cargo test small_world` takes seconds. With `-- --nocapture` it prints counts and traces. This
-//! command searches further:
+//! `cargo test small_world` takes seconds, and with `LONG_RUNS=1` a minute. With `-- --nocapture` it
+//! prints counts and traces. This command searches further:
 //!
 //! ```text
 //! MODEL_DEVIATIONS=3 MODEL_BEATS=7 cargo test --profile sweep small_world::custom -- --nocapture
@@ -50,6 +50,7 @@ mod state;
 use std::env;
 
 use crate::mutant::Rule;
+use crate::tests::short_or_long;
 use crate::tests::sim::small_world::moves::{Kind, Move};
 use crate::tests::sim::small_world::search::{Bounds, Report, search, trace_of};
 use crate::tests::sim::small_world::state::Small;
@@ -60,15 +61,15 @@ use crate::types::Term;
 /// intervals.
 const ONE_DEVIATION: [(Root, Bounds); 2] =
     [(Root::Founded, bounds(1, 8, &Kind::ALL)), (Root::Settled, bounds(1, 9, &Kind::ALL))];
-/// The two searches with two deviations (faults or operator requests) per execution. Every `cargo
-/// test` runs them. To stay fast, each allows only two kinds of deviation, and lasts at most 4 or 5
-/// heartbeat intervals.
+/// The two searches with two deviations (faults or operator requests) per execution. To stay fast,
+/// each allows only two kinds of deviation, and lasts at most 4 or 5 heartbeat intervals. The second
+/// search needs `LONG_RUNS`.
 const TWO_DEVIATIONS: [(Root, Bounds); 2] = [
     (Root::Settled, bounds(2, 4, &[Kind::Wish, Kind::Death])),
     (Root::Settled, bounds(2, 5, &[Kind::Link, Kind::Death])),
 ];
 /// Mutation tests: each entry is a protocol rule to disable, and a search that must then find a
-/// violation.
+/// violation. The searches with two deviations need `LONG_RUNS`.
 ///
 /// The rules that are not listed are left to the random simulator. Some of them cannot be tested
 /// here, because they need an edit of the timing, a liveness oracle, or finer time steps.
@@ -165,13 +166,18 @@ fn no_single_deviation_violates_an_invariant() {
 
 #[test]
 fn no_pair_of_deviations_violates_an_invariant() {
-    assert_holds(&TWO_DEVIATIONS, 500_000);
+    let searches = short_or_long(&TWO_DEVIATIONS[..1], &TWO_DEVIATIONS);
+    assert_holds(searches, short_or_long(180_000, 500_000));
 }
 
 #[test]
 fn the_search_finds_a_violation_for_each_disabled_rule() {
     let mut survivors = Vec::new();
     for (rule, origin, bounds) in MUTANTS {
+        if bounds.deviations > short_or_long(1, 2) {
+            continue;
+        }
+
         let root = origin.build(Some(rule));
         let report = search(&root, bounds);
         let Some(violation) = &report.violation else {
