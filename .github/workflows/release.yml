@@ -1,4 +1,5 @@
-# Builds the packages for all processors. A tag also attaches them to a draft release.
+# Builds the packages for all processors. A tag also runs all stages of .ci/run, and attaches the packages to a
+# draft release if they pass.
 name: release
 
 on:
@@ -61,9 +62,21 @@ jobs:
           path: target/dist
           if-no-files-found: error
 
+  gate:
+    if: github.ref_type == 'tag'
+    permissions:
+      contents: read
+    uses: ./.github/workflows/stage.yml
+
+  nightly:
+    if: github.ref_type == 'tag'
+    permissions:
+      contents: read
+    uses: ./.github/workflows/nightly.yml
+
   publish:
     if: github.ref_type == 'tag'
-    needs: build
+    needs: [build, gate, nightly]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     # The last two are what an attestation needs (README of actions/attest, "Usage").

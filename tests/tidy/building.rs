@@ -30,7 +30,7 @@ fn the_documentation_names_the_minimum_rust_version_from_cargo_toml() {
 
 #[test]
 fn the_workflows_pin_the_same_compiler() {
-    let workflows = [".github/workflows/check.yml", ".github/workflows/release.yml"];
+    let workflows = [".github/workflows/stage.yml", ".github/workflows/release.yml"];
     let pinned = values(r"RUSTUP_TOOLCHAIN: (\d+\.\d+\.\d+)\n", &workflows);
     assert_eq!(pinned.len(), 1, "{pinned:?}");
 }
