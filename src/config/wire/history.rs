@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 use rustix::fs::OFlags;
@@ -38,18 +38,18 @@ impl EventLog {
     pub fn read(directory: &Path) -> io::Result<Self> {
         // The daemon may rotate the files between the two `open` calls, by renaming the newer file
         // to the older one. Open the newer file first, so that its events are not missed if that
-        // happens. After such a rotation both handles refer to the same file, which must be read
+        // happens. After such a rotation the older file has the same events, which must be read
         // only once.
         let newer = open(&directory.join(FILE))?;
         let older = open(&directory.join(OLDER_FILE))?;
-        let is_same_file = match (&newer, &older) {
-            (Some(newer), Some(older)) => device_and_inode(newer)? == device_and_inode(older)?,
+        let is_rotated = match (&newer, &older) {
+            (Some(newer), Some(older)) => is_rotated(newer, older)?,
             (None, None) => return Err(io::ErrorKind::NotFound.into()),
             (Some(_), None) | (None, Some(_)) => false,
         };
 
         let mut log = Self::default();
-        let older = if is_same_file { None } else { older };
+        let newer = if is_rotated { None } else { newer };
         for file in [older, newer].into_iter().flatten() {
             let mut bytes = Vec::new();
             file.take(READ_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -74,7 +74,7 @@ impl EventLog {
 
 /// Decodes one line as an event. Returns `None` if the line is invalid, has another schema version,
 /// or contains control characters.
-fn event_of(line: &[u8]) -> Option<EventReport> {
+pub fn event_of(line: &[u8]) -> Option<EventReport> {
     let event: EventReport = serde_json::from_slice(line).ok()?;
     (event.schema == SCHEMA && is_plain_event(&event)).then_some(event)
 }
@@ -107,10 +107,12 @@ fn open(path: &Path) -> io::Result<Option<File>> {
     }
 }
 
-fn device_and_inode(file: &File) -> io::Result<(u64, u64)> {
-    use std::os::unix::fs::MetadataExt;
-    let metadata = file.metadata()?;
-    Ok((metadata.dev(), metadata.ino()))
+/// Returns whether `newer` has become the file `older`. A rotation first renames the file, and then
+/// replaces it by a copy that also has earlier events about masters.
+fn is_rotated(newer: &File, older: &File) -> io::Result<bool> {
+    let newer = newer.metadata()?;
+    let older = older.metadata()?;
+    Ok(newer.nlink() == 0 || (newer.dev(), newer.ino()) == (older.dev(), older.ino()))
 }
 
 /// A period during which the cluster had one particular master, or none. `quorate history --json`

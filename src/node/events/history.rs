@@ -5,21 +5,25 @@
 //! latest lines may be missing after a power failure. The election protocol does not depend on
 //! them.
 
+mod rotation;
+
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::OwnedFd;
 
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::EventReport;
-use quorate_config::wire::history::{FILE, FILE_BYTES_MAX, OLDER_FILE};
+use quorate_config::wire::history::{FILE, FILE_BYTES_MAX};
 use quorate_protocol::types::{NodeId, Term};
-use rustix::fs::{FileType, Mode, OFlags, fstat, openat, renameat};
+use rustix::fs::{FileType, Mode, OFlags, fstat, openat};
 
 use crate::events::async_writer::{self, LineFormat, LineWriter, Writer};
 use crate::events::{DaemonEvent, Stamp, report};
 
 /// The length at which messages are truncated, so that no single line fills a large part of a file.
 const MESSAGE_CHARS_MAX: usize = 1000;
+/// The permissions of both files.
+const FILE_MODE: Mode = Mode::RUSR.union(Mode::WUSR).union(Mode::RGRP);
 
 /// The handle through which events are queued for the history.
 #[derive(Clone, Debug)]
@@ -82,7 +86,8 @@ fn line(event: &EventReport) -> String {
 }
 
 /// The two files of the history. Events are appended to the newer file. When that is full, it
-/// replaces the older file, and a new one is started.
+/// replaces the older file, and a new one is started. The last events about masters are carried
+/// over, because outages of checks can fill both files within days.
 #[derive(Debug)]
 pub struct Pages {
     directory: OwnedFd,
@@ -117,7 +122,7 @@ impl Write for Pages {
 
         // Rotate only at the start of a line, so that no event is split between the two files.
         if begins_line && !open.has_room(bytes) {
-            renameat(&self.directory, FILE, &self.directory, OLDER_FILE)?;
+            rotation::rotate(&self.directory)?;
             open = Page::open(&self.directory)?;
         }
 
@@ -135,8 +140,7 @@ impl Page {
         // NONBLOCK prevents a FIFO from blocking the open; regular files ignore it.
         let flags = OFlags::RDWR | OFlags::APPEND | OFlags::CREATE | OFlags::CLOEXEC;
         let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK;
-        let mode = Mode::RUSR | Mode::WUSR | Mode::RGRP;
-        let file = openat(directory, FILE, flags, mode)?;
+        let file = openat(directory, FILE, flags, FILE_MODE)?;
 
         let stat = fstat(&file)?;
         if !FileType::from_raw_mode(stat.st_mode).is_file() {

@@ -138,6 +138,31 @@ fn the_history_is_limited_to_two_files_and_keeps_the_newest_events() {
 }
 
 #[test]
+fn other_events_do_not_push_the_changes_of_master_out_of_the_history() {
+    let test_dir = dir_with_state();
+    let path = test_dir.state_path();
+
+    // Each round writes more than both files can hold.
+    for term in 1..=3 {
+        with_history(&path, |ring| push_master_change(ring, term, Some("bravo")));
+        for _ in 0..6 {
+            with_history(&path, |ring| {
+                for _ in 0..100 {
+                    let event = DaemonEvent::new(Code::HandEditInvalid, "x".repeat(900));
+                    ring.push_daemon_event(event, &node("alpha"), Term(term), Stamp::default());
+                }
+            });
+        }
+    }
+
+    let event_log = EventLog::read(&path).unwrap();
+    let changes = event_log.events.iter().filter_map(|event| event.change.as_ref());
+    assert_eq!(changes.map(|change| change.term).collect::<Vec<_>>(), [1, 2, 3]);
+    assert!(event_log.events.is_sorted_by_key(|event| event.term));
+    assert!((100..600).contains(&event_log.events.len()), "{}", event_log.events.len());
+}
+
+#[test]
 fn a_truncated_history_keeps_its_complete_lines_and_can_be_appended_to() {
     let test_dir = dir_with_state();
     let path = test_dir.state_path();
