@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | systemd | units that stop with it, its triggers, units that only an umbrella starts | the control groups |
 //! | OpenRC | services that only an umbrella needs | the control group, and `RC_SVCNAME` in the environment |
-//! | runit | none | the session of `runsv` |
+//! | runit | none | the session of `runsv`, and that of a `runsv` that was killed |
 //!
 //! An *umbrella* is a unit that does nothing but start other units. A *trigger* is a systemd unit
 //! that activates another unit, such as a socket or a timer.
@@ -267,7 +267,8 @@ enum UnitState {
     Stopped,
     /// The unit is starting or stopping, or its state cannot be classified.
     Changing,
-    /// OpenRC considers the service started, but the service's process is gone.
+    /// OpenRC considers the service started, but the service's process is gone. Under runit, the
+    /// service has outlived its `runsv`.
     Crashed,
 }
 

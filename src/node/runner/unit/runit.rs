@@ -2,9 +2,13 @@
 //!
 //! runit tracks only the one process that it started. Processes that are left behind, such as the
 //! workers of a killed nginx, are found by their session: `runsvdir -P` gives each `runsv` a
-//! session of its own (runsvdir(8)).
+//! session of its own (runsvdir(8)). If `runsv` itself is killed, the whole service is left behind.
+//! The module `old_session` finds this *old copy*.
+
+mod old_session;
 
 use std::fs;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use quorate_system::init::Init;
@@ -12,9 +16,10 @@ use quorate_system::procfs::{Process, Snapshot, name_of};
 use rustix::fs::{Mode, OFlags, open};
 use rustix::process::Signal;
 
+use self::old_session::Session;
 use super::{
-    RUNIT_DIRECTORIES, UnitState, UnitStop, capture, failure_text, missing, signal_all,
-    starts_at_boot, stdout, succeeds,
+    KILLED_WITHIN, RUNIT_DIRECTORIES, UnitState, UnitStop, capture, failure_text, missing, repeat,
+    signal_all, starts_at_boot, stdout, succeeds,
 };
 
 /// If a service's process is at least this many seconds old when `sv start` gives up, it has stayed
@@ -27,6 +32,9 @@ const OUTLASTED_S: u64 = 6;
 /// merely slow to start, so the command is repeated. A longer timeout (`sv -w`) would do too, but a
 /// service that keeps crashing would then be noticed later.
 pub(super) fn start(name: &str) -> Result<bool, String> {
+    repeat(KILLED_WITHIN, || kill_old_copy(name))?;
+    record_session(name)?;
+
     while !succeeds(&["sv", "start", name])? {
         let status_line = status(name).unwrap_or_default();
         let is_still_starting = status_line.starts_with("run:")
@@ -56,11 +64,20 @@ pub(super) fn log_file(name: &str) -> Option<PathBuf> {
 
 /// Returns the state of the service. If `sv status` fails, the service counts as changing.
 pub(super) fn state(name: &str) -> Result<UnitState, String> {
-    Ok(status(name).map_or(UnitState::Changing, |line| state_in(&line)))
+    // A new runsv starts a second copy by itself, unless the service has a `down` file.
+    if !old_copy(name)?.is_empty() {
+        return Ok(UnitState::Crashed);
+    }
+
+    let state = status(name).map_or(UnitState::Changing, |line| state_in(&line));
+    if state == UnitState::Running && abandoned_session(name)?.is_some() {
+        record_session(name)?;
+    }
+    Ok(state)
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
-    Ok(is_down(name)? && orphans(name)?.is_empty())
+    Ok(is_down(name)? && orphans(name)?.is_empty() && old_copy(name)?.is_empty())
 }
 
 /// Returns a fingerprint of everything that determines the results of [`state`] and [`is_stopped`].
@@ -77,7 +94,8 @@ pub(super) fn traces(name: &str) -> Option<String> {
 
     let is_reported_down = status.last() == Some(&0);
     let orphans = if is_reported_down { orphans(name).ok()? } else { Vec::new() };
-    Some(format!("{status:?} {orphans:?}"))
+    let old_copy = old_copy(name).ok()?;
+    Some(format!("{status:?} {orphans:?} {old_copy:?}"))
 }
 
 /// Returns the path of the `run` script that runsv(8) starts.
@@ -114,11 +132,13 @@ pub(super) struct RunitStop<'a> {
     name: &'a str,
     /// Whether `sv down` has succeeded.
     has_asked: bool,
+    /// Whether an old copy of the service has been sent SIGTERM.
+    has_asked_old_copy: bool,
 }
 
 impl<'a> RunitStop<'a> {
     pub(super) fn new(name: &'a str) -> Self {
-        Self { name, has_asked: false }
+        Self { name, has_asked: false, has_asked_old_copy: false }
     }
 }
 
@@ -130,6 +150,20 @@ impl UnitStop for RunitStop<'_> {
             self.has_asked = capture(&["sv", "down", name])?.status.success();
         }
 
+        // No runsv passes the request on to an old copy. Send it the signals of `sv down`.
+        let old_copy = old_copy(name)?;
+        if let Some(pid) = old_copy.first() {
+            if !std::mem::replace(&mut self.has_asked_old_copy, true) {
+                signal_all(&old_copy, Signal::TERM);
+                signal_all(&old_copy, Signal::CONT);
+            }
+            return Err(left_by_runsv(name, *pid));
+        }
+        // From now on, the id of the old session can be reused.
+        if abandoned_session(name)?.is_some() {
+            old_session::forget(name).map_err(|error| record_failure(name, &error))?;
+        }
+
         if !is_down(name)? {
             return Err(format!("{name} has not stopped"));
         }
@@ -138,11 +172,12 @@ impl UnitStop for RunitStop<'_> {
         signal_all(&orphans, Signal::KILL);
         match orphans.first() {
             Some(pid) => Err(format!("{name} has left the process {pid}")),
-            None => Ok(()),
+            None => old_session::forget(name).map_err(|error| record_failure(name, &error)),
         }
     }
 
     fn kill(&mut self) -> Result<(), String> {
+        signal_all(&old_copy(self.name)?, Signal::KILL);
         capture(&["sv", "kill", self.name])?;
         self.ask()
     }
@@ -173,6 +208,46 @@ fn state_in(status_line: &str) -> UnitState {
 fn is_down(name: &str) -> Result<bool, String> {
     let pid = || fs::read_to_string(directory(name)?.join("supervise/pid")).ok();
     Ok(state_in(&status(name)?) == UnitState::Stopped && pid().is_none_or(|it| it.is_empty()))
+}
+
+/// Records the session of the service's runsv, so that the service can be found if runsv is killed.
+fn record_session(name: &str) -> Result<(), String> {
+    let all = snapshot()?;
+    if let Some(runsv) = runsv(name, &all).filter(|it| it.session == it.pid)
+        && let Err(error) = old_session::record(name, runsv)
+    {
+        // A user other than root cannot write the record, but may still control a service.
+        let why = record_failure(name, &error);
+        writeln!(io::stderr(), "quorate: {name} will not be found if its runsv is killed: {why}")
+            .ok();
+    }
+    Ok(())
+}
+
+fn abandoned_session(name: &str) -> Result<Option<Session>, String> {
+    Session::abandoned(name).map_err(|error| record_failure(name, &error))
+}
+
+/// Returns the processes of the service that have outlived their runsv.
+fn old_copy(name: &str) -> Result<Vec<i32>, String> {
+    let Some(session) = abandoned_session(name)? else { return Ok(Vec::new()) };
+    let all = snapshot()?;
+    Ok(session.survivors(&all, runsv(name, &all)))
+}
+
+/// Kills the processes of the service that have outlived their runsv. Succeeds if there were none.
+fn kill_old_copy(name: &str) -> Result<(), String> {
+    let old_copy = old_copy(name)?;
+    signal_all(&old_copy, Signal::KILL);
+    old_copy.first().map_or(Ok(()), |pid| Err(left_by_runsv(name, *pid)))
+}
+
+fn left_by_runsv(name: &str, pid: i32) -> String {
+    format!("a killed runsv of {name} has left the process {pid}")
+}
+
+fn record_failure(name: &str, error: &io::Error) -> String {
+    format!("cannot use {}: {error}", old_session::path_of(name).display())
 }
 
 /// Returns the service's leftover processes, which are found by sharing a session with its runsv.

@@ -113,6 +113,62 @@ fn the_workers_of_a_service_of_runit_are_killed_with_it_and_its_logger_is_not() 
     assert_eq!((machine.count("worker"), machine.must("pgrep -x logger")), (0, logger));
 }
 
+/// Kills the runsv of the service `shop`, and waits until runsvdir has replaced it.
+fn replace_runsv(machine: &Machine) {
+    machine.kill("^runsv.shop");
+    eventually("a new runsv runs", || machine.run("sv status shop").code == 0);
+}
+
+#[test]
+fn a_service_that_has_outlived_its_runsv_is_ended_before_a_start_and_at_a_stop() {
+    for program in [WILLING, STUBBORN] {
+        let Some(machine) = Machine::alone("runit") else { return };
+        machine.define("shop", program);
+
+        for _ in 0..2 {
+            run_hook(&machine, "shop master master cluster");
+            assert_eq!(machine.count_started("shop"), 1);
+            replace_runsv(&machine);
+            machine.hook("shop check master cluster").refused(1, &["crashed"]);
+        }
+
+        run_hook(&machine, "shop backup backup cluster");
+        assert_eq!(machine.count("shop"), 0);
+    }
+}
+
+#[test]
+fn a_stranger_that_has_got_the_session_id_of_a_killed_runsv_is_left_alone() {
+    // The stranger leads its session, or has gone into the background like a daemon.
+    for ending in ["", "&"] {
+        let Some(machine) = Machine::alone("runit") else { return };
+        machine.install("usr/local/bin/stranger", std::path::Path::new("/bin/sleep"));
+        machine.define("shop", WILLING);
+        run_hook(&machine, "shop master master cluster");
+        assert_eq!(machine.count_started("shop"), 1);
+
+        let old = machine.must("pgrep -fx runsv.shop");
+        let old = old.trim();
+        replace_runsv(&machine);
+        // The machine's /proc/sys is read-only. `ns_last_pid` affects only its own process ids.
+        let script = format!(
+            "set -e
+             mkdir /run/proc
+             mount -t proc none /run/proc
+             while pkill -KILL -s {old}; do sleep 0.1; done
+             echo $(({old} - 1)) >/run/proc/sys/kernel/ns_last_pid
+             setsid sh -c 'exec /usr/local/bin/stranger 1000 {ending}' </dev/null >/dev/null 2>&1 &"
+        );
+        machine.write("reuse", &script);
+        machine.must("sh /reuse");
+        eventually("the stranger runs", || machine.count("stranger") == 1);
+        let stranger = machine.must(&format!("pgrep -s {old} -x stranger"));
+
+        run_hook(&machine, "shop backup backup cluster");
+        assert_eq!(machine.must("pgrep -x stranger"), stranger);
+    }
+}
+
 #[test]
 fn a_service_that_a_real_init_does_not_know_is_not_started() {
     for_each_init(|machine, _| {
