@@ -11,7 +11,7 @@ use quorate_config::settings::service::{self, STOPPED_KEY};
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::wire::control::Request;
 use quorate_config::wire::services::{ServiceReport, ServiceRequest, ServiceState};
-use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
 use super::file::{file_of, read};
@@ -20,7 +20,7 @@ use crate::args::Args;
 use crate::client::{self, ClientError};
 use crate::command::{Parsed, action};
 use crate::edit::change::Change;
-use crate::takeover::Takeover;
+use crate::takeover::{Takeover, WATCH_FOR};
 use crate::terminal::console::{Console, Outcome};
 
 /// How long a command waits for a service to stop or to start.
@@ -43,6 +43,7 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         let report = fetch_report(&paths.socket, &name);
         let exists = report.is_ok();
+        let steady_on = report.as_ref().ok().and_then(steady_node);
 
         // Fail if the service does not exist, with one exception. A service that was removed while
         // stopped stays in cluster.yaml's list of stopped services. `service start` may be used to
@@ -59,9 +60,26 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
             return Ok(code);
         }
 
+        // A service that was running already need not be watched for a crash.
+        if !is_stop
+            && !deletes_entry
+            && let Some(node) = steady_on
+        {
+            console.print(&format!("{name} is running on {node}\n"))?;
+            return Ok(Exit::Done.code());
+        }
+
         let expected = if is_stop { ServiceState::Stopped } else { ServiceState::Running };
         await_state(&paths.socket, &name, expected, None, console).map(Exit::code)
     })
+}
+
+/// Returns the node on which `service` has been running for as long as a start would be watched.
+fn steady_node(service: &ServiceReport) -> Option<String> {
+    let since = humantime::parse_rfc3339(service.since.as_deref()?).ok()?;
+    let now = humantime::parse_rfc3339(&clock::wall_text()).ok()?;
+    let is_steady = service.state == ServiceState::Running && now >= since + WATCH_FOR;
+    service.node.clone().filter(|_| is_steady)
 }
 
 /// Returns whether cluster.yaml lists the service `name` as stopped.
