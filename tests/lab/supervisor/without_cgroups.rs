@@ -136,7 +136,7 @@ fn the_daemon_finds_and_kills_a_process_left_by_a_killed_client_and_supervisor()
     });
     let node = &stage.cluster.nodes[0];
     eventually("the daemon logs the end of the processes", || {
-        node.log().contains("all processes of term").then_some(())
+        node.log().contains("none of its processes is left").then_some(())
     });
 }
 

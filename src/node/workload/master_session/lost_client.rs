@@ -109,7 +109,7 @@ impl MasterSession {
             }
         }
 
-        log::info!("all processes of term {} have exited", due.term.0);
+        log::info!("a client has ended in term {}, and none of its processes is left", due.term.0);
         self.await_addresses(lost_at);
         self.driver.report_processes_dead(self.id, due.term);
     }
