@@ -31,7 +31,8 @@ use quorate_system::journal;
 use quorate_system::procfs::Process;
 use rustix::fs::Mode;
 use rustix::process::{
-    Pid, Signal, chdir, getpid, getppid, set_parent_process_death_signal, setpgid, setsid, umask,
+    Pid, Signal, chdir, getpid, getppid, set_child_subreaper, set_parent_process_death_signal,
+    setpgid, setsid, umask,
 };
 use serde::{Deserialize, Serialize};
 
@@ -319,6 +320,12 @@ impl Place {
                 inherited_fds::close_all()?;
                 umask(Mode::WGRP | Mode::WOTH);
                 setpgid(None, None)?;
+                // The program adopts its own orphans while it runs. The process that started it
+                // would kill them as leftovers, although the program may need them: BusyBox's
+                // `timeout` leaves its work to an orphan (coreutils/timeout.c). The attribute
+                // survives execve (prctl(2), PR_SET_CHILD_SUBREAPER). Most programs have no orphans,
+                // so the program also runs if an emulator refuses the call.
+                set_child_subreaper(Some(getpid())).ok();
             }
             Self::Apart => {
                 inherited_fds::close_all()?;

@@ -657,7 +657,7 @@ impl Runner {
                 SIGHUP => self.handle(Input::Reload),
                 SIGINT | SIGTERM => self.handle(Input::Exit),
                 // SIGCHLD: kill and reap orphans, such as a background process that a probe has
-                // left behind.
+                // left behind. The runner adopts the orphans of a probe only when the probe ends.
                 _ => drop(self.host.steps.orphans.clear()),
             }
         }

@@ -51,6 +51,8 @@ use crate::runner::unit::watch::{TraceChange, UnitWatch};
 /// The maximum interval between the runs of a check while its service is starting, that is, until
 /// the check first passes.
 const STARTING_INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest interval between two changes of the message of a probe that keeps failing.
+const MESSAGE_INTERVAL: Duration = Duration::from_secs(30);
 /// How often the files and processes that indicate a unit's state are read.
 pub(super) const UNITS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -144,19 +146,21 @@ impl ProbeThread<ProbeState> {
 /// | initial state | `Passes`, so that the service's start does not wait | `Unknown` |
 /// | failures during the grace period | count | are ignored until the first pass |
 /// | state while it fails | `Inconclusive` | `Fails` |
-/// | message while it fails | the latest | the first |
+/// | a new message while it fails | is published at once | is published at most every `MESSAGE_INTERVAL` |
 struct ProbeCounter {
     probe: ServiceProbe,
     /// Counts the passes and failures in a row, and turns them into a `Health`.
     rise_fall: RiseFall,
     /// When the grace period ends. Only a `check` probe has one.
     grace: Option<Deadline>,
+    /// The earliest time at which the message of a failing probe may be replaced again.
+    next_message: Option<Deadline>,
 }
 
 impl ProbeCounter {
     fn health(probe: &ServiceProbe) -> Self {
         let rise_fall = RiseFall::new(probe.rises, probe.fails);
-        Self { probe: probe.clone(), rise_fall, grace: None }
+        Self { probe: probe.clone(), rise_fall, grace: None, next_message: None }
     }
 
     fn check(probe: &ServiceProbe, grace: Duration) -> Self {
@@ -164,7 +168,12 @@ impl ProbeCounter {
         // it then takes `fails` failures in a row for the probe to count as failing.
         let mut rise_fall = RiseFall::new(probe.rises, probe.fails);
         rise_fall.count(true);
-        Self { probe: probe.clone(), rise_fall, grace: Some(Deadline::after(grace)) }
+        Self {
+            probe: probe.clone(),
+            rise_fall,
+            grace: Some(Deadline::after(grace)),
+            next_message: None,
+        }
     }
 
     fn only_alerts(&self) -> bool {
@@ -215,11 +224,19 @@ impl ProbeCounter {
 
     /// Returns whether the state `new` has to be published in place of `current`.
     ///
-    /// Normally a new error message alone is no reason to publish, because the message may differ
-    /// in every run, for example if it contains a time. A probe with `on_fail: alert` is the
-    /// exception: it may fail for days, so its message is kept up to date.
-    fn should_replace(&self, current: &ProbeState, new: &ProbeState) -> bool {
-        if self.only_alerts() { current != new } else { discriminant(current) != discriminant(new) }
+    /// The message may differ in every run, for example if it contains a time. All nodes store the
+    /// reason why a node cannot run a service, so a new message alone is published only at
+    /// intervals.
+    fn should_replace(&mut self, current: &ProbeState, new: &ProbeState) -> bool {
+        if self.only_alerts() || discriminant(current) != discriminant(new) {
+            return current != new;
+        }
+
+        let is_due = current != new && self.next_message.is_none_or(Deadline::has_passed);
+        if is_due {
+            self.next_message = Some(Deadline::after(MESSAGE_INTERVAL));
+        }
+        is_due
     }
 }
 

@@ -14,7 +14,7 @@ use quorate_config::wire::services::{LocalService, RunnerPhase, ServiceState};
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 
-use super::{NO_RUNNER, Services, State};
+use super::{HANGING_RUNNER, NO_RUNNER, NOT_ACTING, Services, State};
 use crate::core::objections::ObjectionSource;
 
 /// How long the service runner may take to answer a ping. This is also the minimum time between two
@@ -36,9 +36,17 @@ impl State {
 
 impl Services {
     /// Pings the service runner. Without pings, a follower would not notice that its runner hangs.
+    ///
+    /// A follower is unfit to be master while the answer is overdue. A master does not become unfit
+    /// for that, because its lease already limits how long its runner can hang.
     pub(crate) fn ping(&self) {
+        let is_follower = self.acting_term() == NOT_ACTING;
         let mut state = self.lock();
-        if state.is_attached
+        if is_follower && state.is_ping_overdue() && !state.does_runner_hang {
+            state.does_runner_hang = true;
+            drop(state);
+            self.update_objections();
+        } else if state.is_attached
             && !state.awaits_ping()
             && state.ping_deadline.is_none_or(Deadline::has_passed)
         {
@@ -61,7 +69,7 @@ impl Services {
         // There is at most one finding about the runner itself.
         let mut findings = Vec::new();
         if state.is_ping_overdue() {
-            let message = format!("on {node}, the service runner does not answer");
+            let message = format!("on {node}, {HANGING_RUNNER}");
             let advice = format!("restart the service quorate-services on {node}");
             findings.push(Finding::fault(Code::RunnerDown, message, advice));
         } else if let Some((_, why)) = objection {
@@ -116,8 +124,10 @@ fn failed_run_finding(node: &NodeId, name: &str, service: &LocalService) -> Opti
     let message = format!("service {name} failed when {node} last ran it");
     let detail = format!(": {}", failure.detail());
     if service.is_failure_shared {
-        let advice =
-            format!("no repair is needed: {name} then failed on the master too, and works again");
+        let advice = format!(
+            "{name} then failed on the master too, and works again; if you repaired it only there, \
+             repair {node} too"
+        );
         let notice = Finding::new(Weight::Notice, Code::StartFailed, message, advice);
         return Some(notice.with_detail(&detail).of(name));
     }

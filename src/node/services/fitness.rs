@@ -5,7 +5,7 @@
 //!
 //! | source | objects when |
 //! |---|---|
-//! | `ServiceRunner` | the service runner is needed, but is absent, starting, exiting or broken |
+//! | `ServiceRunner` | the service runner is needed, but is absent, starting, exiting, broken or hanging |
 //! | `Services` | the runner reports that some services would not work on this node |
 //! | `MissingServices` | the cluster has services for which this node has no service file |
 
@@ -17,7 +17,7 @@ use quorate_protocol::fitness::{ServiceFitness, Unfitness};
 use quorate_protocol::runner::knowledge;
 use quorate_protocol::types::Label;
 
-use super::{NO_RUNNER, Services, State};
+use super::{HANGING_RUNNER, NO_RUNNER, Services, State};
 use crate::core::objections::{Objection, ObjectionSource};
 
 impl Services {
@@ -72,6 +72,10 @@ impl Services {
 /// `previous` is the kind of reason that this function last returned. After the runner has
 /// disconnected, `previous` shows whether that was an announced exit or a crash.
 fn runner_objection(state: &State, previous: Option<Unfitness>) -> Option<Objection> {
+    if state.does_runner_hang && needs_runner(state) {
+        return Some(Objection { unfitness: Unfitness::Broken, reason: HANGING_RUNNER.to_owned() });
+    }
+
     let reason = match &state.last_report {
         Some(report) => report.obstacle.as_deref()?,
         None => NO_RUNNER,

@@ -64,6 +64,7 @@ const ORDERS_MAX: usize = 64;
 /// The value of `NodeServices::term` for a node that does not act as master.
 const NOT_ACTING: u64 = 0;
 const NO_RUNNER: &str = "the service runner is not running";
+const HANGING_RUNNER: &str = "the service runner does not answer";
 const OLDER_RUNNER: &str = "the service runner is of an earlier release: restart quorate-services";
 
 /// The daemon's handle for service management, which all of its threads share.
@@ -111,6 +112,7 @@ pub struct Services {
 /// | `reloads`, `runner_grace_until` | `reload`; `detach` clears `runner_grace_until` |
 /// | `missing`, `outdated` | each round of the thread in `comparison` |
 /// | `ping_number`, `ping_deadline` | `ping` in `findings` |
+/// | `does_runner_hang` | set by `ping`, cleared by `apply_report` and `detach` |
 /// | `orders` | filled by any thread; emptied by the session, which sends them, and by `detach` |
 /// | `text_answer` | set by the session, taken by `text_in_force` in `sharing` |
 /// | `abandoned_steps` | set by `start`, cleared by `apply_report` or `apply_confirmation` |
@@ -138,6 +140,9 @@ struct State {
     ping_number: u64,
     /// The deadline for the service runner's answer to the last ping. `None` before the first ping.
     ping_deadline: Option<Deadline>,
+    /// Whether the service runner has missed that deadline while this node was a follower, and has
+    /// not reported since.
+    does_runner_hang: bool,
     /// For each running service, when to start checking which machines on the network reply for the
     /// service's IP addresses.
     answers_current: evidence::AnswersCurrent,

@@ -282,6 +282,7 @@ impl Services {
         let mut state = self.lock();
         state.is_attached = false;
         state.last_report = None;
+        state.does_runner_hang = false;
         state.runner_grace_until = None;
         state.orders.clear();
 

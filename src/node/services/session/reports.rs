@@ -21,11 +21,14 @@ impl Services {
         drop(state);
         self.update_cleanup_state(report);
 
-        // If only the `ping` counter has changed since the previous report, there is nothing more
-        // to do.
-        let previous = self.lock().replace_report(report);
+        let mut state = self.lock();
+        let previous = state.replace_report(report);
+        let was_hanging = std::mem::take(&mut state.does_runner_hang);
+        drop(state);
+
+        // Usually only the `ping` counter has changed since the previous report.
         let previous = previous.map(|previous| RunnerReport { ping: report.ping, ..previous });
-        if previous.as_ref() == Some(report) {
+        if previous.as_ref() == Some(report) && !was_hanging {
             return;
         }
         let previous = previous.unwrap_or_default();

@@ -2,13 +2,17 @@
 //! report) that reaches the other nodes and the alert contacts.
 
 use std::fs;
+use std::path::PathBuf;
 
+use quorate_config::wire::services::ServiceState;
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
 use crate::lab::support::findings::{await_all_is_well, await_cause};
 use crate::support::command::make_executable;
+use crate::support::growing_file::whole_lines;
 use crate::support::polling::eventually;
+use crate::support::services::ONE;
 use crate::support::shop::Shop;
 
 /// M25
@@ -48,6 +52,35 @@ fn a_hanging_service_runner_on_a_follower_is_detected() {
 
     kill_process(runner, Signal::CONT).unwrap();
     await_all_is_well(scene.node(master));
+}
+
+/// R175
+#[test]
+fn a_follower_whose_runner_hangs_is_passed_over_until_the_runner_answers() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start("run: {command: [STEP, a, stay]}\n");
+    // The policy prefers the follower that hangs.
+    let hanging = usize::from(old == 0);
+    let sound = 3 - old - hanging;
+    let runner = scene.runner(hanging);
+    kill_process(runner, Signal::STOP).unwrap();
+    await_cause(scene.node(old), &format!("runner-down on {}", scene.name(hanging)));
+    eventually("the master knows that the follower is not eligible", || {
+        let status = scene.status(old)?;
+        status
+            .peers
+            .iter()
+            .find(|it| it.id == scene.name(hanging) && it.healthy == Some(false))
+            .map(drop)
+    });
+
+    scene.node(old).ask(&["transfer"]).printed();
+    let web = scene.until(old, "web runs", |it| it.state == ServiceState::Running);
+    assert_eq!(web.node.as_deref(), Some(scene.name(sound)));
+
+    kill_process(runner, Signal::CONT).unwrap();
+    await_all_is_well(scene.node(sound));
+    scene.node(sound).ask(&["transfer", scene.name(hanging)]).printed();
 }
 
 /// R265
@@ -103,4 +136,52 @@ fn invalid_configuration_files_are_detected_without_a_reload() {
     let settings = scene.node(third).home.join("node.yaml");
     fs::write(&settings, fs::read_to_string(&settings).unwrap() + "lisen: x\n").unwrap();
     await_cause(scene.node(master), &format!("not-reloaded/node on {}", scene.name(third)));
+}
+
+#[test]
+fn a_health_probe_that_keeps_failing_shows_its_present_reason() {
+    let mut scene = ServiceCluster::new();
+    let probe = scene.file("probe");
+    let reason = scene.file("reason");
+    fs::write(&probe, format!("#!/bin/sh\n! cat {} >&2\n", reason.display())).unwrap();
+    make_executable(&probe);
+    let health = format!("health: {{command: [{}], every: 1s, fails: 1}}\n", probe.display());
+    let master = scene.start(&format!("{ONE}{health}"));
+
+    for text in ["the share is away", "the disk is full"] {
+        fs::write(scene.file("next"), text).unwrap();
+        fs::rename(scene.file("next"), &reason).unwrap();
+        scene.until(master, text, |web| {
+            web.nodes.iter().all(|node| node.obstacle.as_ref().is_some_and(|it| it.contains(text)))
+        });
+    }
+}
+
+/// The probe's helper is an orphan in a session of its own, like the watcher of BusyBox's `timeout`.
+#[test]
+fn the_orphans_of_a_probe_live_as_long_as_the_probe() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start(ONE);
+    let probe = scene.file("probe");
+    let script = r#"#!/bin/sh
+        cd "$(dirname "$0")"
+        [ ! -e finish ] || exit 0
+        (setsid sh -c 'echo $$ >helper; exec sleep 600' </dev/null >/dev/null 2>&1 &)
+        until [ -e finish ]; do sleep 0.05; done"#;
+    fs::write(&probe, script).unwrap();
+    make_executable(&probe);
+    let health = format!("health: {{command: [{}], timeout: 1m}}\n", probe.display());
+    scene.define(master, "slow", &health);
+    kill_process(scene.runner(master), Signal::HUP).unwrap();
+    let helper = eventually("the helper runs", || {
+        let pid: u32 = whole_lines(scene.file("helper")).ok()?.trim().parse().ok()?;
+        Some(PathBuf::from(format!("/proc/{pid}")))
+    });
+
+    // The runner reaps a child and kills leftovers when a step ends.
+    scene.node(master).ask(&["service", "stop", "web"]).printed();
+    assert!(helper.exists());
+
+    scene.order("finish");
+    eventually("the helper has been killed", || (!helper.exists()).then_some(()));
 }
