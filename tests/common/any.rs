@@ -276,6 +276,7 @@ impl<'a> Any<'a> {
                 _ => None,
             },
             doubt: self.is_so().then_some(Doubt::Outdated),
+            is_excused: self.is_so(),
             failbacks: self.is_so().then(|| UnhelpfulMoves { term: Term(self.number()), count: 2 }),
             outage: self.is_so().then(|| OutageReport {
                 services: [self.name().as_str().into()].into(),

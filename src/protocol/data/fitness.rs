@@ -33,6 +33,9 @@ pub struct Suitability {
     pub(crate) failed_runs: BTreeSet<Label>,
     /// A further reason, besides those above, why the node might not run the services well.
     pub(crate) doubt: Option<Doubt>,
+    /// Whether a service failed when the node last ran it, for a cause that seemed to affect all
+    /// nodes (R177). The cause may also have been repaired on the master alone.
+    pub(crate) is_excused: bool,
 }
 
 /// Why a node is unfit to lead.

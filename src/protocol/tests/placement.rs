@@ -223,8 +223,13 @@ fn after_an_hour_down() -> TestCluster {
 fn reboot(cluster: &mut TestCluster, node: usize, afterwards: Fitness) {
     cluster.crash(node);
     cluster.run_for(SECOND * 5);
+
+    // A simulated node is fit when it starts. A real node with services never claims that.
+    cluster.isolate(node);
     cluster.restart(node);
     cluster.report_fitness(node, afterwards);
+    cluster.run_for(SECOND / 10);
+    cluster.heal();
     cluster.run_for(SECOND * 10);
 }
 
@@ -236,6 +241,75 @@ fn a_node_repaired_by_a_reboot_takes_over_however_old_the_outage_is() {
     assert_eq!(cluster.acting(), Some(B), "a reboot that does not help changes nothing");
 
     reboot(&mut cluster, A, all_healthy());
+    assert_eq!(cluster.acting(), Some(A));
+}
+
+/// Returns a cluster in which `cache` is down on the master `A`, and the services `broken_on_b`
+/// failed when `B` was tried a minute ago. `C` cannot run `cache`.
+fn after_a_try_of_b(broken_on_b: &[&str]) -> TestCluster {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.report_fitness(C, with_failing_probes(&["cache"]));
+    cluster.report_fitness(A, cache_down());
+    cluster.await_master(B);
+
+    cluster.report_fitness(A, cache_failed_last_run());
+    cluster.report_fitness(B, with_services_down(broken_on_b));
+    cluster.run_for(SECOND);
+    cluster.ask(B, transfer(A));
+    cluster.await_master(A);
+
+    cluster.report_fitness(B, with_failed_runs(broken_on_b));
+    cluster.report_fitness(A, cache_down());
+    cluster.assert_only_acting(A, MINUTE);
+    cluster
+}
+
+/// R200
+#[test]
+fn a_restart_brings_no_try_forward_that_would_break_a_working_service() {
+    let mut cluster = after_a_try_of_b(&["cache", "web"]);
+    reboot(&mut cluster, B, with_failed_runs(&["cache", "web"]));
+    cluster.assert_only_acting(A, MINUTE * 3);
+
+    // The usual wait of five minutes still leads to a try.
+    cluster.run_for(MINUTE);
+    assert_eq!(cluster.acting(), Some(B));
+}
+
+/// R200
+#[test]
+fn a_node_on_which_only_the_broken_service_has_failed_is_tried_after_its_restart() {
+    let mut cluster = after_a_try_of_b(&["cache"]);
+    reboot(&mut cluster, B, cache_failed_last_run());
+    assert_eq!(cluster.acting(), Some(B));
+}
+
+/// R200
+#[test]
+fn a_service_that_fails_anew_beside_a_slow_start_begins_a_new_outage() {
+    // `mail` has failed on `B` long ago.
+    let mut cluster = TestCluster::led_by_a(3);
+    report(&mut cluster, [all_healthy(), all_healthy(), with_failing_probes(ALL)]);
+    cluster.ask(A, transfer(B));
+    cluster.await_master(B);
+    cluster.report_fitness(B, with_services_down(&["mail"]));
+    cluster.await_master(A);
+
+    // The probe of `cache` fails on all nodes for an hour, and then passes on `B`.
+    cluster.report_fitness(B, with_failing_probes(&["cache"]));
+    cluster.run_for(MINUTE * 2);
+    cluster.report_fitness(A, with_failing_probes(&["cache"]));
+    cluster.run_for(MINUTE * 60);
+    cluster.report_fitness(B, starting(all_healthy(), "mail"));
+    cluster.await_master(B);
+    cluster.report_fitness(A, all_healthy());
+
+    // `cache` works on `B` while `mail` recovers, and fails at the end of that recovery.
+    cluster.assert_only_acting(B, MINUTE * 10);
+    cluster.report_fitness(B, starting(cache_down(), "mail"));
+    cluster.run_for(SECOND);
+    cluster.report_fitness(B, cache_down());
+    cluster.run_for(SECOND);
     assert_eq!(cluster.acting(), Some(A));
 }
 

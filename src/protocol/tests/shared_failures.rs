@@ -6,10 +6,13 @@
 
 use core::time::Duration;
 
+use super::failed_runs::before_a_failback;
 use super::fitness::{all_healthy, report, transfer, with_failing_probes};
 use super::placement::{starting, with_failed_runs, with_services_down};
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::fitness::{Fitness, ServiceFitness, Unfitness};
+use crate::membership::Policy;
+use crate::tests::sim::configs::Customs;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// A little more than the minute for which a service has to work before its outage ends.
@@ -151,7 +154,7 @@ fn a_node_that_takes_the_working_service_back_and_fails_is_not_excused_again() {
     // `A` reports that its earlier failure was not its own fault, because `cache` has failed on
     // another node too (`is_failure_shared`). Then, with `cache` working, an operator moves
     // mastership back to `A`.
-    cluster.report_fitness(A, with_cache(all_healthy(), |cache| cache.is_failure_shared = true));
+    cluster.report_fitness(A, excused());
     cluster.ask(B, transfer(A));
     cluster.await_master(A);
     cluster.run_for(SECOND);
@@ -161,4 +164,56 @@ fn a_node_that_takes_the_working_service_back_and_fails_is_not_excused_again() {
     fail_over(&mut cluster, A, B);
     fail_and_recover(&mut cluster, B, with_services_down(CACHE));
     assert!(!is_excused(&cluster, A));
+}
+
+/// Returns the fitness of a follower whose failure of `cache` was judged shared.
+fn excused() -> Fitness {
+    with_cache(all_healthy(), |cache| cache.is_failure_shared = true)
+}
+
+/// Returns a cluster in which `cache` has worked on the master `C` after it had failed on `A` and
+/// `B`. Both are excused and preferred to `C`, and the failback to `A` has just happened.
+fn after_a_failback_to_an_excused_node() -> TestCluster {
+    let mut cluster = before_a_failback(TestCluster::led_by_a(3));
+    report(&mut cluster, [with_failed_runs(CACHE), all_healthy(), all_healthy()]);
+    fail_over(&mut cluster, B, C);
+    cluster.assert_only_acting(C, RECOVERY);
+
+    report(&mut cluster, [excused(), excused(), all_healthy()]);
+    cluster.await_master(A);
+    cluster
+}
+
+/// R41, R177
+#[test]
+fn after_a_repair_on_the_master_alone_only_one_unrepaired_node_is_tried() {
+    let mut cluster = after_a_failback_to_an_excused_node();
+    cluster.report_fitness(A, with_services_down(CACHE));
+    cluster.await_that("mastership moves", |it| it.acting().is_some_and(|node| node != A));
+    cluster.report_fitness(A, with_failed_runs(CACHE));
+    cluster.assert_only_acting(C, RECOVERY * 10);
+
+    // The operator repairs `A` too.
+    cluster.report_fitness(A, all_healthy());
+    cluster.await_that("a failback happens", |it| it.acting().is_some_and(|node| node != C));
+}
+
+/// R177
+#[test]
+fn a_failover_prefers_a_node_without_a_failure_to_an_excused_one_unless_its_data_is_older() {
+    let cases = [(1000, all_healthy(), C), (5000, all_healthy(), B), (1000, excused(), B)];
+    for (position_of_b, third, expected) in cases {
+        let mut cluster = TestCluster::led_by_a(3);
+        cluster.run_for(SECOND);
+        cluster.edit_customs(A, Customs { policy: Policy::Freshest, ..Customs::PLAIN });
+        let at = |position, fitness| Fitness { freshness: Some(position), ..fitness };
+        report(
+            &mut cluster,
+            [at(5000, all_healthy()), at(position_of_b, excused()), at(1000, third)],
+        );
+
+        cluster.crash(A);
+        cluster.await_that("another node acts", |it| it.acting().is_some_and(|node| node != A));
+        assert_eq!(cluster.acting(), Some(expected), "{position_of_b}");
+    }
 }

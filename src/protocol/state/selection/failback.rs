@@ -74,11 +74,12 @@ fn pending_failback_to(
     base_delay: Duration,
     now: Moment,
 ) -> Option<PendingFailback> {
+    let suitability = voter.suitability(&member.id);
     let qualifies = member.may_lead()
         && member.standby.is_none()
         && preference::displaces_me(voter, &member.id, now)
-        && voter.suitability(&member.id).is_beyond_doubt();
-    if !qualifies {
+        && suitability.is_beyond_doubt();
+    if !qualifies || (suitability.is_excused && has_failback_broken_a_service(voter)) {
         return None;
     }
 
@@ -104,6 +105,14 @@ fn pending_failback_to(
     let left = left.max(voter.backoff_left(now));
     let doublings = voter.doublings(&member.id);
     Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
+}
+
+/// Returns whether the last failback has failed, and a service still counts as failing on some
+/// follower. The service was then probably repaired on this master alone, and would fail on the
+/// other excused nodes too (R177).
+fn has_failback_broken_a_service(voter: &NodeState) -> bool {
+    voter.failed_failbacks() > 0
+        && voter.other_voters().any(|it| !voter.suitability(&it.id).failed_runs.is_empty())
 }
 
 impl NodeState {
@@ -169,6 +178,7 @@ impl NodeState {
             unfitness: self.reported_unfitness(),
             failed_runs: self.failed_runs(),
             doubt: self.doubt(),
+            is_excused: self.is_excused(),
             redefined_at: self.reported_redefinition(),
             outage: self.reported_outage(now),
             next_step: self.placement.next_step.clone(),

@@ -19,7 +19,7 @@
 //!
 //! Once any move is due, the services are interrupted anyway, so mastership goes to the node that
 //! was tried least recently. A node that has restarted or received a new service file counts as
-//! untried again, but only once per outage.
+//! untried again, but only once per outage, and not if a service that works has failed there.
 //!
 //! The submodules provide the inputs:
 //!

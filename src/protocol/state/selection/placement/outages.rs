@@ -13,6 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
 use crate::data::fitness::Suitability;
+use crate::data::outlook::NextStep;
 use crate::data::types::{Label, Moment, NodeId};
 
 /// The maximum number of bytes in a heartbeat for the names of the services that are down or
@@ -41,7 +42,7 @@ pub(crate) enum Workload {
 ///
 /// | field | entries are added by | entries are removed by |
 /// |---|---|---|
-/// | `open` | `note_master`, when a workload is down | `note_master`, when it has worked for long enough since `last_doubt` |
+/// | `open` | `note_master`, when a workload is down | `close_recovered`, when it has worked for long enough since `last_doubt` |
 /// | `failures` | `note_try`, for the master or an intended successor | `note_follower` (repaired), `note_renewal` (second chance), `prune` (all but each voter's last) |
 /// | `seen_failing`, `seen_leading` | `note_master` | `prune`, when no outage is left |
 #[derive(Clone, Hash, Debug, Default)]
@@ -56,6 +57,9 @@ pub(crate) struct OutageHistory {
     seen_failing: BTreeMap<NodeId, Moment>,
     /// When each node was last master during an outage.
     seen_leading: BTreeMap<NodeId, Moment>,
+    /// When mastership last depended on the result of a start: a service that had failed on the
+    /// master was starting there, or a move was waiting for a start.
+    awaited_start_at: Option<Moment>,
 }
 
 /// An ongoing outage of one workload.
@@ -133,7 +137,7 @@ impl OutageHistory {
     }
 
     /// Records that the workloads in `down` are down on `master`, and that all other workloads
-    /// work. Closes the outages of workloads that have worked for long enough.
+    /// work.
     pub(crate) fn note_master(&mut self, master: &NodeId, down: &BTreeSet<Workload>, now: Moment) {
         for workload in down {
             let outage = self.open.entry(workload.clone()).or_insert_with(|| Outage {
@@ -153,13 +157,46 @@ impl OutageHistory {
         }
         self.note_try(master, down, now);
 
-        // Close the outages of the workloads that have recovered.
-        self.open.retain(|workload, outage| {
-            now.waited_since(outage.last_doubt) < workload.recovered_after()
-        });
         if self.has_outage() {
             self.seen_leading.insert(master.clone(), now);
         }
+    }
+
+    /// Closes the outages of the workloads that have worked for long enough on `master`. The
+    /// arguments describe what is down and starting there, and what the master plans to do next.
+    ///
+    /// A service may need more than a minute to fail. Suppose that two such services are broken,
+    /// each on another node. If each outage ended while the other service was failing, no outage
+    /// would grow old, and the moves would never become rarer. So the outages stay open until it is
+    /// known whether `master` keeps its role.
+    ///
+    /// This matters only if mastership moves in that time. A workload that has recovered and then
+    /// fails on the same master always begins a new outage.
+    pub(crate) fn close_recovered(
+        &mut self,
+        master: &NodeId,
+        down: &BTreeSet<Workload>,
+        starting: &BTreeSet<Label>,
+        next_step: Option<&NextStep>,
+        now: Moment,
+    ) {
+        let has_failed_here =
+            |name: &Label| self.failure(master, &Workload::Service(name.clone())).is_some();
+        let awaits_start = starting.iter().any(has_failed_here)
+            || matches!(next_step, Some(NextStep::TryAfterStart { .. }));
+        if awaits_start {
+            self.awaited_start_at = Some(now);
+        }
+
+        // After a failed start, the master needs a while to decide on a move.
+        let has_start_just_failed = !down.is_empty()
+            && self.awaited_start_at.is_some_and(|at| now.waited_since(at) < RECOVERED_AFTER);
+        let is_undecided = awaits_start || has_start_just_failed;
+
+        self.open.retain(|workload, outage| {
+            let has_recovered = now.waited_since(outage.last_doubt) >= workload.recovered_after();
+            !has_recovered || (is_undecided && !down.contains(workload))
+        });
     }
 
     /// Restarts the recovery timer of every ongoing outage. That timer measures how long the
@@ -240,7 +277,8 @@ impl OutageHistory {
     /// forgotten.
     ///
     /// A node gets this second chance only once per outage, because a move can itself cause a
-    /// restart, for example through fencing.
+    /// restart, for example through fencing. It gets none if a workload that works on the master has
+    /// failed there, because the try would probably break that workload.
     pub(crate) fn note_renewal(
         &mut self,
         node: &NodeId,
@@ -248,6 +286,10 @@ impl OutageHistory {
         down: &BTreeSet<Workload>,
         renewed: Moment,
     ) {
+        if !suitability.past_failures().is_subset(down) {
+            return;
+        }
+
         // The restart or new service file (at `renewed`) can have repaired the node only if it came
         // after the node's last failure.
         let Some(failed) = self.last_failure_on(node) else { return };

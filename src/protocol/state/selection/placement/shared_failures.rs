@@ -10,8 +10,9 @@
 //! times. The other master's failure only has to come after the *first* of these. Otherwise the
 //! verdict would depend on which node happens to be master when the cause goes away.
 //!
-//! The verdict is only a guess, and allows mastership to move back to this node. If the service
-//! then fails here again, the new failure is not treated as shared, which prevents a second
+//! The verdict is only a guess, because an operator may have repaired the master alone. It allows
+//! mastership to move back to this node, but the node ranks behind those without a failure. If the
+//! service then fails here again, the new failure is not treated as shared, which prevents a second
 //! failback.
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -22,6 +22,7 @@ pub(crate) struct Severity {
     /// Whether the node reports itself as fit although a service failed when it last ran there.
     has_failed_run: bool,
     pub(super) doubt: Option<Doubt>,
+    pub(super) is_excused: bool,
 }
 
 /// The reasons for unfitness, ordered from the mildest to the most serious.
@@ -38,7 +39,8 @@ enum UnfitnessRank {
 }
 
 impl Suitability {
-    /// Returns whether the node has no known problem at all, which a failback requires (R41).
+    /// Returns whether the node has no known problem at all, which a failback requires (R41). An
+    /// excused failure is no such problem.
     pub(crate) fn is_beyond_doubt(&self) -> bool {
         self.unfitness.is_none() && self.failed_runs.is_empty() && self.doubt.is_none()
     }
@@ -83,6 +85,7 @@ impl Suitability {
             // while.
             has_failed_run: self.unfitness.is_none() && !self.failed_runs.is_empty(),
             doubt: self.doubt.filter(|it| *it > Doubt::AwaitsBackup),
+            is_excused: self.is_excused,
         }
     }
 

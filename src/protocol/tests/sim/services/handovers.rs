@@ -7,6 +7,7 @@ use super::defects::{Defect, Workload};
 use super::host::Host;
 use super::plan::Plan;
 use super::scenario::{set_sick, transfer};
+use super::schedule::Schedule;
 use super::steps::Resource;
 use super::world::{NODES, World, millis, seconds};
 use crate::runner::effects::{DaemonOrder, Input, Observations};
@@ -15,7 +16,7 @@ use crate::runner::machine::Machine;
 use crate::runner::messages::{LocalService, RunnerUndo, Situation};
 use crate::runner::record::FoundRecord;
 use crate::tests::sim::random::Draw;
-use crate::types::Moment;
+use crate::types::{Moment, Term};
 
 /// Returns a cluster whose services are running, and the index of its master. Stopping the `disk`
 /// service takes `stop_takes`.
@@ -67,6 +68,26 @@ fn a_handover_just_after_the_first_failure_of_a_check_does_not_erase_that_failur
 
     assert!(world.hosts[next].steps.serves(Resource::Disk));
     assert!(disk_report(&world.hosts[master]).has_failed_run);
+}
+
+/// R200: `web` never starts on one machine, and `disk` never on the other.
+#[test]
+fn two_services_that_fail_slowly_on_different_nodes_move_ever_more_rarely() {
+    for (disk_fails_after, web_fails_after) in [(45, 90), (32, 70), (100, 200)] {
+        let mut plan = Plan::plain(millis(50));
+        plan.is_unattended = true;
+        plan.machines = 2;
+        plan.start_takes = seconds(disk_fails_after);
+        plan.web_fails_after = seconds(web_fails_after);
+        let defects = [(0, Workload::Web, Defect::Start), (1, Workload::Disk, Defect::Start)];
+
+        let mut world = World::with_schedule(plan, Schedule::lasting(plan, &defects));
+        assert_eq!(world.run(), Ok(()), "{plan:?}");
+
+        // Each machine has been tried more than once.
+        let term = world.hosts[0].daemon.as_ref().unwrap().status(&world.bus).term;
+        assert!(term >= Term(4), "{term:?} with {plan:?}");
+    }
 }
 
 /// R85: the runner reports to the daemon that a cleanup is pending, and then that it is done. The

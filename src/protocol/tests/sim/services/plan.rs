@@ -24,6 +24,9 @@ pub(super) struct Plan {
     pub(super) has_fence: bool,
     /// How long the `start` of the `disk` service takes.
     pub(super) start_takes: Duration,
+    /// How much longer than a sound start a failing start of the `web` service takes, as if a
+    /// `check` were failing throughout its grace period. Only scripted tests set this.
+    pub(super) web_fails_after: Duration,
     /// How long the `stop` of the `disk` service takes.
     pub(super) stop_takes: Duration,
     /// Whether the run includes faults that can cost the master its lease, such as killed
@@ -59,6 +62,7 @@ impl Plan {
             settings: Settings::plain(timing, Failback::Never),
             has_fence: false,
             start_takes: QUICK,
+            web_fails_after: Duration::ZERO,
             stop_takes,
             loses_leases: false,
             is_unattended: false,

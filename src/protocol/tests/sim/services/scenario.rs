@@ -184,7 +184,7 @@ pub(super) struct Scenario {
     /// The typo in a `stop` command that the operator has yet to correct, if any.
     typo: Option<Typo>,
     /// The schedule of faults, in an unattended run.
-    schedule: Option<Schedule>,
+    pub(super) schedule: Option<Schedule>,
     is_over: bool,
 }
 

@@ -119,6 +119,21 @@ impl Schedule {
         }
     }
 
+    /// Returns the schedule of a long run with only these defects, each on the node with the given
+    /// index. They begin once the services have started, and never end.
+    pub(super) fn lasting(plan: Plan, defects: &[(usize, Workload, Defect)]) -> Self {
+        let end = TrueTime::default().after(LONG_RUN);
+        let span = TrueTime::default().after(seconds(200))..end.after(LONG_RUN);
+        let episode = |&(node, workload, defect): &(usize, Workload, Defect)| Episode {
+            fault: Fault::Defect(workload, defect),
+            nodes: vec![node],
+            span: span.clone(),
+        };
+
+        let episodes = defects.iter().map(episode).collect();
+        Self { end, plan, episodes, restart: None, has_jobs: false, draw: Draw::new(1) }
+    }
+
     /// Applies the current faults, and occasionally reloads a runner or starts a job. Returns the
     /// time of the next turn.
     pub(super) fn take_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) -> TrueTime {

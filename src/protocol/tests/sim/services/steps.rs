@@ -116,6 +116,8 @@ pub(super) struct Resources {
     lacks_disk: bool,
     /// How long the disk takes to start.
     start_takes: Duration,
+    /// How long a failing start of the command of `web` is delayed.
+    web_fails_after: Duration,
     /// How long the disk takes to stop.
     stop_takes: Duration,
 }
@@ -130,9 +132,14 @@ pub(super) struct Steps {
 
 impl Steps {
     pub(super) fn new(plan: &Plan) -> Self {
-        let Plan { web_needs_disk, start_takes, stop_takes, .. } = *plan;
-        let resources =
-            Resources { web_needs_disk, start_takes, stop_takes, ..Resources::default() };
+        let Plan { web_needs_disk, start_takes, web_fails_after, stop_takes, .. } = *plan;
+        let resources = Resources {
+            web_needs_disk,
+            start_takes,
+            web_fails_after,
+            stop_takes,
+            ..Resources::default()
+        };
         Self { supervisors: Vec::new(), resources, has_changed: false }
     }
 
@@ -367,7 +374,13 @@ impl Supervisor {
             resources.starts.push(self.applied.clone());
         }
 
-        let takes = if resource == Resource::Disk { resources.start_takes } else { QUICK };
+        let takes = match resource {
+            Resource::Disk => resources.start_takes,
+            Resource::Command if resources.fails_to_start[resource as usize] => {
+                QUICK + resources.web_fails_after
+            }
+            Resource::Command | Resource::Unit | Resource::Replica => QUICK,
+        };
         Stage::Starting(now.after(takes))
     }
 

@@ -9,6 +9,7 @@ use super::host::Host;
 use super::oracles::Oracles;
 use super::plan::Plan;
 use super::scenario::Scenario;
+use super::schedule::Schedule;
 use crate::effects::Input;
 use crate::runner::effects::{DaemonOrder, FileOrder, Input as RunnerInput};
 use crate::tests::sim::clock::TrueTime;
@@ -173,6 +174,13 @@ impl World {
         let hosts = (0..NODES).map(|index| Host::new(index, &scenario.plan, &mut bus)).collect();
         let availability = plan.is_unattended.then(|| Availability::new(plan));
         Self { bus, hosts, scenario, oracles: Oracles::default(), availability }
+    }
+
+    /// Returns an unattended run whose faults follow `schedule`.
+    pub(super) fn with_schedule(plan: Plan, schedule: Schedule) -> Self {
+        let mut world = Self::with_plan(plan, Draw::new(1), false);
+        world.scenario.schedule = Some(schedule);
+        world
     }
 
     /// Runs the scenario to its end, and returns the first violated guarantee as an error. A run

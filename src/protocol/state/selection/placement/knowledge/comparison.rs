@@ -20,8 +20,12 @@ impl NodeState {
     /// sent a report, no problems are known. Other checks exclude such a peer as unreachable.
     pub(crate) fn suitability(&self, id: &NodeId) -> Suitability {
         if *id == self.me {
-            let unfitness = self.fitness.unfitness.clone();
-            return Suitability { unfitness, failed_runs: self.failed_runs(), doubt: self.doubt() };
+            return Suitability {
+                unfitness: self.fitness.unfitness.clone(),
+                failed_runs: self.failed_runs(),
+                doubt: self.doubt(),
+                is_excused: self.is_excused(),
+            };
         }
 
         let presence = self.peers.get(id).map(|peer| &peer.presence);
@@ -30,6 +34,7 @@ impl NodeState {
             unfitness: presence.and_then(PeerState::unfitness).cloned(),
             failed_runs: outlook.map(|it| it.failed_runs.clone()).unwrap_or_default(),
             doubt: outlook.and_then(|it| it.doubt),
+            is_excused: outlook.is_some_and(|it| it.is_excused),
         }
     }
 
@@ -47,22 +52,32 @@ impl NodeState {
     /// Returns how serious the problems of node `id` are, as the sort key for `by_suitability`.
     ///
     /// Recent data matters more than a current service file. So an outdated file on `id` is not
-    /// counted as a problem if another candidate has current files but older data.
+    /// counted as a problem if another candidate has current files but older data. The same goes
+    /// for an excused failure.
     pub(crate) fn severity_of(&self, id: &NodeId, now: Moment) -> Severity {
         if !self.keeps(Rule::RankByFitness) {
             return Severity::default();
         }
 
         let mut severity = self.suitability(id).severity();
-        if severity.doubt == Some(Doubt::Outdated) && self.has_newer_data_than_a_rival(id, now) {
+        let is_current = |rival: &Suitability| rival.doubt != Some(Doubt::Outdated);
+        if severity.doubt == Some(Doubt::Outdated) && self.has_newer_data_than(is_current, id, now)
+        {
             severity.doubt = None;
+        }
+        if severity.is_excused && self.has_newer_data_than(|rival| !rival.is_excused, id, now) {
+            severity.is_excused = false;
         }
         severity
     }
 
-    /// Returns whether `id` has newer data than some possible successor whose service files are up
-    /// to date.
-    fn has_newer_data_than_a_rival(&self, id: &NodeId, now: Moment) -> bool {
+    /// Returns whether `id` has newer data than some possible successor that satisfies `is_rival`.
+    fn has_newer_data_than(
+        &self,
+        is_rival: impl Fn(&Suitability) -> bool,
+        id: &NodeId,
+        now: Moment,
+    ) -> bool {
         let freshness_of_id =
             self.members().find(id).and_then(|it| self.estimated_freshness(it, now));
         // Exclude the current master, or the one that was just lost, because it cannot be a
@@ -73,7 +88,7 @@ impl NodeState {
             .voters()
             .filter(|rival| rival.may_lead() && Some(&rival.id) != master.as_ref())
             .filter(|rival| rival.id == self.me || self.heard(rival, now).is_some())
-            .filter(|rival| self.suitability(&rival.id).doubt != Some(Doubt::Outdated))
+            .filter(|rival| is_rival(&self.suitability(&rival.id)))
             .any(|rival| self.estimated_freshness(rival, now) < freshness_of_id)
     }
 

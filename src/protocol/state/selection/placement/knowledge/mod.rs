@@ -192,12 +192,15 @@ impl NodeState {
         now: Moment,
     ) {
         let voters: Vec<_> = self.members().voters().map(|it| it.id.clone()).collect();
+        let next_step = self.next_step_of(master, now);
+
         // Record the state of the master's workloads.
         let history = &mut self.placement.history;
         if report.is_waiting {
             history.note_uncertainty(now);
         }
         history.note_starts(&report.starting, now);
+        history.close_recovered(master, down, &report.starting, next_step.as_ref(), now);
         history.note_master(master, down, now);
         history.adopt_age(down, Duration::from_secs(report.age_s), now);
 

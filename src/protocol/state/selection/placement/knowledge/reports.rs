@@ -108,6 +108,12 @@ impl NodeState {
         sendable(self.services_where(|it| it.has_failed_run))
     }
 
+    /// Returns whether a service failed when this node last ran it, for a cause that seemed to
+    /// affect all nodes.
+    pub(crate) fn is_excused(&self) -> bool {
+        self.fitness.services.values().any(|it| it.is_failure_shared && !it.is_stopped)
+    }
+
     /// Returns the most serious reason why this node might not run the services properly even if it
     /// is fit.
     pub(crate) fn doubt(&self) -> Option<Doubt> {

@@ -196,7 +196,8 @@ impl Deadlines {
 
         // Allow the master time to react, and to finish a start that is in progress. A failing hook
         // or program pauses between its requests to step down, so allow for such a pause too.
-        let mut limit = history.reaction() + history.plan.start_takes;
+        let slowest_start = history.plan.start_takes.max(history.plan.web_fails_after);
+        let mut limit = history.reaction() + slowest_start;
         if history.of(Workload::Program).longest_outage.is_some() {
             limit += program_pause(history);
         }
@@ -331,7 +332,8 @@ fn is_doubtful(host: &Host, history: &History) -> bool {
 fn restart_takes(workload: Workload, history: &History) -> Duration {
     match workload {
         Workload::Disk => FAILED_STOP_MAX + history.plan.stop_takes + history.plan.start_takes,
-        Workload::Web | Workload::Program => REACTION,
+        Workload::Web => REACTION + history.plan.web_fails_after,
+        Workload::Program => REACTION,
     }
 }
 

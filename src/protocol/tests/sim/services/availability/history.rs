@@ -6,7 +6,8 @@
 //! - `shortest_outage` begins once the master's daemon knows of a failure. It ends `REACTION`
 //!   before the workload counts as recovered, or as soon as any machine restarts.
 //! - `longest_outage` begins with any failure on the master, or when the master's runner is not
-//!   ready. It ends `REACTION` after the workload counts as recovered.
+//!   ready. It ends `REACTION` after the workload counts as recovered. Beside a slow start, it
+//!   continues until the result of that start can have moved mastership.
 //!
 //! A workload counts as recovered once it has run for long enough without a break. That time is
 //! measured from `Outage::last_down`, the last moment at which the workload was not running or no
@@ -22,6 +23,7 @@ use crate::tests::sim::services::defects::{WORKLOADS, Workload};
 use crate::tests::sim::services::host::Host;
 use crate::tests::sim::services::oracles::QUIET_PERIOD;
 use crate::tests::sim::services::plan::Plan;
+use crate::tests::sim::services::steps::{QUICK, RESOURCES};
 use crate::tests::sim::services::world::{NODES, seconds};
 use crate::types::Term;
 
@@ -51,6 +53,8 @@ pub(super) struct History {
     /// The last time at which the master was not running the disk service, and therefore wrote no
     /// data.
     pub(super) last_without_disk: TrueTime,
+    /// The last time at which a slow start was in progress on the master.
+    last_slow_start: Option<TrueTime>,
     /// For each node: when its daemon last started, or time zero if it has never started.
     started: [TrueTime; NODES],
     /// For each node: how often its daemon has restarted.
@@ -126,6 +130,7 @@ impl History {
             last_move: TrueTime::default(),
             last_restart: TrueTime::default(),
             last_without_disk: TrueTime::default(),
+            last_slow_start: None,
             started: Default::default(),
             restarts: [0; NODES],
             workloads: Default::default(),
@@ -144,6 +149,12 @@ impl History {
         let has_disk = self.plan.workloads.contains(&Workload::Disk);
         if has_disk && !hosts[self.master].has_started(Workload::Disk) {
             self.last_without_disk = now;
+        }
+
+        let mut start_ends =
+            RESOURCES.iter().filter_map(|it| hosts[self.master].steps.start_end(*it));
+        if start_ends.any(|end| end.since(now) > QUICK) {
+            self.last_slow_start = Some(now);
         }
 
         for host in &mut *hosts {
@@ -273,9 +284,15 @@ impl History {
     fn update_longest_outage(&mut self, workload: Workload, master: &Host, is_failing: bool) {
         let now = self.now;
         let is_in_service = self.is_in_service(workload, master);
+        let is_beside_slow_start =
+            self.last_slow_start.is_some_and(|at| now.since(at) <= RECOVERY + REACTION);
+        let recovery = if workload.is_service() { RECOVERY } else { PROGRAM_RECOVERY };
+        let has_recovered = |outage: &Outage| now.since(outage.last_down) > recovery + REACTION;
         let seen = &mut self.workloads[workload as usize];
 
         if self.is_serving && (is_failing || !has_runner(master)) {
+            // A failure after a recovery begins a new outage, even beside a slow start.
+            seen.longest_outage.take_if(|outage| has_recovered(outage));
             seen.failed_at[master.index] = Some(now);
             let outage = seen.longest_outage.get_or_insert(Outage { began: now, last_down: now });
             outage.last_down = now;
@@ -297,10 +314,11 @@ impl History {
             outage.last_down = now;
         }
 
-        let recovery = if workload.is_service() { RECOVERY } else { PROGRAM_RECOVERY };
-        if now.since(outage.last_down) > recovery + REACTION {
-            seen.longest_outage = None;
+        if has_recovered(outage) {
             seen.is_suspect[master.index] = false;
+            if !is_beside_slow_start {
+                seen.longest_outage = None;
+            }
         }
     }
 
@@ -324,11 +342,14 @@ impl History {
         self.of(workload).has_failed_since(node, outage.began)
     }
 
-    /// Returns whether a restart may have repaired `node`. That is so if it has restarted exactly
-    /// once, and no workload has failed there since.
+    /// Returns whether a restart has earned `node` a try. That is so if it has restarted exactly
+    /// once, no workload has failed there since, and no service that works has gone down there.
     pub(super) fn is_rebooted(&self, node: usize) -> bool {
         let has_failed = |workload| self.of(workload).has_failed_since(node, self.started[node]);
-        self.restarts[node] == 1 && !self.workloads().any(has_failed)
+        let is_at_risk = |it: Workload| it.is_service() && self.of(it).is_suspect[node];
+        self.restarts[node] == 1
+            && !self.workloads().any(has_failed)
+            && !self.working().any(is_at_risk)
     }
 
     /// Returns whether all machines are up, and have been up for long enough for the master to

@@ -18,6 +18,9 @@
 //! | a service is interrupted before `TRY_AFTER`, for a target that looks no better | wrong |
 //! | the target has not failed in this outage, or has been repaired since | allowed |
 //! | otherwise, it is a second try | allowed after a wait |
+//!
+//! These rules depend on when an outage ends. `Moves::check_rarity` does not: as long as no fault
+//! changes, the repairs that interrupt a working service must become ever rarer.
 
 use core::time::Duration;
 
@@ -51,6 +54,15 @@ pub(super) struct Moves {
     /// failing on it before. One such failback is tolerated, because the failures may have had a
     /// cause common to all nodes. `None` if the node last became master in another way.
     excused_failbacks: [Option<TrueTime>; NODES],
+    /// For each node: the repairs that have interrupted a working service there.
+    interruptions: [Option<Interruptions>; NODES],
+}
+
+/// The first and the last of a series of handovers, between which no fault has begun or ended.
+#[derive(Clone, Copy)]
+struct Interruptions {
+    first: TrueTime,
+    last: TrueTime,
 }
 
 /// The count of failbacks to one node. It is reset whenever a fault begins or ends on any machine.
@@ -135,9 +147,30 @@ impl Moves {
         }
 
         // A repair.
+        self.check_rarity(&handover, hosts)?;
         let mut rivals = hosts.iter().filter(|rival| rival.index != before.master);
         let has_better_rival = rivals.any(|rival| handover.looks_better(rival));
         handover.check_repair(target, has_better_rival, bus)
+    }
+
+    /// Checks that the repairs that interrupt a working service on one node become ever rarer. Each
+    /// pause must be at least half as long as the series has lasted before it.
+    fn check_rarity(&mut self, handover: &Handover, hosts: &[Host]) -> Result<(), &'static str> {
+        if !handover.working().any(Workload::is_service) {
+            return Ok(());
+        }
+
+        let History { now, master, last_restart, .. } = handover.history;
+        let last_change = hosts.iter().map(|it| it.changed_at).fold(last_restart, TrueTime::max);
+        let series = self.interruptions[master].filter(|it| it.first > last_change);
+        let Interruptions { first, last } =
+            series.unwrap_or(Interruptions { first: now, last: now });
+        self.interruptions[master] = Some(Interruptions { first, last: now });
+
+        if now.since(last) + REACTION < last.since(first) / 2 {
+            return Err("the tries that interrupt a working service do not become rarer");
+        }
+        Ok(())
     }
 
     /// Checks a handover that was cancelled, so that the old master kept mastership. The
