@@ -4,7 +4,9 @@
 //! The faults are injected with `order_disk`. For example, `disk fsync 1+ fail 5` makes every
 //! further `fsync` fail with error 5 (`EIO`), and `stall 600000` makes it hang for ten minutes.
 
-use crate::support::cluster::{Cluster, acting, report};
+use quorate_config::wire::codes::Code;
+
+use crate::support::cluster::{acting, report};
 use crate::support::fault_injection::FaultyCluster;
 
 impl FaultyCluster {
@@ -105,16 +107,17 @@ fn a_voter_whose_disk_hangs_stays_reachable_and_does_not_delay_the_election() {
         faulty.faults(&voter).has_logged("hit fsync stall").then_some(())
     });
 
-    let await_report_of = |cluster: &Cluster, name: &str| {
-        cluster.until("the master reports the voter as reachable but unable to vote", |view| {
-            let peer = acting(view, name)?.peers.iter().find(|peer| peer.id == voter)?;
-            (peer.heard && peer.vote_ready == Some(false)).then_some(())
-        });
-    };
-    await_report_of(&faulty.cluster, &master);
+    faulty.cluster.until("the master reports the voter as reachable but unable to vote", |view| {
+        let peer = acting(view, &master)?.peers.iter().find(|peer| peer.id == voter)?;
+        (peer.heard && peer.vote_ready == Some(false)).then_some(())
+    });
 
+    // The voter cannot store the new term, so it cannot acknowledge the successor's heartbeats.
     faulty.cluster.node(&master).ask(&["step-down"]).printed();
-    await_report_of(&faulty.cluster, &successor);
+    faulty.cluster.until("the successor acts, and names the voter's disk", |view| {
+        let findings = &acting(view, &successor)?.findings;
+        findings.iter().any(|it| it.is(Code::DiskBad) && it.is_on(&voter)).then_some(())
+    });
 
     faulty.order_disk(&voter, "");
     faulty.cluster.await_settled();
