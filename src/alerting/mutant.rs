@@ -215,12 +215,14 @@ pub enum MonitorRule {
     /// M31: if the target runs on one of the nodes, that node's successful probe is ignored while
     /// the other nodes cannot connect to the target.
     OwnAddress,
-    /// M31: if the target runs on one of the nodes, that node's successful probe is ignored only
-    /// while the other nodes cannot connect to the target. If they connect and their probes still
-    /// fail, the success counts.
+    /// M31: if the target runs on one of the nodes, that node's successful probe is also ignored
+    /// while the other nodes connect, but get no response or a wrong one.
+    UnservedIsShutOut,
+    /// M31: if the target runs on one of the nodes, that node's successful probe counts while the
+    /// other nodes cannot resolve the target's name.
     OnlyShutOut,
     /// M31: if the target runs on one of the nodes, that node's successful probe is ignored only
-    /// after the other nodes have been unable to connect for `SHUT_OUT_AFTER`.
+    /// after the other nodes have failed for `SHUT_OUT_AFTER` or `UNSERVED_AFTER`.
     ShutOutLasts,
     /// M23: a scheduled job's beat may arrive early by up to the grace period.
     EarlyBeat,

@@ -58,6 +58,9 @@ pub struct ProbeResult {
     /// Whether the probe failed because the target's address accepted no connection or sent no
     /// reply (M31). A failed name lookup does not set this flag.
     pub cannot_connect: bool,
+    /// Whether the probe failed at the target's address, in connecting or later (M31). A failed
+    /// name lookup does not set this flag.
+    pub is_resolved: bool,
     /// Whether the check keeps its normal interval after this failure. A failing check is usually
     /// probed more often, but that would be harmful if the target has rejected the request, or if
     /// the probe runs a program (M31). This flag is not sent to other nodes.
@@ -89,11 +92,16 @@ struct EncodedResult<'a> {
     /// failure without a response is then assumed to be a connection failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cannot_connect: Option<bool>,
+    /// Whether the probe failed at the target's address. Releases up to 1.0.0 omit this field; only
+    /// a connection failure or a response then shows that the name was resolved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    is_resolved: Option<bool>,
 }
 
 impl Serialize for ProbeResult {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let is_warning = self.outcome == ProbeOutcome::Warning;
+        let is_failure = self.outcome == ProbeOutcome::Down;
         EncodedResult {
             outcome: if is_warning { ProbeOutcome::Down } else { self.outcome },
             reason: Cow::Borrowed(&self.reason),
@@ -103,9 +111,9 @@ impl Serialize for ProbeResult {
             certificate_expiry: self.certificate_expiry,
             has_answer: self.has_answer,
             is_own_address: self.is_own_address,
-            // Only a failure sends this field, because no other outcome can be a connection
-            // failure.
-            cannot_connect: (self.outcome == ProbeOutcome::Down).then_some(self.cannot_connect),
+            // These two fields describe a failure, so no other outcome sends them.
+            cannot_connect: is_failure.then_some(self.cannot_connect),
+            is_resolved: is_failure.then_some(self.is_resolved),
         }
         .serialize(serializer)
     }
@@ -115,6 +123,7 @@ impl From<EncodedResult<'_>> for ProbeResult {
     fn from(encoded: EncodedResult<'_>) -> Self {
         let outcome = if encoded.is_warning { ProbeOutcome::Warning } else { encoded.outcome };
         let is_unanswered = outcome == ProbeOutcome::Down && !encoded.has_answer;
+        let cannot_connect = encoded.cannot_connect.unwrap_or(is_unanswered);
 
         Self {
             latency_us: encoded.latency_us,
@@ -122,7 +131,8 @@ impl From<EncodedResult<'_>> for ProbeResult {
             certificate_expiry: encoded.certificate_expiry,
             has_answer: encoded.has_answer,
             is_own_address: encoded.is_own_address,
-            cannot_connect: encoded.cannot_connect.unwrap_or(is_unanswered),
+            cannot_connect,
+            is_resolved: encoded.is_resolved.unwrap_or(cannot_connect || encoded.has_answer),
             ..Self::new(outcome, encoded.reason)
         }
     }
@@ -151,6 +161,7 @@ impl ProbeResult {
             has_answer: false,
             is_own_address: false,
             cannot_connect: false,
+            is_resolved: false,
             keeps_interval: false,
             measurements: Vec::new(),
         }

@@ -273,7 +273,7 @@ impl<'a> Evidence<'a> {
     ) -> (Tally, Vec<&'a NodeReport>) {
         let mut tally = Tally::default();
         let mut failures = Vec::new();
-        // The number of `down` votes from nodes that persistently cannot connect to the target.
+        // The number of `down` votes from nodes that the target has persistently failed to serve.
         let mut shut_out = 0;
 
         // Count the node that hosts the target last, because its vote may be ignored depending on
@@ -285,9 +285,8 @@ impl<'a> Evidence<'a> {
         for node in others.chain(assigned_host) {
             tally.assigned += 1;
 
-            // If all failing nodes cannot even connect to the target, a firewall may be blocking
-            // them. Then ignore the success of the node that hosts the target, because a machine
-            // can still connect to itself (M31).
+            // If all failing nodes are shut out, ignore the success of the node that hosts the
+            // target. A target may serve its own machine and no other (M31).
             let are_all_failing_nodes_shut_out = shut_out > 0 && shut_out == tally.down;
             if Some(node) == host && are_all_failing_nodes_shut_out {
                 continue;
@@ -484,11 +483,11 @@ impl<'a> Evidence<'a> {
     /// Returns whether at least half of the check's nodes reached the target while the node that
     /// reported `failure` could not.
     fn is_contradicted(&self, name: &Name, check: &CheckPolicy, failure: &NodeReport) -> bool {
-        // If the failing node could not even connect, ignore the success of the node that hosts the
-        // target. A machine can connect to itself even if a firewall blocks all others (M31).
+        // If the probe failed at the target's address, ignore the success of the node that hosts
+        // the target. A target may serve its own machine and no other (M31).
         // Unlike `is_shut_out` in `tally`, this test does not require the failure to have lasted.
-        let cannot_connect = failure.observation.result.cannot_connect;
-        let host = if cannot_connect { self.host_of(name) } else { None };
+        let is_resolved = failure.observation.result.is_resolved;
+        let host = if is_resolved { self.host_of(name) } else { None };
         let host = host.map(|report| &report.node);
 
         let successes = self

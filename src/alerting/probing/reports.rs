@@ -25,6 +25,9 @@ pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// How long a node must be unable to connect before it counts as blocked from the target. A shorter
 /// failure is probably a restart of the target.
 const SHUT_OUT_AFTER: Duration = Duration::from_secs(10);
+/// The same for a node that connects to the target, but gets no response or a wrong one. A proxy
+/// fails in this way for as long as the program behind it takes to restart.
+const UNSERVED_AFTER: Duration = Duration::from_secs(120);
 
 /// The observations that a node has made since it sent its previous batch.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -65,6 +68,8 @@ pub struct NodeReport {
     pub earlier_failure: Option<Observation>,
     /// When the value of [`ProbeResult::cannot_connect`] last changed.
     connectivity_changed: LocalTime,
+    /// When the value of [`ProbeResult::is_resolved`] last changed.
+    resolution_changed: LocalTime,
     /// The revision of cluster.yaml under which the observation was sent.
     revision: u64,
 }
@@ -88,18 +93,28 @@ impl NodeReport {
         now <= self.probed.after(check.validity())
     }
 
-    /// Returns whether the node has been unable to connect to the target for at least
-    /// `SHUT_OUT_AFTER`, which suggests that a firewall blocks it (M31).
+    /// Returns whether the target has failed this node for so long that a restart cannot be the
+    /// cause. A firewall or an access rule may be blocking the node (M31).
+    ///
+    /// A failed name lookup never counts, because it is a problem of the node itself.
     pub(crate) fn is_shut_out(&self) -> bool {
-        // Measure how long the node has been unable to connect. Count from when the failure was
-        // confirmed. If the probes failed for another reason at first, count from when they began
-        // failing to connect (`connectivity_changed`).
-        let since = self.confirmed().max(self.connectivity_changed);
-        let has_lasted =
-            self.probed.since(since) >= SHUT_OUT_AFTER || !keeps(MonitorRule::ShutOutLasts);
-        let cannot_connect = self.observation.result.cannot_connect
+        // Count from when the failure was confirmed. If the probes failed in another way at first,
+        // count from when that `changed`.
+        let has_lasted = |changed: LocalTime, span: Duration| {
+            self.probed.since(self.confirmed().max(changed)) >= span
+                || !keeps(MonitorRule::ShutOutLasts)
+        };
+
+        let result = &self.observation.result;
+        if result.cannot_connect && has_lasted(self.connectivity_changed, SHUT_OUT_AFTER) {
+            return true;
+        }
+
+        let is_resolved = result.is_resolved
             || (self.outcome() == ProbeOutcome::Down && !keeps(MonitorRule::OnlyShutOut));
-        cannot_connect && has_lasted
+        is_resolved
+            && has_lasted(self.resolution_changed, UNSERVED_AFTER)
+            && keeps(MonitorRule::UnservedIsShutOut)
     }
 
     /// Replaces the observation with a newer one from the same node. Returns the previous outcome.
@@ -111,6 +126,9 @@ impl NodeReport {
 
         if self.observation.result.cannot_connect != old.result.cannot_connect {
             self.connectivity_changed = probed;
+        }
+        if self.observation.result.is_resolved != old.result.is_resolved {
+            self.resolution_changed = probed;
         }
         if self.outcome() == ProbeOutcome::Down {
             self.earlier_failure = None;
@@ -188,6 +206,7 @@ impl ReportTable {
                         probed,
                         earlier_failure: None,
                         connectivity_changed: LocalTime(0),
+                        resolution_changed: LocalTime(0),
                         revision,
                     };
                     reports.nodes.insert(index, new);

@@ -146,14 +146,21 @@ fn an_alert_names_the_host_of_the_target_only_if_the_host_can_still_reach_it() {
     }
 }
 
+/// Returns a cluster of two nodes with `checks` targets, which run on node 0. The checks have the
+/// default interval.
+fn hosted_by_node_0(checks: usize) -> World {
+    let mut config = config(2, checks, 1);
+    config.checks.values_mut().for_each(|it| it.every = Duration::from_secs(30));
+    let mut world = World::new(2, config);
+    world.targets.iter_mut().for_each(|it| it.host = Some(0));
+    world.run_for(40);
+    world
+}
+
 /// M31
 #[test]
-fn one_connection_failure_on_a_node_that_always_gets_error_pages_raises_no_alert() {
-    let mut config = config(2, 1, 1);
-    check(&mut config, 0).every = Duration::from_secs(30);
-    let mut world = World::new(2, config);
-    world.targets[0].host = Some(0);
-    world.run_for(40);
+fn one_connection_failure_between_error_pages_raises_no_early_alert() {
+    let mut world = hosted_by_node_0(1);
 
     // Node 1 gets an error page in every round except one, in which it cannot connect.
     world.targets[0].hidden_from = vec![1];
@@ -164,6 +171,102 @@ fn one_connection_failure_on_a_node_that_always_gets_error_pages_raises_no_alert
 
     assert_eq!(world.notices_for(0), NOTHING);
     assert_eq!(world.state(0), CheckState::Partly);
+}
+
+/// M31
+#[test]
+fn a_target_that_serves_only_its_host_is_down_after_two_minutes() {
+    shows(&[MonitorRule::UnservedIsShutOut, MonitorRule::ShutOutLasts], || {
+        for has_error_page in [false, true] {
+            let mut world = hosted_by_node_0(1);
+            world.targets[0].hangs = !has_error_page;
+            world.targets[0].has_error_page = has_error_page;
+            world.targets[0].is_costly = has_error_page;
+
+            world.targets[0].hidden_from = vec![1];
+            world.run_for(120);
+            assert_eq!(world.notices_for(0), NOTHING);
+            world.run_for(65);
+            assert_eq!(world.notices_for(0), ["t0000 down"]);
+
+            world.targets[0].hidden_from.clear();
+            world.run_for(40);
+            assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
+        }
+    });
+}
+
+/// M31
+#[test]
+fn a_failover_does_not_restart_the_two_minutes_of_a_target_that_serves_only_its_host() {
+    let mut world = hosted_by_node_0(1);
+    world.targets[0].hangs = true;
+    world.targets[0].hidden_from = vec![1];
+    world.run_for(100);
+
+    world.elect(1);
+    world.run_for(85);
+    assert_eq!(world.notices_for(0), ["t0000 down"]);
+}
+
+/// M31
+#[test]
+fn a_target_that_hangs_and_refuses_connections_by_turns_is_down_despite_its_host() {
+    let mut world = hosted_by_node_0(1);
+    world.targets[0].hidden_from = vec![1];
+    for round in 0..7 {
+        world.targets[0].hangs = round % 2 == 0;
+        world.run_for(30);
+    }
+    assert_eq!(world.notices_for(0), ["t0000 down"]);
+}
+
+/// M3, M31
+#[test]
+fn a_node_keeps_its_vote_if_all_targets_hang_for_every_machine_but_their_host() {
+    let mut world = hosted_by_node_0(2);
+    for target in &mut world.targets {
+        target.hangs = true;
+        target.hidden_from = vec![1];
+    }
+
+    world.run_for(185);
+    assert_eq!(world.committed.open_incidents().count(), 2);
+}
+
+/// M31
+#[test]
+fn the_time_in_which_a_name_does_not_resolve_never_counts_against_the_host() {
+    shows(&[MonitorRule::OnlyShutOut], || {
+        let mut world = hosted_by_node_0(1);
+        world.machines[1].has_no_resolver = true;
+        world.run_for(3600);
+
+        // The name resolves again just as the target restarts.
+        world.machines[1].has_no_resolver = false;
+        world.targets[0].hangs = true;
+        world.targets[0].hidden_from = vec![1];
+        world.run_for(60);
+        world.targets[0].hidden_from.clear();
+        world.run_for(60);
+        assert_eq!(world.notices_for(0), NOTHING);
+    });
+}
+
+/// M31
+#[test]
+fn a_failure_from_release_1_0_0_counts_as_resolved_only_if_its_flags_prove_that() {
+    let is_resolved = |keys: &str| {
+        let text = format!(r#"{{"outcome":"down","reason":"","latency_us":0,{keys}}}"#);
+        serde_json::from_str::<ProbeResult>(&text).unwrap().is_resolved
+    };
+    assert!(is_resolved(r#""cannot_connect":true"#));
+    assert!(is_resolved(r#""cannot_connect":false,"has_answer":true"#));
+    assert!(!is_resolved(r#""cannot_connect":false"#));
+
+    let hung = ProbeResult { is_resolved: true, ..ProbeResult::new(ProbeOutcome::Down, "") };
+    let sent = serde_json::to_string(&hung).unwrap();
+    assert_eq!(serde_json::from_str::<ProbeResult>(&sent).unwrap(), hung);
 }
 
 /// M31

@@ -34,6 +34,8 @@ pub(super) fn probe(
     };
     evidence.phase(PHASES, "resolve", watch.elapsed());
     evidence.servers.clone_from(&resolver.servers);
+    // Without a named server, the probe itself is this node's lookup of the target's name.
+    evidence.is_resolved = query.server.is_some();
 
     // For an IP address, look up its reverse name.
     let name = query.name.parse().map_or_else(|_| query.name.clone(), reverse_name);

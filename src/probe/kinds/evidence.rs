@@ -56,6 +56,9 @@ pub(super) struct Evidence<'a> {
     /// Whether the target has sent a status, a certificate or a reply (M27), or has accepted the
     /// connection of a `tcp` or `tls` probe. `answer` may be empty nevertheless.
     pub(super) has_answer: bool,
+    /// Whether the probe has got past the lookup of the target's name (M31). After a redirect, this
+    /// refers to the name in the latest request.
+    pub(super) is_resolved: bool,
     /// The address that responded most recently. If the probe cannot tell which address responded,
     /// this lists all addresses that it tried.
     pub(super) servers: Vec<SocketAddr>,
@@ -77,6 +80,7 @@ impl<'a> Evidence<'a> {
             certificate_expiry: None,
             is_refuted: false,
             has_answer: false,
+            is_resolved: false,
             servers: Vec::new(),
             is_refused: false,
             unread: None,
@@ -171,6 +175,7 @@ impl<'a> Evidence<'a> {
     /// Records the address that has responded, and the duration of the name lookup.
     pub(super) fn address(&mut self, address: SocketAddr, lookup: Duration) {
         self.servers = vec![address];
+        self.is_resolved = true;
         self.measure("probe_dns_lookup_time_seconds", lookup.as_secs_f64());
         self.measure("probe_ip_protocol", if address.is_ipv4() { 4.0 } else { 6.0 });
     }

@@ -12,7 +12,7 @@ use crate::client::charset;
 use crate::client::http::{Exchange, HttpRequest, HttpResponse};
 use crate::client::proxy::{self, Proxy};
 use crate::client::stream::ConnectionTrace;
-use crate::client::{Client, ClientError};
+use crate::client::{Client, ClientError, FailedAttempt};
 use crate::settings::expect::Expectation;
 use crate::settings::probes::HttpProbe;
 use crate::settings::secret::{Login, Secret};
@@ -226,6 +226,10 @@ fn begin<'a>(
     let mut trace = ConnectionTrace::default();
     let exchange = Exchange::begin(client, request, client.deadline, &mut trace);
 
+    // Each request of a redirect chain looks up its own name. An attempt to connect shows that the
+    // lookup has succeeded, and so does an established connection, which `connection` records.
+    evidence.is_resolved =
+        exchange.as_ref().is_err_and(|error| error.attempt == Some(FailedAttempt::Connect));
     evidence.connection(&trace);
     evidence.measure("probe_http_ssl", trace.version.is_some().into());
     evidence.measure(

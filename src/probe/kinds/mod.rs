@@ -55,6 +55,7 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     let is_own_address = outcome.is_up() && own_address::is_responder_local(&evidence);
     let has_answer = has_responded && outcome == ProbeOutcome::Down;
+    let is_resolved = (evidence.is_resolved || cannot_connect) && outcome == ProbeOutcome::Down;
     // A failing check is normally probed more often. There are two exceptions, which keep their
     // usual interval. One is a target that has refused the credentials or asked for fewer requests.
     // The other is a `command` check, because each of its probes runs a program.
@@ -70,6 +71,7 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
         has_answer,
         is_own_address,
         cannot_connect,
+        is_resolved,
         keeps_interval,
         measurements,
     }

@@ -146,6 +146,30 @@ fn an_error_page_counts_as_an_answer_but_a_timeout_does_not() {
     assert!(!probe(&format!("http: http://{at}, timeout: 100ms")).down("timed out").0.has_answer);
 }
 
+/// M31
+#[test]
+fn a_failure_counts_as_resolved_unless_the_lookup_of_the_last_request_has_failed() {
+    // This name server never replies, so no name resolves.
+    let name_server = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let keys = format!("resolvers: [\"{}\"], timeout: 2s", name_server.local_addr().unwrap());
+    let is_resolved = |url: &str| probe(&format!("http: {url}, {keys}")).down("").0.is_resolved;
+    let answering = |head: &'static str| {
+        let at = server(move |mut stream| {
+            request(&stream);
+            write!(stream, "HTTP/1.1 {head}\r\nContent-Length: 0\r\n\r\n")
+        });
+        format!("http://{at}")
+    };
+
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    assert!(is_resolved(&format!("http://{}", silent.local_addr().unwrap())));
+    assert!(is_resolved(&answering("403 Forbidden")));
+    assert!(is_resolved(&answering("302 Found\r\nLocation: http://127.0.0.1:1/")));
+
+    assert!(!is_resolved("http://a.test/"));
+    assert!(!is_resolved(&answering("302 Found\r\nLocation: http://a.test/")));
+}
+
 /// M31: a failing check is normally probed more often, but not if the target refuses the request
 /// with status 401, 403 or 429.
 #[test]

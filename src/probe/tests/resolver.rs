@@ -105,6 +105,17 @@ fn a_silent_name_server_is_a_failure_to_connect_only_if_it_is_the_target() {
     assert!(!cannot_connect(format!("tcp: a.test:80, resolvers: [\"{silent}\"]")));
 }
 
+/// M31
+#[test]
+fn a_refused_query_counts_as_resolved_only_if_the_name_server_is_the_target() {
+    let refusing = name_server(|query| Some(response(query, REFUSED, &[])));
+    let is_resolved = |keys: String| probe(&keys).down("").0.is_resolved;
+
+    assert!(is_resolved(format!("dns: {{name: a.test, server: {refusing}}}")));
+    assert!(!is_resolved(format!("dns: a.test, resolvers: [\"{refusing}\"]")));
+    assert!(!is_resolved(format!("tcp: a.test:80, resolvers: [\"{refusing}\"]")));
+}
+
 #[test]
 fn a_lookup_falls_back_and_follows_resolv_conf_as_the_c_library_does() {
     let context = &node("");

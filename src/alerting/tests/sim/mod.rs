@@ -234,6 +234,7 @@ fn random_faults_detect_each_disabled_rule_about_probe_evidence() {
         MonitorRule::ProbeAfterReturn,
         MonitorRule::ProbeAfterPlannedWork,
         MonitorRule::OwnAddress,
+        MonitorRule::UnservedIsShutOut,
         MonitorRule::OnlyShutOut,
         MonitorRule::ShutOutLasts,
         MonitorRule::SuccessRefutes,

@@ -71,9 +71,8 @@ pub(super) struct PageCounts {
 struct Run {
     rng: Rng,
     world: World,
-    /// Whether the shop's port is closed to remote clients, so that they fail although the shop is
-    /// running.
-    is_port_closed: bool,
+    /// Whether the shop serves no remote clients, so that they fail although the shop is running.
+    are_clients_shut_out: bool,
     /// Whether the master changes at random while time passes.
     has_handovers: bool,
     /// For each target, the last second in which it failed for its clients.
@@ -122,7 +121,7 @@ impl Run {
         Self {
             rng: Rng::new(seed),
             world: World::new(3, config),
-            is_port_closed: false,
+            are_clients_shut_out: false,
             has_handovers: true,
             last_failures: [None; TARGETS],
             open_alerts: BTreeSet::new(),
@@ -235,8 +234,8 @@ impl Run {
         self.break_the_shop(0);
     }
 
-    /// Disconnects node 1 for a while, and later closes the shop's port to remote clients. The shop
-    /// runs on node 0, and the witness has no route to the shop.
+    /// Disconnects node 1 for a while, and later shuts the shop's remote clients out. The shop runs
+    /// on node 0, and the witness has no route to the shop.
     fn close_a_port(&mut self) {
         self.world.targets[SHOP].host = Some(0);
         self.world.targets[SHOP].hidden_from = vec![WITNESS];
@@ -266,10 +265,11 @@ impl Run {
     }
 
     /// Simulates brief restarts of the shop, which runs on node 0. Each restart makes two probes of
-    /// node 1 fail.
+    /// node 1 fail, either before or after they have connected.
     fn restart_a_program(&mut self) {
         self.host_the_shop();
         for _ in 0..5 {
+            self.world.targets[SHOP].hangs = self.pick(0..2) == 0;
             self.world.targets[SHOP].glitches[1] = 2;
             self.pass_time(90..150);
         }
@@ -283,10 +283,12 @@ impl Run {
         self.pass_time(30..120);
     }
 
-    /// Makes the shop unreachable from every machine but its own, and expects an alert.
+    /// Makes the shop refuse the connections of every machine but its own, or accept them and hang.
+    /// Expects an alert.
     fn shut_the_clients_out(&mut self) {
+        self.world.targets[SHOP].hangs = self.pick(0..2) == 0;
         self.world.targets[SHOP].hidden_from.push(1);
-        self.is_port_closed = true;
+        self.are_clients_shut_out = true;
         self.expect_alert_within(ALERT_WITHIN);
     }
 
@@ -400,7 +402,7 @@ impl Run {
         self.world.run_for(1);
 
         for (index, target) in self.world.targets.iter().enumerate() {
-            if target.is_down || (index == SHOP && self.is_port_closed) {
+            if target.is_down || (index == SHOP && self.are_clients_shut_out) {
                 self.last_failures[index] = Some(self.world.second);
             }
         }

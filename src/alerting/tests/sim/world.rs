@@ -93,6 +93,8 @@ pub(crate) struct Target {
     pub(crate) hidden_from: Vec<usize>,
     /// Whether a failed probe gets an error response, rather than a timeout.
     pub(crate) has_error_page: bool,
+    /// Whether a probe that gets no response has connected first.
+    pub(crate) hangs: bool,
     /// Whether failed probes are too costly to repeat faster than the normal interval. Real
     /// examples are a probe that runs a program, and a target that rejects the password.
     pub(crate) is_costly: bool,
@@ -483,7 +485,10 @@ impl World {
                 (true, _) => ProbeResult::new(ProbeOutcome::Error, "no socket"),
                 (false, true) => ProbeResult {
                     has_answer: target.has_error_page,
-                    cannot_connect: !target.has_error_page && !machine.has_no_resolver,
+                    cannot_connect: !target.has_error_page
+                        && !target.hangs
+                        && !machine.has_no_resolver,
+                    is_resolved: !machine.has_no_resolver,
                     keeps_interval: target.is_costly,
                     // The failure's text contains control characters, so that tests can check that
                     // they are removed (N7).
