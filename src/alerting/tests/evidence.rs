@@ -142,7 +142,7 @@ fn an_alert_names_the_host_of_the_target_only_if_the_host_can_still_reach_it() {
         world.run_for(30);
 
         let reason = &world.committed.incidents[0].reason;
-        assert_eq!(reason.ends_with("; n0 has that address, and reaches it itself"), !is_down);
+        assert_eq!(reason.ends_with("; n0 hosts the target, and reaches it itself"), !is_down);
     }
 }
 

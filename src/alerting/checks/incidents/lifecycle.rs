@@ -76,7 +76,7 @@ fn incident_reason(state: &SubjectState, check: &CheckPolicy, ballot: &Ballot<'_
         let failure = &report.observation.result.reason;
         match ballot.host {
             Some(host) => {
-                format!("{failure}; {host} has that address, and reaches it itself").into()
+                format!("{failure}; {host} hosts the target, and reaches it itself").into()
             }
             None => failure.as_str().into(),
         }
