@@ -131,6 +131,15 @@ impl ProbeSchedule {
         }
     }
 
+    /// Requests an extra probe if an operator's test on this node had an `outcome` that differs
+    /// from this node's confirmed one (M1). The test itself is no vote, so a change still needs its
+    /// usual confirmation.
+    pub fn probe_after_test(&mut self, outcome: ProbeOutcome, time: LocalTime) {
+        if self.observation().is_some_and(|own| own.result.outcome != outcome) {
+            self.probe_early(time);
+        }
+    }
+
     /// Schedules a new probe if this node's last one failed, and the node has just been cut off
     /// from the master. `returned` is when the node regained contact.
     ///

@@ -130,6 +130,25 @@ fn a_failing_daily_check_is_reprobed_with_backoff_unless_its_probe_is_costly() {
     });
 }
 
+/// M1
+#[test]
+fn a_costly_daily_check_is_probed_early_only_after_a_test_with_a_different_result() {
+    let mut config = config(3, 1, 1);
+    check(&mut config, 0).every = DAY;
+    let mut world = World::new(3, config);
+    world.targets[0].is_costly = true;
+    world.down_for(0, 30);
+    world.targets[0].probes.clear();
+
+    world.test_check(0);
+    world.up_for(0, 600);
+    assert_eq!(world.targets[0].probes, [0; 0]);
+
+    world.test_check(0);
+    world.run_for(10);
+    assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
+}
+
 /// M31
 #[test]
 fn an_alert_names_the_host_of_the_target_only_if_the_host_can_still_reach_it() {

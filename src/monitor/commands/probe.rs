@@ -51,7 +51,9 @@ pub(crate) const TEST: CommandSpec = CommandSpec {
     flags: &[switch("now", "required only in the older form `check CHECK --now`"), JSON],
     about: "Probes a check of the cluster once, from all nodes of that check. With FILE,\n\
             probes every check in the file, which is a whole cluster.yaml or only checks.\n\
-            `-` is standard input. Nothing is changed, and no alert is sent.",
+            `-` is standard input. If a node's result for a saved check differs from\n\
+            its last one, the node probes again early, so an alert or a recovery may\n\
+            follow. A test of a new check, or of a changed probe, has no effect.",
     exits: &[
         (1, "a node reported a failure or a warning, or could not probe"),
         (65, "FILE is invalid; see the message"),
@@ -62,7 +64,7 @@ pub(crate) const TEST: CommandSpec = CommandSpec {
     ],
     examples: "quorate check test shop\n\
                quorate check test new.yaml",
-    ..spec("check test", Monitor, "probe from all nodes now, without alerting", parse)
+    ..spec("check test", Monitor, "probe from all nodes now", parse)
 };
 
 fn parse(args: &mut Args) -> Parsed {

@@ -1,6 +1,7 @@
 //! Handles the monitoring requests that arrive from other nodes, or from this node itself.
 //! Everything here runs on the caller's thread.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::bounded;
@@ -83,7 +84,10 @@ impl Monitor {
         if peer != self.driver.name() {
             log_secret_files(&settings, check, &format!("a client of {peer}"));
         }
-        LinkAnswer::Probed(check::run(check, &self.probe_context()).bounded())
+
+        let result = check::run(check, &self.probe_context()).bounded();
+        self.try_send_input(LoopInput::Tested(Arc::clone(check), result.outcome));
+        LinkAnswer::Probed(result)
     }
 
     /// Relays `request` from the node `from` to the node `to`, and returns the response.

@@ -41,6 +41,8 @@ pub(super) enum LoopInput {
     Committed,
     /// A probe by this node has finished.
     Probed(Arc<Check>, ProbeResult),
+    /// This node has tested a check for a client, with this outcome. The check may be unsaved.
+    Tested(Arc<Check>, ProbeOutcome),
     /// The outcome of these checks has changed on another node.
     PeerChanged(Vec<(Name, ProbeOutcome)>),
     /// This node has finished an attempt to deliver a message.
@@ -252,6 +254,9 @@ impl MonitorLoop<'_> {
                 if has_changed {
                     self.request_step();
                 }
+            }
+            LoopInput::Tested(check, outcome) => {
+                self.prober.reprobe_tested(&check, outcome, self.monitor.now());
             }
             LoopInput::PeerChanged(changes) => {
                 self.prober.reprobe_peer_changes(&changes, self.monitor.now());

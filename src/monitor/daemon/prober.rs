@@ -6,6 +6,7 @@
 //! |---|---|---|
 //! | a check fails on any node | its dependencies | `reprobe_dependencies` |
 //! | a peer's outcome changes | that check, if this node disagrees | `reprobe_peer_changes` |
+//! | an operator tests a check | that check, if the result differs here | `reprobe_tested` |
 //! | a delayed alert is due | checks that are not up here | `reprobe_held_back` |
 //! | the master discards results | checks whose verdict differs here | `reprobe_discarded` |
 //! | several checks fail together | other checks that are up here | `reprobe_for_common_cause` |
@@ -258,6 +259,16 @@ impl Prober {
             if let Some(schedule) = entry.and_then(|entry| entry.schedule.as_mut()) {
                 schedule.probe_early_unless(*peer_outcome, now.local);
             }
+        }
+    }
+
+    /// Probes a check again if an operator's test of it on this node had an `outcome` that differs
+    /// from this node's result. A test of an unsaved change says nothing about the committed check,
+    /// and is ignored.
+    pub(super) fn reprobe_tested(&mut self, tested: &Check, outcome: ProbeOutcome, now: Now) {
+        let entry = self.checks.get_mut(&tested.name).filter(|entry| *entry.check == *tested);
+        if let Some(schedule) = entry.and_then(|entry| entry.schedule.as_mut()) {
+            schedule.probe_after_test(outcome, now.local);
         }
     }
 

@@ -4,3 +4,4 @@ pub(crate) mod alerting;
 pub(crate) mod contacts;
 pub(crate) mod job_output;
 pub(crate) mod jobs;
+pub(crate) mod probe_now;

@@ -457,6 +457,18 @@ impl World {
         }
     }
 
+    /// Tests the check at `index` on all of its nodes, as `quorate check test` does.
+    pub(crate) fn test_check(&mut self, index: usize) {
+        for node in 0..self.machines.len() {
+            let fails = self.fails_for(index, node);
+            let outcome = if fails { ProbeOutcome::Down } else { ProbeOutcome::Up };
+            let now = self.now(node).local;
+            if let Some(schedule) = &mut self.machines[node].schedules[index] {
+                schedule.probe_after_test(outcome, now);
+            }
+        }
+    }
+
     /// Runs the probes that are due on `node`.
     fn probe(&mut self, node: usize) {
         let now = self.now(node);
