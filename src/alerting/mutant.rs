@@ -226,6 +226,8 @@ pub enum MonitorRule {
     ShutOutLasts,
     /// M23: a scheduled job's beat may arrive early by up to the grace period.
     EarlyBeat,
+    /// M23: if a run has reported its start, that time chooses the slot of its result.
+    StartChoosesSlot,
     /// R278: if a failed service runs only briefly before failing again, its outage still counts
     /// from the first failure.
     CrashLoop,

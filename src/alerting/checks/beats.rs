@@ -26,17 +26,18 @@
 //!    (`Beats::track_recorded_beat`);
 //! 3. the time at which the check entered its current state (`Beats::track_first_beat`).
 //!
-//! This file maintains five fields of the recorded `SubjectState`:
+//! This file maintains six fields of the recorded `SubjectState`:
 //!
 //! | field | meaning | set in | cleared by |
 //! |---|---|---|---|
 //! | `beat` | the last recorded beat | `receive_beat` | |
+//! | `beat_run_started` | when the run of that beat began | `receive_beat` | |
 //! | `beat_bound` | the latest unrecorded beat possible | `update_beat_bound` | a beat |
 //! | `beat_failure` | why the last run failed | `receive_beat`, `update_run` | a successful beat |
 //! | `beat_started` | when the current run began | `RunProgress::record` | a beat, or a timeout |
 //! | `beat_log` | the last log line | `RunProgress::record` | the next start |
 //!
-//! The last two are rate-limited copies of `RunProgress`, and may lag behind it. All five are also
+//! The last two are rate-limited copies of `RunProgress`, and may lag behind it. All six are also
 //! reset if the check is paused, or is changed to probe a target. `beat_bound` is also discarded
 //! if a voter runs a release that does not maintain it.
 //!
@@ -67,7 +68,7 @@ use crate::record::{CheckState, SubjectState};
 use crate::time::{Now, in_words};
 
 pub use schedule::{BeatPolicy, BeatSchedule, Calendar, JobScheduler, next_slot};
-use schedule::{counts_as_early, due_after};
+use schedule::{BeatTimes, due_after};
 
 /// The minimum time between two beats that are written to the replicated record. A beat that
 /// changes the check's state is written regardless.
@@ -184,29 +185,33 @@ impl Beats {
         failure: Option<Arc<str>>,
         now: Now,
     ) {
+        // This beat ends the job's current run, so clear the run's start time.
+        let mut started = state.beat_started.take();
+        if let Some(run) = self.runs.get_mut(name) {
+            run.started = None;
+            started = run.latest_start.take();
+        }
+        let beat = BeatTimes { arrived: now.wall, started };
+
         // Decide which scheduled run this beat belongs to. If the job has missed a run, treat the
         // beat as the late result of that run (`is_overdue`). But if the job's previous beat came
         // early, this one is probably early too, and belongs to the next run (M23).
-        let was_early = state.beat.is_some_and(|previous| counts_as_early(check, previous));
+        let was_early = recorded_beat(state).is_some_and(|previous| previous.is_early(check));
         let has_missed_run = state.is_failing && state.beat_failure.is_none();
         let is_overdue = has_missed_run && !was_early;
-        self.latest.insert(name.clone(), Arrival { seen: now, is_overdue });
+        self.latest.insert(name.clone(), Arrival { seen: now, started, is_overdue });
 
-        // This beat ends the job's current run, so clear the run's start time. Also clear
-        // `beat_bound`, the estimated time of the last beat, because the exact time is known.
-        state.beat_started = None;
-        if let Some(run) = self.runs.get_mut(name) {
-            run.started = None;
-        }
+        // Clear `beat_bound`, the estimated time of the last beat, because the exact time is known.
         if keeps(MonitorRule::BeatLiftsBound) {
             state.beat_bound = None;
         }
 
         // Leave the record unchanged if possible, because each change costs a commit.
-        let is_covered =
-            state.beat.is_some_and(|recorded| is_covered_by_record(check, recorded, now.wall));
+        let is_covered = recorded_beat(state)
+            .is_some_and(|recorded| is_covered_by_record(check, recorded, beat));
         if !is_covered || state.state != CheckState::Up || failure != state.beat_failure {
             state.beat = Some(now.wall);
+            state.beat_run_started = started;
             state.beat_failure = failure;
         }
     }
@@ -216,9 +221,17 @@ impl Beats {
         self.latest.get(name).map(|it| it.seen.local)
     }
 
-    /// Handles the start of a job. Further starts are ignored until the job reports a result,
+    /// Notes that a run has started, so that its result counts for the right slot (M23). Unlike
+    /// [`Self::start`], this sets no time limit.
+    pub(crate) fn note_start(&mut self, name: &Name, state: &SubjectState, now: Now) {
+        self.progress_of(name, state, now).latest_start = Some(now.wall);
+    }
+
+    /// Handles the start of a job. The time limit counts from the first start without a result,
     /// because a job that keeps crashing must not extend its own time limit.
     pub(crate) fn start(&mut self, name: &Name, state: &mut SubjectState, now: Now) {
+        self.note_start(name, state, now);
+
         let run = self.progress_of(name, state, now);
         if run.started.is_none() || !keeps(MonitorRule::FirstStartCounts) {
             run.started = Some(Wait { from: now.wall, seen: now });
@@ -303,9 +316,11 @@ impl Beats {
             return None;
         }
 
-        match (arrival, state.beat) {
+        match (arrival, recorded_beat(state)) {
             (Some(arrival), Some(_)) => Some(NextBeat::after_arrival(arrival, check)),
-            (None, Some(recorded)) if failing_since.is_some_and(|failed| recorded <= failed) => {
+            (None, Some(recorded))
+                if failing_since.is_some_and(|failed| recorded.arrived <= failed) =>
+            {
                 None
             }
             (None, Some(recorded)) => {
@@ -337,13 +352,13 @@ impl Beats {
     }
 
     /// Starts or continues the wait for the next beat, if this master has received no beat itself.
-    /// `recorded` is the time of the last beat that an earlier master wrote to the record.
+    /// `recorded` is the last beat that an earlier master wrote to the record.
     fn track_recorded_beat(
         &mut self,
         name: &Name,
         state: &mut SubjectState,
         check: &CheckPolicy,
-        recorded: WallTime,
+        recorded: BeatTimes,
         limit: Duration,
         now: Now,
     ) -> NextBeat {
@@ -351,7 +366,7 @@ impl Beats {
         // master may therefore have received beats after `recorded`. `latest` is the last moment at
         // which such a beat could have arrived. Assume that one did, and count the wait from then
         // (M29).
-        let unrecorded_until = recorded.after(RECORD_INTERVAL);
+        let unrecorded_until = recorded.arrived.after(RECORD_INTERVAL);
         self.update_beat_bound(state, unrecorded_until);
         let latest = state.beat_bound.unwrap_or(self.took_over.wall).min(unrecorded_until);
 
@@ -359,13 +374,15 @@ impl Beats {
         // - `due_by_record` is the run that follows the last recorded beat.
         // - `due_by_latest` is the run that follows the assumed beat at `latest`, but at most
         //   `unrecorded_until`. If the next run had been later than that, the previous master would
-        //   have recorded the beat (M23).
+        //   have recorded the beat (M23). The assumed beat may count as early only if the recorded
+        //   one does.
         //
         // Without a schedule, both are `None`.
-        let due_by_record = due_after(check, recorded);
-        let due_by_latest = next_slot(check, latest).map(|due| due.min(unrecorded_until));
+        let due_by_record = recorded.next_due(check, due_after);
+        let slot_after = if recorded.is_early(check) { due_after } else { next_slot };
+        let due_by_latest = slot_after(check, latest).map(|due| due.min(unrecorded_until));
 
-        let is_late_by_record = now.wall.since(due_by_record.unwrap_or(recorded)) > limit;
+        let is_late_by_record = now.wall.since(due_by_record.unwrap_or(recorded.arrived)) > limit;
         let last = if is_late_by_record && keeps(MonitorRule::AssumedBeatIsUnknown) {
             LastBeat::Assumed
         } else {
@@ -438,6 +455,7 @@ impl Beats {
     fn progress_of(&mut self, name: &Name, state: &SubjectState, now: Now) -> &mut RunProgress {
         self.runs.entry(name.clone()).or_insert_with(|| RunProgress {
             started: state.beat_started.map(|from| Wait { from, seen: now }),
+            latest_start: state.beat_started,
             log: state.beat_log.clone(),
             allowance: 0,
             allowance_ends: LocalTime(0),
@@ -450,6 +468,8 @@ impl Beats {
 struct Arrival {
     /// When the beat arrived.
     seen: Now,
+    /// When the run of this beat started, if the job has reported that.
+    started: Option<WallTime>,
     /// Whether this beat is the late result of a scheduled run that was counted as missed. Such a
     /// beat never counts as an early result of the next run.
     is_overdue: bool,
@@ -484,11 +504,11 @@ struct NextBeat {
 
 impl NextBeat {
     /// Returns the wait that follows a beat which this master has received itself.
-    fn after_arrival(Arrival { seen, is_overdue }: Arrival, check: &CheckPolicy) -> Self {
+    fn after_arrival(Arrival { seen, started, is_overdue }: Arrival, check: &CheckPolicy) -> Self {
         // `next_slot` is the next scheduled run. `due_after` is the same, except that it skips that
         // run if the beat counts as its early result.
-        let due =
-            if is_overdue { next_slot(check, seen.wall) } else { due_after(check, seen.wall) };
+        let slot_after = if is_overdue { next_slot } else { due_after };
+        let due = BeatTimes { arrived: seen.wall, started }.next_due(check, slot_after);
         Self { wait: Wait { from: seen.wall, seen }, due, last: LastBeat::Known }
     }
 
@@ -528,6 +548,9 @@ impl LastBeat {
 struct RunProgress {
     /// The time since the job's start. `None` if no run is waiting for its result.
     started: Option<Wait>,
+    /// The latest start since the last result. It chooses the slot of the next result, even if the
+    /// run has exceeded its time limit or has none (M23).
+    latest_start: Option<WallTime>,
     log: Option<Arc<str>>,
     /// How many more job starts and log lines may be written to the replicated record before
     /// `allowance_ends`. This limits the rate of commits.
@@ -570,18 +593,23 @@ pub(crate) fn reason(check: &CheckPolicy) -> String {
     }
 }
 
-/// Returns whether the master may skip writing the beat that arrives at `now` to the replicated
-/// record. After a failover, a new master would know only the older, `recorded` beat. Skipping is
-/// safe if that master would still not expect the next beat too early (M23).
-fn is_covered_by_record(check: &CheckPolicy, recorded: WallTime, now: WallTime) -> bool {
-    if now.since(recorded) >= RECORD_INTERVAL {
+/// Returns the last beat that was written to the replicated record.
+fn recorded_beat(state: &SubjectState) -> Option<BeatTimes> {
+    Some(BeatTimes { arrived: state.beat?, started: state.beat_run_started })
+}
+
+/// Returns whether the master may skip writing `beat` to the replicated record. After a failover, a
+/// new master would know only the older, `recorded` beat. Skipping is safe if that master would
+/// still not expect the next beat too early (M23).
+fn is_covered_by_record(check: &CheckPolicy, recorded: BeatTimes, beat: BeatTimes) -> bool {
+    if beat.arrived.since(recorded.arrived) >= RECORD_INTERVAL {
         return false;
     }
 
-    // For a job without a schedule, `due_after` returns `None`. Its beat need not be recorded: it
+    // For a job without a schedule, `next_due` returns `None`. Its beat need not be recorded: it
     // arrived within `RECORD_INTERVAL` of the recorded beat, and a new master assumes that such a
     // beat may exist.
-    let Some(next_due) = due_after(check, now) else { return true };
+    let Some(next_due) = beat.next_due(check, due_after) else { return true };
 
     // If this beat is not recorded, a new master knows only the `recorded` one. That master would
     // expect the next beat at the later of these times:
@@ -590,8 +618,8 @@ fn is_covered_by_record(check: &CheckPolicy, recorded: WallTime, now: WallTime) 
     //
     // The next beat is really due at `next_due`. If that is later than both times, the new master
     // would raise a false alert, so this beat must be recorded.
-    next_due <= recorded.after(RECORD_INTERVAL)
-        || due_after(check, recorded).is_some_and(|due| next_due <= due)
+    next_due <= recorded.arrived.after(RECORD_INTERVAL)
+        || recorded.next_due(check, due_after).is_some_and(|due| next_due <= due)
         || !keeps(MonitorRule::ScheduledBeatRecorded)
 }
 

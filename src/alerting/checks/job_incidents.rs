@@ -97,6 +97,8 @@ fn count_as_beat(
     beats.receive_beat(name, state, check, failure, now);
     if is_running && check.beat.is_run_max_stated {
         beats.start(name, state, now);
+    } else if is_running {
+        beats.note_start(name, state, now);
     }
 }
 

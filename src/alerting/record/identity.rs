@@ -298,6 +298,7 @@ impl Record {
     fn change_kind(&mut self, name: &Name, now: WallTime) {
         if let Some(state) = self.states.get_mut(&Subject::Check(name.clone(), None)) {
             state.beat = None;
+            state.beat_run_started = None;
             state.beat_failure = None;
             state.beat_started = None;
             state.beat_log = None;

@@ -72,6 +72,10 @@ pub struct SubjectState {
     /// every ten minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat: Option<WallTime>,
+    /// When the run that sent `beat` started, if the job has reported that (M23). A master of
+    /// release 1.0.0 or earlier drops this field when it writes the record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub beat_run_started: Option<WallTime>,
     /// An upper bound on the time of the job's last heartbeat. It may be later than the recorded
     /// heartbeat, because a master does not record every one (M29).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -115,6 +119,7 @@ impl SubjectState {
             .chain(&mut self.beat_bound)
             .chain(&mut self.changes)
             .chain(&mut self.beat)
+            .chain(&mut self.beat_run_started)
             .chain(&mut self.warning.changes)
     }
 

@@ -5,9 +5,11 @@
 //! that the first contact has received, and `t0000` is the job's check. `shows(rules, scene)` runs
 //! `scene`, and also asserts that it fails if any one of `rules` is disabled.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_protocol::jobs::{Claim, JobRecord, RunEnd, Slot};
 use quorate_protocol::time::WallTime;
 
 use super::{NOTHING, check, settled, shows};
@@ -90,6 +92,21 @@ impl World {
     fn start(&mut self) {
         self.command(MonitorCommand::JobStart(self.check(0)));
         self.run_for(1);
+    }
+
+    /// Reports the start of a run at the second `from`, and its success at the second `until`.
+    fn run_job(&mut self, from: u64, until: u64) {
+        self.run_for(from - self.second);
+        self.start();
+        self.run_for(until - self.second);
+        self.beat();
+    }
+
+    /// Asserts that the run at the second `slot` is the first one to be reported as missed.
+    fn assert_misses(&mut self, slot: u64) {
+        self.assert_state_at(slot + GRACE_S - 2, CheckState::Up);
+        assert_eq!(self.notices_for(0), NOTHING);
+        self.assert_state_at(slot + GRACE_S + 5, CheckState::Down);
     }
 
     /// Runs the simulation until `second`, and asserts that the job's check is then in `state`.
@@ -194,6 +211,112 @@ fn an_early_job_counts_as_on_time_again_after_a_skipped_run() {
 
     world.assert_state_at(720, CheckState::Up);
     assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
+}
+
+/// M23
+#[test]
+fn the_result_of_a_long_run_does_not_count_for_the_next_scheduled_run() {
+    shows(&[MonitorRule::StartChoosesSlot], || {
+        for took in [200, 238] {
+            let mut world = scheduled(240);
+            world.run_job(240, 240 + took);
+            world.assert_misses(480);
+        }
+    });
+}
+
+/// M23
+#[test]
+fn a_failover_during_or_after_a_long_run_does_not_hide_the_next_missed_run() {
+    shows(&[MonitorRule::StartChoosesSlot], || {
+        for (every, fails_over_during_run) in [(240, true), (240, false), (3600, false)] {
+            let mut world = scheduled(every);
+            world.edit(|config| check(config, 0).beat.run_max = Duration::from_secs(every));
+            world.run_for(every - world.second);
+            world.start();
+            world.run_for(every - 40);
+
+            if fails_over_during_run {
+                world.fail_over();
+            }
+            world.beat();
+            world.run_for(5);
+            if !fails_over_during_run {
+                world.fail_over();
+            }
+
+            world.assert_misses(2 * every);
+        }
+    });
+}
+
+/// M23
+#[test]
+fn the_result_of_a_run_that_has_timed_out_does_not_count_for_the_next_scheduled_run() {
+    let mut world = scheduled(1000);
+    world.run_job(1000, 1960);
+    world.assert_state_at(2000 + GRACE_S - 2, CheckState::Up);
+    world.assert_state_at(2000 + GRACE_S + 5, CheckState::Down);
+}
+
+/// M23, R130
+#[test]
+fn the_result_of_a_long_cluster_job_does_not_count_for_the_next_scheduled_run() {
+    for is_run_max_stated in [false, true] {
+        let mut world = scheduled(240);
+        world.edit(|config| check(config, 0).beat.is_run_max_stated = is_run_max_stated);
+        world.run_for(240 - world.second);
+
+        let mut jobs = JobRecord::default();
+        let slot = Slot::containing(true_time(240), Duration::from_secs(60));
+        let claim = Claim { job: check_name(0), slot, repeats: false, first_pass: None };
+        jobs.claim(&claim, (1, 0), &"n0".into(), true_time(240));
+        world.report_jobs(&jobs);
+        world.run_for(200);
+
+        let end = RunEnd { code: Some(0), ..RunEnd::default() };
+        jobs.settle(&BTreeMap::from([((1, 0), Some(end))]));
+        world.report_jobs(&jobs);
+        world.assert_misses(480);
+    }
+}
+
+/// M23
+#[test]
+fn a_run_that_outlasts_the_next_scheduled_time_does_not_make_the_job_late() {
+    // In the second case, the job's clock is 25 s ahead. On that clock, the run ends at second 245.
+    for (from, until) in [(120, 330), (95, 220)] {
+        let mut world = scheduled(120);
+        world.run_job(from, until);
+        world.assert_misses(360);
+    }
+}
+
+/// M23, M29
+#[test]
+fn a_job_whose_clock_is_ahead_causes_no_alert_whenever_the_master_changes() {
+    // The job starts 25 s early. Its result arrives before or after the scheduled time, or shortly
+    // before the next start. With `None`, the job reports only a result.
+    for took in [None, Some(5), Some(40), Some(110)] {
+        for failover in (210..335).step_by(4) {
+            let mut world = scheduled(120);
+            while world.second < 600 {
+                if world.second == failover {
+                    world.elect(1);
+                }
+
+                let since_start = (world.second + 25) % 120;
+                if world.second >= 95 && since_start == took.unwrap_or(0) {
+                    world.beat();
+                } else if since_start == 0 {
+                    world.start();
+                } else {
+                    world.run_for(1);
+                }
+            }
+            assert_eq!(world.notices_for(0), NOTHING, "took {took:?}, failover at {failover}");
+        }
+    }
 }
 
 #[test]

@@ -116,8 +116,43 @@ pub(super) fn due_after(check: &CheckPolicy, beat: WallTime) -> Option<WallTime>
     Some(if can_count_as_late { slot } else { following })
 }
 
-/// Returns whether a job's heartbeat at the time `beat` counts for the next scheduled run, although
-/// it arrived before that run was due.
-pub(super) fn counts_as_early(check: &CheckPolicy, beat: WallTime) -> bool {
-    due_after(check, beat) != next_slot(check, beat)
+/// The times that decide which slot a job's beat belongs to.
+///
+/// If the run has reported its start, that time chooses the slot. The arrival alone cannot tell the
+/// result of a long run from an early result of the next run (M23).
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BeatTimes {
+    pub(super) arrived: WallTime,
+    /// When the run started, if the job has reported that.
+    pub(super) started: Option<WallTime>,
+}
+
+impl BeatTimes {
+    /// Returns whether the beat counts for a slot that was not due yet when the run first reported.
+    pub(super) fn is_early(self, check: &CheckPolicy) -> bool {
+        let reported = self.started.unwrap_or(self.arrived);
+        due_after(check, reported) != next_slot(check, reported)
+    }
+
+    /// Returns the slot at which the next beat is due. `slot_after` is the rule that chooses this
+    /// slot for a run that takes no time: [`due_after`] or [`next_slot`].
+    pub(super) fn next_due(
+        self,
+        check: &CheckPolicy,
+        slot_after: fn(&CheckPolicy, WallTime) -> Option<WallTime>,
+    ) -> Option<WallTime> {
+        let Some(started) = self.started.filter(|_| keeps(MonitorRule::StartChoosesSlot)) else {
+            return slot_after(check, self.arrived);
+        };
+
+        // If the start counts for the upcoming slot, it shows how far the job's clock is ahead.
+        let calendar = check.beat.schedule.as_ref()?.calendar.as_ref()?;
+        let upcoming = calendar.next_after(started)?;
+        let is_ahead = slot_after(check, started)? > upcoming;
+        let ahead_by = if is_ahead { upcoming.since(started) } else { Duration::ZERO };
+
+        // The next run is the first one after the result, on the job's clock. A slot that has
+        // passed during this run is not awaited, because a scheduler may skip it.
+        calendar.next_after(self.arrived.max(started).after(ahead_by))
+    }
 }

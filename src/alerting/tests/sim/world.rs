@@ -23,6 +23,7 @@ use crate::probing::schedule::ProbeSchedule;
 use crate::record::identity::Definition;
 use crate::record::{CheckState, Incident, Record, Subject};
 use crate::time::Now;
+use quorate_protocol::jobs::JobRecord;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
 
@@ -354,6 +355,12 @@ impl World {
     pub(super) fn try_command(&mut self, command: MonitorCommand) -> Result<(), CommandRefusal> {
         let now = self.now(self.master.as_ref().unwrap().node);
         self.master.as_mut().unwrap().coordinator.command(&self.config, command, now)
+    }
+
+    /// Passes the committed record of the cluster's jobs to the master.
+    pub(crate) fn report_jobs(&mut self, jobs: &JobRecord) {
+        let now = self.now(self.master.as_ref().unwrap().node);
+        self.master.as_mut().unwrap().coordinator.apply_job_reports(&self.config, jobs, now);
     }
 
     /// Returns whether a probe from `node` to the target at `index` fails, ignoring
