@@ -45,6 +45,9 @@ pub enum MonitorRule {
     /// R255: waiting for the probe results of a dependency delays an alert by a few minutes at
     /// most.
     DependenciesAreBounded,
+    /// M5: the time in which a node is cut off does not use up the wait for its probes of a
+    /// dependency.
+    CutIsNoWait,
     /// R255: the outage of a dependency only suppresses other alerts if it is itself reported to a
     /// contact.
     DependencyIsTold,

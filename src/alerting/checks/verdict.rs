@@ -399,10 +399,15 @@ impl<'a> Evidence<'a> {
             return true;
         }
 
+        // A node that is cut off cannot report on the dependencies, so the wait pauses until its
+        // return. The wait does not start afresh then, because a connection that keeps dropping
+        // would prolong it for ever.
         let since = failure.confirmed().max(decided);
-        if self.now.since(since) >= DEPENDENCIES_WITHIN
-            && keeps(MonitorRule::DependenciesAreBounded)
-        {
+        let mut waited = self.now.since(since);
+        if keeps(MonitorRule::CutIsNoWait) {
+            waited = waited.saturating_sub(self.reports.cut_off_for(&failure.node, since));
+        }
+        if waited >= DEPENDENCIES_WITHIN && keeps(MonitorRule::DependenciesAreBounded) {
             return true;
         }
 

@@ -3,7 +3,7 @@
 //! Probe times are converted to the local monotonic clock on arrival. Every node that probes keeps
 //! this table, so that any of them can show the results of all nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +28,8 @@ const SHUT_OUT_AFTER: Duration = Duration::from_secs(10);
 /// The same for a node that connects to the target, but gets no response or a wrong one. A proxy
 /// fails in this way for as long as the program behind it takes to restart.
 const UNSERVED_AFTER: Duration = Duration::from_secs(120);
+/// How many interruptions of each node's batches are remembered.
+const CUTS_KEPT: usize = 16;
 
 /// The observations that a node has made since it sent its previous batch.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -158,6 +160,8 @@ struct Reporter {
     since: LocalTime,
     /// When the node's last batch arrived.
     last: LocalTime,
+    /// The start and the end of the latest periods in which no batch arrived, newest first.
+    cuts: VecDeque<(LocalTime, LocalTime)>,
 }
 
 /// The reports of all nodes.
@@ -225,7 +229,8 @@ impl ReportTable {
     /// Records that a batch from `node` has arrived, which shows that the node is reachable.
     fn note_batch(&mut self, node: &Name, now: LocalTime) {
         let Some(reporter) = self.reporters.iter_mut().find(|it| it.node == *node) else {
-            self.reporters.push(Reporter { node: node.clone(), since: now, last: now });
+            let cuts = [(LocalTime(0), now)].into();
+            self.reporters.push(Reporter { node: node.clone(), since: now, last: now, cuts });
             return;
         };
 
@@ -235,6 +240,8 @@ impl ReportTable {
             // at once, which makes their old probes look new. Set `since` slightly into the future,
             // so that these do not count either.
             reporter.since = now.after(BATCH_INTERVAL);
+            reporter.cuts.truncate(CUTS_KEPT - 1);
+            reporter.cuts.push_front((reporter.last, now));
         }
         reporter.last = now;
     }
@@ -273,6 +280,15 @@ impl ReportTable {
     /// Returns since when batches from `node` have been arriving without interruption.
     pub fn reporting_since(&self, node: &str) -> Option<LocalTime> {
         self.reporters.iter().find(|it| *it.node == *node).map(|it| it.since)
+    }
+
+    /// Returns the total time after `since` for which `node` was cut off from this node. A cut is
+    /// included once the node has returned from it.
+    pub(crate) fn cut_off_for(&self, node: &Name, since: LocalTime) -> Duration {
+        let Some(reporter) = self.reporters.iter().find(|it| it.node == *node) else {
+            return Duration::ZERO;
+        };
+        reporter.cuts.iter().map(|(from, until)| until.since(since.max(*from))).sum()
     }
 
     /// Returns whether `report` is a failure from a probe that began while its node was cut off

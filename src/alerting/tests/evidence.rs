@@ -13,7 +13,7 @@ use crate::config::CheckMode;
 use crate::mutant::MonitorRule;
 use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::record::CheckState;
-use crate::tests::sim::world::{World, check_name, config, true_time};
+use crate::tests::sim::world::{World, check_name, config, node_name, true_time};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -76,6 +76,77 @@ fn an_outage_is_reported_if_its_dependency_failed_only_before_the_return_of_the_
     });
     world.run_for(60);
     assert_eq!(world.notices_for(0), ["t0001 down"]);
+}
+
+/// Returns a cluster in which only node 2 probes two checks. The second check needs the first one,
+/// and runs more often.
+fn dependency_on_node_2() -> World {
+    let mut config = config(3, 2, 1);
+    config.checks.values_mut().for_each(|it| it.nodes = [node_name(2)].into());
+    check(&mut config, 0).every = Duration::from_secs(30);
+    check(&mut config, 1).needs = vec![check_name(0)];
+    settled(3, config)
+}
+
+/// M5
+#[test]
+fn after_a_long_cut_only_the_dependency_is_reported() {
+    shows(&[MonitorRule::CutIsNoWait], || {
+        // The dependency fails as the cut begins, shortly before it, or so long before it that its
+        // outage is reported first.
+        for down_before in [0, 8, 300] {
+            for cut in (100..200).step_by(7) {
+                let mut world = dependency_on_node_2();
+                world.down_for(0, down_before);
+                world.machines[2].is_cut_off = true;
+                world.run_for(cut);
+
+                world.machines[2].is_cut_off = false;
+                world.run_for(200);
+                assert_eq!(world.notices_for(0), ["t0000 down"], "{down_before} s, cut of {cut} s");
+            }
+        }
+    });
+}
+
+/// M5
+#[test]
+fn a_master_that_started_during_a_long_cut_reports_only_the_dependency() {
+    shows(&[MonitorRule::CutIsNoWait], || {
+        for cut in (130..160).step_by(7) {
+            let mut world = dependency_on_node_2();
+            world.machines[2].is_cut_off = true;
+            world.down_for(0, 10);
+            world.restart(1);
+            world.elect(1);
+            world.run_for(cut);
+
+            world.machines[2].is_cut_off = false;
+            world.run_for(200);
+            assert_eq!(world.notices_for(0), ["t0000 down"], "cut of {cut} s");
+        }
+    });
+}
+
+/// R255
+#[test]
+fn a_dependency_without_a_result_delays_an_alert_by_two_minutes_of_connection_at_most() {
+    shows(&[MonitorRule::DependenciesAreBounded], || {
+        for (drops, connected_for) in [(1, 130), (3, 45)] {
+            let mut world = dependency_on_node_2();
+            world.edit(|config| check(config, 0).fails = 100_000);
+            world.run_for(10);
+            world.targets[0].is_down = true;
+
+            for _ in 0..drops {
+                world.machines[2].is_cut_off = true;
+                world.run_for(150);
+                world.machines[2].is_cut_off = false;
+                world.run_for(connected_for);
+            }
+            assert_eq!(world.notices_for(0), ["t0001 down"], "{drops} drops");
+        }
+    });
 }
 
 /// M31
