@@ -35,7 +35,7 @@ use crate::config::MonitorConfig;
 use crate::message::{ContactMessage, Receipt};
 use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::ReportTable;
-use crate::record::{Record, SendAttempt};
+use crate::record::{REASON_OMITTED, Record, SendAttempt};
 use crate::sending::dispatch::{Dispatcher, PermitRequest};
 use crate::sending::{cuts, delivery, dispatch, notify, outcome};
 use crate::time::Now;
@@ -247,7 +247,7 @@ impl Coordinator {
     pub fn proposal_too_large(&mut self) {
         self.proposal_failed();
 
-        let placeholder: Arc<str> = "see `quorate check list`".into();
+        let placeholder: Arc<str> = REASON_OMITTED.into();
         self.tracker.beats.forget_logs();
         for state in self.draft.states.values_mut() {
             state.beat_log = None;

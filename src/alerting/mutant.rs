@@ -242,6 +242,9 @@ pub enum MonitorRule {
     SuccessRefutes,
     /// M28: failures during a short uplink outage are not reported, and do not count as flapping.
     BadLine,
+    /// M28: an outage that began while the nodes' own connection was down is reported with the
+    /// reason that the probes give after the connection has returned.
+    CurrentReason,
     /// M32: contacts are alerted again when an open incident gains a new cause.
     NewCause,
     /// N1: a message is only sent after a majority has stored the delivery attempt.

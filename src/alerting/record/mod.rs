@@ -47,6 +47,8 @@ pub(crate) const OPEN_MAX: usize = 1000;
 pub(crate) const UNDELIVERED_MAX: usize = 1000;
 /// How many ended incidents are kept for display, in addition to those with undelivered notices.
 pub(crate) const ENDED_KEPT: usize = 50;
+/// Replaces the reasons of failures if the record is too large to be committed.
+pub(crate) const REASON_OMITTED: &str = "see `quorate check list`";
 
 /// The monitoring state that a master takes over from its predecessor.
 ///

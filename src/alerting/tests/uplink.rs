@@ -8,7 +8,7 @@ use crate::checks::uplink::checks_behind;
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::mutant::MonitorRule;
-use crate::record::CheckState;
+use crate::record::{CheckState, REASON_OMITTED};
 use crate::tests::sim::world::{Provider, World, check_name, config, contact_name};
 
 /// Returns a cluster of three nodes in which the first check monitors the uplink.
@@ -250,4 +250,68 @@ fn a_flapping_uplink_that_stays_down_still_suppresses_the_alerts_behind_it() {
         "{:?}",
         world.notices_for(0)
     );
+}
+
+/// Cuts the nodes' connection for `seconds`, during which target 1 dies. Returns the reason in the
+/// alert about that target.
+fn reason_after_drop(mut world: World, seconds: u64) -> Arc<str> {
+    world.providers[0] = Provider::Unreachable;
+    world.targets[1].is_down = true;
+    world.targets[1].reason = Some("cannot resolve");
+    world.run_for(seconds);
+
+    world.providers[0] = Provider::Accepts;
+    world.targets[1].reason = Some("connection refused");
+    world.up_for(0, 600);
+
+    let mut notices = world.arrivals.iter().flat_map(|it| &it.message.notices);
+    let alert = notices.find(|it| it.incident.subject.check() == Some(&check_name(1)));
+    alert.unwrap().incident.reason.clone()
+}
+
+/// M28
+#[test]
+fn an_outage_that_began_during_an_uplink_outage_is_reported_with_its_own_reason() {
+    shows(&[MonitorRule::CurrentReason], || {
+        for seconds in [60, 170, 900] {
+            let mut config = config(3, 2, 1);
+            config.checks.values_mut().for_each(|it| it.every = Duration::from_secs(30));
+            let mut world = with_uplink(config);
+
+            world.targets[0].is_down = true;
+            assert_eq!(&*reason_after_drop(world, seconds), "connection refused", "{seconds} s");
+        }
+    });
+}
+
+/// M28
+#[test]
+fn an_alert_that_could_not_be_delivered_has_the_current_reason_without_an_uplink_check() {
+    shows(&[MonitorRule::CurrentReason], || {
+        let mut config = config(3, 2, 1);
+        contact(&mut config, 0).combine = Some(Duration::from_secs(10));
+        assert_eq!(&*reason_after_drop(settled(3, config), 170), "connection refused");
+    });
+}
+
+/// M28
+#[test]
+fn a_changing_reason_of_an_ordinary_outage_causes_no_commit() {
+    let mut world = with_uplink(config(3, 2, 1));
+    world.down_for(1, 30);
+    let before = world.committed.clone();
+
+    world.targets[1].reason = Some("status 502");
+    world.run_for(30);
+    assert_eq!(world.committed, before);
+}
+
+/// M28
+#[test]
+fn a_reason_that_was_omitted_from_a_full_record_is_not_restored() {
+    let mut world = with_uplink(config(3, 2, 1));
+    world.down_for(0, 30);
+    world.reject_as_too_large();
+    world.run_for(10);
+    assert!(world.committed.incidents.iter().all(|it| *it.reason == *REASON_OMITTED));
 }

@@ -30,7 +30,7 @@ use crate::checks::beats;
 use crate::checks::{flapping, spreading, uplink};
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{CheckState, Incident, Record, Subject, SubjectState};
+use crate::record::{CheckState, Incident, REASON_OMITTED, Record, Subject, SubjectState};
 
 /// The votes on either the outage or the warning of a subject.
 #[derive(Clone, Copy)]
@@ -65,7 +65,7 @@ pub(super) fn open_incident<'a>(
     incident
 }
 
-/// Returns the text that describes the cause of a new incident.
+/// Returns the text that describes the current cause of an incident.
 fn incident_reason(state: &SubjectState, check: &CheckPolicy, ballot: &Ballot<'_>) -> Arc<str> {
     // Prefer a report of a failure to a report of a warning (`false` sorts before `true`). The two
     // can be mixed while some voter runs an older release, because warnings then count as outages
@@ -147,6 +147,13 @@ pub(super) fn continue_incident(
         incident.reason = failure.clone();
     }
 
+    // An outage that began while the nodes' own connection was down has that failure as its reason.
+    // Follow the probes, so that the delayed alert names the problem of the target (M28).
+    let is_seen_down = !is_warning && has_problem && !ballot.reports.is_empty();
+    if is_seen_down && may_have_reason_of_line(incident) && keeps(MonitorRule::CurrentReason) {
+        incident.reason = incident_reason(state, check, ballot);
+    }
+
     // An incident that outlasts the planned work no longer counts as planned (M22).
     let has_planned_work_ended = incident.is_planned && !is_planned;
     if has_problem && has_planned_work_ended && keeps(MonitorRule::Overrun) {
@@ -190,6 +197,21 @@ pub(super) fn continue_incident(
         // Failures that the uplink caused do not count as flapping (M28).
         flapping::forget_changes(state);
     }
+}
+
+/// Returns whether the reason of `incident` may describe a failure of the nodes' own connection.
+/// Without an uplink check, the only sign of such a failure is that the alert cannot be delivered.
+///
+/// Other incidents keep their first reason, because each change costs a commit.
+fn may_have_reason_of_line(incident: &Incident) -> bool {
+    // Restoring an omitted reason would make the record too large again.
+    if *incident.reason == *REASON_OMITTED {
+        return false;
+    }
+
+    let is_undelivered =
+        incident.recipients.iter().any(|it| it.told.is_none() && it.retry.is_some());
+    incident.is_behind_uplink || is_undelivered
 }
 
 /// Opens an ordinary incident to replace the flapping incident at `index`. The subject has stopped

@@ -94,6 +94,9 @@ pub(crate) struct Target {
     pub(crate) hidden_from: Vec<usize>,
     /// Whether a failed probe gets an error response, rather than a timeout.
     pub(crate) has_error_page: bool,
+    /// The reason that a failed probe gives. The default contains control characters, so that tests
+    /// can check that they are removed (N7).
+    pub(crate) reason: Option<&'static str>,
     /// Whether a probe that gets no response has connected first.
     pub(crate) hangs: bool,
     /// Whether failed probes are too costly to repeat faster than the normal interval. Real
@@ -357,6 +360,13 @@ impl World {
         self.master.as_mut().unwrap().coordinator.command(&self.config, command, now)
     }
 
+    /// Rejects the master's pending proposal as too large.
+    pub(crate) fn reject_as_too_large(&mut self) {
+        let master = self.master.as_mut().unwrap();
+        master.proposal = None;
+        master.coordinator.proposal_too_large();
+    }
+
     /// Passes the committed record of the cluster's jobs to the master.
     pub(crate) fn report_jobs(&mut self, jobs: &JobRecord) {
         let now = self.now(self.master.as_ref().unwrap().node);
@@ -509,9 +519,10 @@ impl World {
                         && !machine.has_no_resolver,
                     is_resolved: !machine.has_no_resolver,
                     keeps_interval: target.is_costly,
-                    // The failure's text contains control characters, so that tests can check that
-                    // they are removed (N7).
-                    ..ProbeResult::new(ProbeOutcome::Down, "500\r\nTo: \u{1b}[2J")
+                    ..ProbeResult::new(
+                        ProbeOutcome::Down,
+                        target.reason.unwrap_or("500\r\nTo: \u{1b}[2J"),
+                    )
                 },
                 (false, false) if target.warns || target.slow_for.contains(&node) => {
                     ProbeResult::new(
