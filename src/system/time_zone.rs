@@ -1,18 +1,50 @@
 //! Looks up time zones: the machine's local zone (localtime(5)), and named zones in its time zone
 //! database.
 
-use std::{fs, io};
+use std::{fs, io, iter};
 
 use tz::{TimeZone, UtcDateTime};
 
+/// The longest chain of links that is followed. The limit only guards against a cycle.
+const LINKS_MAX: usize = 8;
+
 /// Returns the time zone called `name`, such as `Europe/Berlin`, if this machine's database has it.
+/// A former name, such as `Asia/Calcutta`, is accepted too.
 pub fn named(name: &str) -> Option<TimeZone> {
     if name.eq_ignore_ascii_case("UTC") {
         return Some(TimeZone::utc());
     }
     // Only look the name up in the database, and do not parse it as a POSIX rule. In POSIX syntax,
     // `UTC+2` would surprisingly mean two hours behind UTC.
-    TimeZone::from_tz_data(&fs::read(format!("{}/{name}", database_directory())).ok()?).ok()
+    named_in(&database_directory(), name)
+}
+
+/// Looks up `name` in the database in `directory`.
+///
+/// A former name may have no file: Debian's tzdata has left these files to tzdata-legacy since
+/// 2023c-8 (see its NEWS.Debian). The package still ships `tzdata.zi`, the source of the whole
+/// database, in which each former name is a link to the current one.
+pub(crate) fn named_in(directory: &str, name: &str) -> Option<TimeZone> {
+    let read =
+        |name: &str| TimeZone::from_tz_data(&fs::read(format!("{directory}/{name}")).ok()?).ok();
+    if let Some(zone) = read(name) {
+        return Some(zone);
+    }
+
+    let source = fs::read_to_string(format!("{directory}/tzdata.zi")).ok()?;
+    let targets = iter::successors(link_target(&source, name), |link| link_target(&source, link));
+    targets.take(LINKS_MAX).find_map(read)
+}
+
+/// Returns the target of the link `name` in `source`, the text of `tzdata.zi`.
+///
+/// According to zic(8), a link line has the form `Link TARGET LINK-NAME`, and the target may be
+/// another link. The keyword may be abbreviated, and `tzdata.zi` always writes it as `L`.
+fn link_target<'a>(source: &'a str, name: &str) -> Option<&'a str> {
+    source.lines().find_map(|line| {
+        let (target, link) = line.strip_prefix("L ")?.split_once(' ')?;
+        (link == name).then_some(target)
+    })
 }
 
 /// Returns whether `name` is missing from this machine's time zone database. Returns false if the

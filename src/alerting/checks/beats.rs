@@ -586,8 +586,8 @@ pub(crate) fn reason(check: &CheckPolicy) -> String {
     match check.beat.schedule.as_deref() {
         None => format!("no beat for more than {}", humantime::format_duration(check.every)),
         Some(BeatSchedule { zone, calendar: None, .. }) => format!(
-            "the master has no time zone {zone}; correct the name, or install tzdata and restart \
-             quorate"
+            "the master has no time zone {zone}; correct the name, or install tzdata \
+             (tzdata-legacy for a former name) and restart quorate"
         ),
         Some(schedule) => format!("no beat for a scheduled run ({schedule})"),
     }

@@ -41,7 +41,9 @@ impl NamedZones {
             return Ok(());
         };
         let message = format!("there is no time zone `{}`", zone.escape_debug());
-        Err(located(&message, text, file, path)
-            .hint("write a name from /usr/share/zoneinfo, such as Europe/Berlin, or UTC"))
+        Err(located(&message, text, file, path).hint(
+            "write a name from /usr/share/zoneinfo, such as Europe/Berlin, or UTC; a former name \
+             may need the package tzdata-legacy",
+        ))
     }
 }

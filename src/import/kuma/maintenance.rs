@@ -165,7 +165,12 @@ fn unix_s(date: &str, zone: &str) -> Result<Option<u64>, String> {
         return Ok(None);
     }
 
-    let missing = || format!("this machine has no time zone `{zone}`; install tzdata");
+    let missing = || {
+        format!(
+            "this machine has no time zone `{zone}`; install tzdata (tzdata-legacy for a \
+             former name)"
+        )
+    };
     let zone = time_zone::named(zone).ok_or_else(missing)?;
 
     // Parse the first 16 characters, `YYYY-MM-DD HH:MM`, as if they were in UTC. The offset of the

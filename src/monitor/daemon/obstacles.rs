@@ -51,7 +51,8 @@ pub(crate) fn of_machine(
     for zone in cron::set_zones(&mut settings.config.clone(), time_zone::named) {
         let problem = format!(
             "this machine has no time zone {zone}, so beats with that schedule are down while it \
-             is master; correct the name, or install tzdata and restart quorate"
+             is master; correct the name, or install tzdata (tzdata-legacy for a former name) and \
+             restart quorate"
         );
         add(&mut found, Code::ZoneMissing, Effect::None, problem);
     }
@@ -60,7 +61,7 @@ pub(crate) fn of_machine(
     for (contact, zone) in zones.filter(|(_, zone)| time_zone::named(zone).is_none()) {
         let problem = format!(
             "this machine has no time zone {zone}, so its messages to {contact} have times in \
-             UTC; correct the name, or install tzdata"
+             UTC; correct the name, or install tzdata (tzdata-legacy for a former name)"
         );
         add(&mut found, Code::ZoneMissing, Effect::None, problem);
     }

@@ -79,7 +79,7 @@ fn zone_of(window: &Window) -> Result<TimeZone, String> {
     time_zone::named(zone).ok_or_else(|| {
         format!(
             "this machine has no time zone {zone}, so its silences do not apply; correct the \
-             name, or install tzdata and restart quorate"
+             name, or install tzdata (tzdata-legacy for a former name) and restart quorate"
         )
     })
 }

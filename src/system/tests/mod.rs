@@ -11,4 +11,5 @@ pub(crate) mod timer;
 pub(crate) mod trusted_path;
 mod installation;
 mod thread;
+mod time_zone;
 mod volatility;

@@ -5,3 +5,4 @@ pub(crate) mod contacts;
 pub(crate) mod job_output;
 pub(crate) mod jobs;
 pub(crate) mod probe_now;
+pub(crate) mod time_zones;

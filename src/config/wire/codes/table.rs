@@ -937,7 +937,8 @@ codes! {
             "Copy the file to this node, readable by the daemon's user.";
         ZoneMissing = "zone-missing":
             "This node cannot find the time zone of a maintenance window, a schedule or a contact.",
-            "Install the package tzdata and restart the daemon, or correct the zone's name.";
+            "Install the package tzdata (tzdata-legacy for a former name) and restart the daemon, \
+             or correct the zone's name.";
         WebDown = "web-down":
             "The web interface is enabled, but this node cannot use its port or its certificate.",
             "Correct the files or `web` in node.yaml, or choose another port with quorate web \
