@@ -72,6 +72,9 @@ pub struct CheckReport {
     /// The check's nodes that are in neither `up_at` nor `down_at`. Such a node has no current
     /// result, cannot run the probe, is isolated, or has never reached the target.
     pub unknown_at: Vec<String>,
+    /// The nodes in `unknown_at` that have no vote, because they have never reached the target.
+    #[serde(default)]
+    pub no_vote_at: Vec<String>,
     /// The number of the check's open incident, or null. If both an outage and a warning are open,
     /// this is the outage.
     pub incident: Option<u64>,
@@ -156,6 +159,10 @@ pub struct ProbeReport {
     /// earliest expiry. Null without TLS, for a rejected chain, and if the node runs a release
     /// before 0.10.
     pub certificate_expires: Option<String>,
+    /// Whether this is a failure that does not count, because the node has never reached the target
+    /// and other nodes have.
+    #[serde(default)]
+    pub no_vote: bool,
 }
 
 /// The results of probing one check from all of its nodes. `quorate check test --json` prints one

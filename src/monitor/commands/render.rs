@@ -251,6 +251,8 @@ fn remark(check: &CheckReport) -> String {
         } else {
             parts.push(format!("at {}: {reason}", nodes.join(", ")));
         }
+    } else if let Some(node) = check.no_vote_at.first() {
+        parts.push(format!("{node} has never reached it, and has no vote"));
     }
     if parts.is_empty() && check.state == ReportedState::Unknown && !check.unknown_at.is_empty() {
         parts.push(format!("no result from {}", check.unknown_at.join(", ")));
@@ -266,9 +268,11 @@ fn remark(check: &CheckReport) -> String {
 /// Renders a table with the probe result of each node. `title` is the heading of the first column.
 fn probes(title: &str, probes: &[ProbeReport], style: Style) -> String {
     let mut table = TextTable::new(&[title, "sees", "latency", "result"], style);
-    for ProbeReport { node, outcome, latency_us, reason, .. } in probes {
+    for ProbeReport { node, outcome, latency_us, reason, no_vote, .. } in probes {
         let latency = cell(*latency_us, round_trip);
-        table.add(&[node, outcome, &latency, reason], tone_of_outcome(outcome), "");
+        let note = if *no_vote { " (no vote: it has never reached the target)" } else { "" };
+        let result = format!("{reason}{note}");
+        table.add(&[node, outcome, &latency, &result], tone_of_outcome(outcome), "");
     }
     table.text()
 }

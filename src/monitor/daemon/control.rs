@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_alerting::command::{CommandRefusal, MonitorCommand};
 use quorate_alerting::observation::ProbeOutcome;
 use quorate_alerting::record::NoticeKind;
+use quorate_config::settings::masks;
 use quorate_config::settings::operators::Permission;
 use quorate_config::wire::codec::quoted;
 use quorate_config::wire::control::{CONTROL_FRAME_MAX, ErrorReport, Request, Response, SCHEMA};
@@ -17,7 +18,7 @@ use quorate_protocol::time::WallTime;
 use serde::{Deserialize, Serialize};
 
 use crate::daemon::{CommandError, Monitor, MonitorView, report};
-use crate::formats::{ChecksReport, IncidentsReport, ProbesReport, UptimesReport};
+use crate::formats::{ChecksReport, IncidentsReport, ProbeReport, ProbesReport, UptimesReport};
 use crate::settings::review;
 
 /// The maximum number of characters in one part of a report. A part must fit into one frame of the
@@ -135,9 +136,8 @@ impl Monitor {
                 }
             }),
             MonitorRequest::Probe(check, body) => {
-                let results = self.probe_now(body.as_deref(), &check, author);
-                let results = results.map_err(CommandError::Refused)?;
-                let probes = results.iter().map(|(node, it)| report::probe(node, it)).collect();
+                let probes = self.probe_reports(body.as_deref(), &check, author);
+                let probes = probes.map_err(CommandError::Refused)?;
                 json::of(&ProbesReport { schema: SCHEMA, check, probes })
             }
             MonitorRequest::Send(contact, rehearsal) => {
@@ -175,6 +175,23 @@ impl Monitor {
                 String::new()
             }
         })
+    }
+
+    /// Probes `check` from all of its nodes, and returns the report on each result. If `body` is
+    /// given, the check is taken from that text instead of the committed cluster.yaml.
+    fn probe_reports(
+        self: &Arc<Self>,
+        body: Option<&str>,
+        check: &str,
+        author: &str,
+    ) -> Result<Vec<ProbeReport>, String> {
+        // Read the settings first, because the check may be removed while the probes run.
+        let committed = self.committed().document.body.clone();
+        let unmasked = body.map(|body| masks::restored(body, &committed));
+        let tested = self.settings_with(unmasked.as_deref().unwrap_or(&committed), check)?;
+
+        let results = self.probe_now(body, check, author)?;
+        Ok(report::on_demand_probes(self.view().as_ref(), &tested.config, check, &results))
     }
 }
 

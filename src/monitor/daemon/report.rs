@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_alerting::checks::reach;
-use quorate_alerting::config::{CheckMode, CheckPolicy};
+use quorate_alerting::config::{CheckMode, CheckPolicy, MonitorConfig};
 use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::reports::NodeReport;
 use quorate_alerting::record::{CheckState, Incident, NoticeKind, Recipient, Subject};
@@ -88,14 +88,10 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
 /// `unknown`.
 fn latest_probe(view: &MonitorView, name: &str, policy: &CheckPolicy, node: &Name) -> ProbeReport {
     match current_result(view, name, policy, node) {
-        Ok(report) if is_outsider(view, name, report) => ProbeReport {
-            reason: format!(
-                "{} (no vote: it has never reached the target)",
-                report.observation.result.reason
-            ),
+        Ok(report) => ProbeReport {
+            no_vote: is_outsider(view, name, report),
             ..observed(node, &report.observation)
         },
-        Ok(report) => observed(node, &report.observation),
         Err(why) => ProbeReport {
             node: node.to_string(),
             outcome: ReportedOutcome::Unknown.into(),
@@ -301,8 +297,43 @@ pub fn planned_work(view: &MonitorView) -> BTreeSet<Name> {
     }
 }
 
+/// Returns the reports on the `results` of an on-demand probe of the check `name`. `tested` are the
+/// settings that define the check, which may not be saved yet.
+///
+/// A failure is marked `no_vote` if the master would ignore it once the check runs with these
+/// settings (M27).
+pub(super) fn on_demand_probes(
+    view: Option<&MonitorView>,
+    tested: &MonitorConfig,
+    name: &str,
+    results: &[(Name, ProbeResult)],
+) -> Vec<ProbeReport> {
+    let policy = &tested.checks[name];
+    let has_shared_target = policy.mode == CheckMode::Majority && policy.target.is_some();
+
+    // Nodes keep their votes through an edit, even if the edit renames the check.
+    let state_of = |name: &str| view?.record.states.get(&Subject::Check(name.into(), None));
+    let former_name = tested.definitions.checks.get(name).and_then(|it| it.was.as_deref());
+    let state = state_of(name).or_else(|| state_of(former_name?));
+    let reached_before = state.and_then(|it| it.reach.as_ref()).map_or(&[][..], |it| &it.nodes);
+
+    let mut voters = Vec::new();
+    for (node, result) in results {
+        if result.outcome.is_up() || result.has_answer || reached_before.contains(node) {
+            voters.push(node);
+        }
+    }
+
+    let report = |(node, result): &(Name, ProbeResult)| {
+        let is_outsider = has_shared_target && !voters.is_empty() && !voters.contains(&node);
+        let no_vote = is_outsider && result.outcome == ProbeOutcome::Down;
+        ProbeReport { no_vote, ..probe(node, result) }
+    };
+    results.iter().map(report).collect()
+}
+
 /// Returns the report on a single probe by `node`.
-pub fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
+fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
     ProbeReport {
         node: node.to_owned(),
         outcome: ReportedOutcome::from(result.outcome).into(),
@@ -311,6 +342,7 @@ pub fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
         latency_us: (result.outcome != ProbeOutcome::Error).then_some(result.latency_us),
         detail: result.detail.clone(),
         certificate_expires: result.certificate_expiry.map(time),
+        no_vote: false,
     }
 }
 
@@ -350,6 +382,12 @@ pub(super) fn current_result<'a>(
 fn is_outsider(view: &MonitorView, name: &str, report: &NodeReport) -> bool {
     let state = view.record.states.get(&Subject::Check(name.into(), None));
     state.is_some_and(|state| reach::is_outsider(state, &view.settings.config.checks[name], report))
+}
+
+/// Returns whether the latest report from `node`, however old, shows that the node has no vote on
+/// the check `name`.
+fn has_no_vote(view: &MonitorView, name: &str, node: &Name) -> bool {
+    view.reports.of(name).iter().any(|it| it.node == *node && is_outsider(view, name, it))
 }
 
 /// Returns each check with its subjects, in the order of cluster.yaml. A check with `on: each` has
@@ -437,7 +475,7 @@ fn row(
 
 /// Adds the probe results of the individual nodes to `row`, and returns a reason to show for the
 /// check. It returns the first of these that exists: the reason for a failure, the reason for a
-/// warning, or the reason why a node's result does not count.
+/// warning, or the reason why a node cannot probe.
 fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) -> Option<String> {
     let policy = &view.settings.config.checks[name];
     // For a check with `on: each`, there is one row per node, so use only the result of this row's
@@ -446,9 +484,14 @@ fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) -> Option<
     let mut total_us = 0_u64;
     let mut last_failure: Option<&String> = None;
     let mut last_warning: Option<&String> = None;
-    let mut first_not_counted: Option<String> = None;
+    let mut first_error: Option<String> = None;
 
     for node in policy.nodes.iter().filter(is_concerned) {
+        if has_no_vote(view, name, node) {
+            row.unknown_at.push(node.to_string());
+            row.no_vote_at.push(node.to_string());
+            continue;
+        }
         let Ok(report) = current_result(view, name, policy, node) else {
             row.unknown_at.push(node.to_string());
             continue;
@@ -468,24 +511,19 @@ fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) -> Option<
                 total_us = total_us.saturating_add(*latency_us);
                 row.up_at.push(node.to_string());
             }
-            ProbeOutcome::Down if is_outsider(view, name, report) => {
-                first_not_counted
-                    .get_or_insert_with(|| format!("{node} has never reached it, and has no vote"));
-                row.unknown_at.push(node.to_string());
-            }
             ProbeOutcome::Down => {
                 last_failure = Some(reason);
                 row.down_at.push(node.to_string());
             }
             ProbeOutcome::Error => {
-                first_not_counted.get_or_insert_with(|| format!("{node} cannot probe: {reason}"));
+                first_error.get_or_insert_with(|| format!("{node} cannot probe: {reason}"));
                 row.unknown_at.push(node.to_string());
             }
         }
     }
 
     row.latency_us = total_us.checked_div(row.up_at.len() as u64);
-    last_failure.or(last_warning).cloned().or(first_not_counted)
+    last_failure.or(last_warning).cloned().or(first_error)
 }
 
 /// Returns the report on a confirmed probe result of `node`. The report includes when the node

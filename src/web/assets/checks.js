@@ -33,7 +33,8 @@ export const statePill = check => pill(toneOf(check), check.state);
 
 /** Why a check is not up, and what has been done about it. */
 export function remark(check) {
-  const { down_at, up_at, unknown_at } = check, nodes = down_at.length + up_at.length + unknown_at.length;
+  const { down_at, up_at, unknown_at, no_vote_at = [] } = check;
+  const nodes = down_at.length + up_at.length + unknown_at.length - no_vote_at.length;
   const text = joined(
     check.reason,
     nodes > 1 && down_at.length && `down for ${down_at.length} of ${nodes} nodes`,

@@ -146,7 +146,7 @@ function openCheckForm(draft, written, title, note) {
 
 export function probeResult(probes) {
   if (!probes.length) return h('p', 'The settings are valid. A beat is not probed: its job reports to the cluster.');
-  const detail = probes.find(probe => probe.detail)?.detail;
+  const detail = probes.find(probe => probe.detail && !probe.no_vote)?.detail;
   return [probeList(probes), detail && h('pre', detail)];
 }
 

@@ -1,7 +1,7 @@
 // Small elements that several views use, of the status page and of the public page.
 
 import { byId, h, show } from './dom.js';
-import { HOUR, joined, latency, moment } from './format.js';
+import { HOUR, abridged, joined, latency, moment } from './format.js';
 
 export const pill = (state, words = state) => h('span.pill', { 'data-state': state }, words);
 
@@ -26,10 +26,19 @@ export const facts = (pairs, kind = 'facts') => h(`dl.${kind}`,
 /** The remedy of a finding. */
 export const adviceLine = advice => advice && h('p', `→ ${advice}`);
 
-/** What each node has found. */
-export const probeList = probes => h('ul.probes', probes.map(probe => h('li',
-  h('b', probe.node), pill(probe.outcome),
-  h('span.soft', joined(probe.latency_us && `took ${latency(probe.latency_us)}`, probe.reason)))));
+const probeEntry = probe => h('li',
+  h('b', probe.node), probe.no_vote ? pill('paused', 'no vote') : pill(probe.outcome),
+  h('span.soft', joined(probe.latency_us && `took ${latency(probe.latency_us)}`, probe.reason)));
+
+/** What each node has found, and why the failures of some do not count. */
+export function probeList(probes) {
+  const outsiders = probes.filter(probe => probe.no_vote).map(probe => probe.node);
+  return [
+    h('ul.probes', probes.map(probeEntry)),
+    outsiders.length > 0 && h('small', `The target has never answered ${abridged(outsiders)}. `,
+      'A node gets its vote with the first answer. Until then, its failures do not count and cause no alert.'),
+  ];
+}
 
 /** Steps of the form [time, state, content], in the order of their times. */
 export const timeline = steps => h('ol.steps', steps.filter(([time]) => time)
