@@ -131,6 +131,10 @@ pub struct CheckDetailReport {
     pub log: Option<String>,
     /// The latest result from each of the check's nodes.
     pub probes: Vec<ProbeReport>,
+    /// The last ten confirmed results from the nodes that have a vote, newest first. The list begins
+    /// anew when the queried daemon starts, and when the check is edited.
+    #[serde(default)]
+    pub recent_probes: Vec<RecentProbeReport>,
     /// The latest failure that any node has reported since the queried daemon started, or null.
     pub last_failure: Option<ProbeReport>,
     /// The open and recent incidents of the check, newest first.
@@ -163,6 +167,22 @@ pub struct ProbeReport {
     /// and other nodes have.
     #[serde(default)]
     pub no_vote: bool,
+}
+
+/// One of the recent results of a check.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RecentProbeReport {
+    /// When the probe began.
+    pub time: String,
+    /// The node that made the probe.
+    pub node: String,
+    /// The outcome: `up`, `warning` or `down`. It is `error` if the probe could not run.
+    pub outcome: Word<ReportedOutcome>,
+    /// The result in one line.
+    pub reason: String,
+    /// How long the target took to respond. Null for `error`.
+    pub latency_us: Option<u64>,
 }
 
 /// The results of probing one check from all of its nodes. `quorate check test --json` prints one

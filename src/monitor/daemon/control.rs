@@ -120,7 +120,7 @@ impl Monitor {
                 None => ChecksReport { schema: SCHEMA, master: master(), ..Default::default() },
             }),
             MonitorRequest::Check(name) => {
-                let report = view.and_then(|view| report::check(view, history, &name));
+                let report = view.and_then(|view| report::check(self, view, &name));
                 json::of(&report.ok_or_else(|| no_such_check(view, &name))?)
             }
             MonitorRequest::Incidents(ended_max) => json::of(&match view {

@@ -13,6 +13,7 @@ mod committed;
 mod event_loop;
 mod prober;
 mod report_links;
+mod recent_probes;
 pub mod link;
 pub mod stored_record;
 mod mastership;

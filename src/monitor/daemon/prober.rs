@@ -31,7 +31,7 @@ use quorate_alerting::record::{CheckState, Subject};
 use quorate_alerting::time::Now;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
-use quorate_system::thread::ThreadCache;
+use quorate_system::thread::{ThreadCache, lock};
 use rustix::process::{Resource, getrlimit};
 
 use crate::daemon::committed::CommittedState;
@@ -150,6 +150,7 @@ impl Prober {
         // checks as changed. They are the only ones still left in `before`.
         reports.retain(revision, |name| config.checks.contains_key(name));
         changed.extend(before.into_keys());
+        lock(&self.monitor.recent_probes).reconfigure(&changed, reports);
         changed
     }
 

@@ -22,12 +22,13 @@ use quorate_config::wire::words::Word;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_system::clock;
+use quorate_system::thread::lock;
 
-use crate::daemon::{MonitorView, obstacles};
+use crate::daemon::{Monitor, MonitorView, obstacles};
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
-    NoticeDelivery, NoticeReport, NoticeState, ProbeReport, ReportedOutcome, ReportedSeverity,
-    ReportedState, SilenceReport, UptimeReport, UptimesReport,
+    NoticeDelivery, NoticeReport, NoticeState, ProbeReport, RecentProbeReport, ReportedOutcome,
+    ReportedSeverity, ReportedState, SilenceReport, UptimeReport, UptimesReport,
 };
 use crate::history::UptimeHistory;
 use crate::settings::Check;
@@ -51,7 +52,8 @@ pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
 }
 
 /// Returns the detailed report on the check `name`, or `None` if there is no such check.
-pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<CheckDetailReport> {
+pub fn check(monitor: &Monitor, view: &MonitorView, name: &str) -> Option<CheckDetailReport> {
+    let history = monitor.history();
     let check = view.settings.check(name)?;
     let config = &view.settings.config;
     let policy = config.checks.get(name)?;
@@ -79,6 +81,7 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
         started: recorded.and_then(|it| it.beat_started).map(time),
         log: text(recorded.and_then(|it| it.beat_log.as_ref())),
         probes: policy.nodes.iter().map(|node| latest_probe(view, name, policy, node)).collect(),
+        recent_probes: recent_probes(monitor, view, name, policy),
         last_failure: last_failure(view, name),
         incidents: newest(view, &own_incidents, RECENT_INCIDENTS_MAX),
     })
@@ -99,6 +102,27 @@ fn latest_probe(view: &MonitorView, name: &str, policy: &CheckPolicy, node: &Nam
             ..ProbeReport::default()
         },
     }
+}
+
+/// Returns the last few results of the check `name`, newest first. Nodes without a vote are left
+/// out. They repeat their failing probes often, and would displace the results that count.
+fn recent_probes(
+    monitor: &Monitor,
+    view: &MonitorView,
+    name: &str,
+    policy: &CheckPolicy,
+) -> Vec<RecentProbeReport> {
+    let voters: Vec<_> = policy.nodes.iter().filter(|it| !has_no_vote(view, name, it)).collect();
+    let list = lock(&monitor.recent_probes).list(name, &voters);
+
+    let reports = list.into_iter().map(|(node, probe)| RecentProbeReport {
+        time: time(view.now.wall.before(view.now.local.since(probe.began))),
+        node: node.to_string(),
+        outcome: ReportedOutcome::from(probe.outcome).into(),
+        reason: probe.reason.to_string(),
+        latency_us: (probe.outcome != ProbeOutcome::Error).then_some(probe.latency_us.into()),
+    });
+    reports.collect()
 }
 
 /// Returns the most recent failure of the check `name`, ongoing or past. Failures on nodes that

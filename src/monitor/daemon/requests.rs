@@ -243,7 +243,16 @@ impl Monitor {
         if let Some(sample) = batch.clock {
             self.clock().receive(node, sample, now);
         }
-        Arc::make_mut(&mut self.reports()).receive(node, batch, now)
+
+        let checks: Vec<_> = batch.observations.iter().map(|(check, _)| check.clone()).collect();
+        let mut reports = self.reports();
+        let changes = Arc::make_mut(&mut reports).receive(node, batch, now);
+
+        let mut recent_probes = lock(&self.recent_probes);
+        for check in &checks {
+            recent_probes.update(check, &reports);
+        }
+        changes
     }
 
     pub(super) fn ask_master(

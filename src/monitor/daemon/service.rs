@@ -19,6 +19,7 @@
 //!   `latest`, and while it reports a damaged record to the driver. The driver holds its lock while
 //!   it calls `follow`, so `follow` must never call `committed`.
 //! - `decoded` or `reports`, then `clock`. Note that `now` locks `clock`.
+//! - `reports`, then `recent_probes`.
 //! - The two locks in `watch`, as `WatchState` describes.
 
 use std::fmt;
@@ -50,6 +51,7 @@ use crate::daemon::committed::{CommittedState, ShownState};
 use crate::daemon::contact_watch::ContactEvidence;
 use crate::daemon::event_loop::{self, LoopInput};
 use crate::daemon::preparation::DeliveryPreparation;
+use crate::daemon::recent_probes::RecentProbes;
 use crate::daemon::relay::RelayedState;
 use crate::daemon::self_watch::WatchState;
 use crate::daemon::test_messages::Rehearsals;
@@ -99,6 +101,9 @@ pub struct Monitor {
     /// The probe results of all nodes. A view keeps a clone of the `Arc`, so writers use
     /// `Arc::make_mut`, which copies the table while a view shares it.
     reports: Mutex<Arc<ReportTable>>,
+    /// The last few results that have passed through `reports`. They are kept apart from that
+    /// table, so that they are not copied with it.
+    pub(super) recent_probes: Mutex<RecentProbes>,
     /// The simulated incidents of recent `--rehearse` requests.
     pub(super) rehearsals: Mutex<Rehearsals>,
     pub(super) contact_evidence: Mutex<ContactEvidence>,
@@ -187,6 +192,7 @@ impl Monitor {
             relayed: Mutex::default(),
             clock: Mutex::new(ClusterClock::new(driver.name().as_str().into())),
             reports: Mutex::default(),
+            recent_probes: Mutex::default(),
             rehearsals: Mutex::default(),
             contact_evidence: Mutex::default(),
             inputs: unbounded(),

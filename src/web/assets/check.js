@@ -7,7 +7,7 @@ import { checkControls } from './controls.js';
 import { h } from './dom.js';
 import { DAY, count, joined, latency, moment, percent, rough, span } from './format.js';
 import { incidentEntry } from './incidents.js';
-import { facts, listPanel, panel, probeList } from './parts.js';
+import { facts, listPanel, panel, probeEntry, probeList } from './parts.js';
 import { store, subject } from './store.js';
 
 const INCIDENTS_MAX = 10;
@@ -48,6 +48,8 @@ const lastFailure = ({ last_failure: failure }) => failure && panel('Last failur
   failure.detail && h('pre', failure.detail),
 ]);
 
+const recentProbes = ({ recent_probes: probes = [] }) => probes.length > 0 && panel('Recent probes', h('ol.probes', probes.map(probeEntry)));
+
 export function checkView(name) {
   const { detail } = store;
   if (store.detailOf !== name) return h('p.soft', 'Loading …');
@@ -75,6 +77,7 @@ export function checkView(name) {
         'Depends on': detail.needs.join(', '),
         'Alerts go to': detail.notify.join(', ') || h('span.warning', 'no contact'),
       }))),
+    recentProbes(detail),
     listPanel('Latest incidents', detail.incidents.slice(0, INCIDENTS_MAX).map(incident => incidentEntry(incident))),
   ];
 }

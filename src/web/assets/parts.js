@@ -1,7 +1,7 @@
 // Small elements that several views use, of the status page and of the public page.
 
 import { byId, h, show } from './dom.js';
-import { HOUR, abridged, joined, latency, moment } from './format.js';
+import { HOUR, abridged, instant, joined, latency, moment } from './format.js';
 
 export const pill = (state, words = state) => h('span.pill', { 'data-state': state }, words);
 
@@ -26,7 +26,8 @@ export const facts = (pairs, kind = 'facts') => h(`dl.${kind}`,
 /** The remedy of a finding. */
 export const adviceLine = advice => advice && h('p', `→ ${advice}`);
 
-const probeEntry = probe => h('li',
+/** The result of one probe, with its time if it has one. */
+export const probeEntry = probe => h('li', probe.time && h('time', instant(probe.time)),
   h('b', probe.node), probe.no_vote ? pill('paused', 'no vote') : pill(probe.outcome),
   h('span.soft', joined(probe.latency_us && `took ${latency(probe.latency_us)}`, probe.reason)));
 

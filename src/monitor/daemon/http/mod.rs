@@ -24,7 +24,6 @@ use quorate_supervisor::child_limits;
 
 use crate::daemon::http::blackbox::Blackbox;
 use crate::daemon::{Monitor, MonitorView, report};
-use crate::history::UptimeHistory;
 
 /// How long a generated report is cached.
 const REPORT_GOOD_FOR: Duration = Duration::from_millis(250);
@@ -110,7 +109,7 @@ impl HttpRoutes for MonitoringRoutes {
             }),
             path => {
                 let name = percent_decoded(path.strip_prefix("/checks/")?);
-                with_view(&|view| check_page(view, history, &name))
+                with_view(&|view| check_page(&self.monitor, view, &name))
             }
         })
     }
@@ -118,10 +117,10 @@ impl HttpRoutes for MonitoringRoutes {
 
 /// Returns the response for `/checks/NAME`. The former name of a check is accepted too, because
 /// alerts that were sent before a rename link to that name.
-fn check_page(view: &MonitorView, history: &UptimeHistory, name: &str) -> HttpResponse {
-    let found = report::check(view, history, name).or_else(|| {
-        let incidents = view.all_incidents(history);
-        report::check(view, history, view.record.renamed(name, &incidents)?)
+fn check_page(monitor: &Monitor, view: &MonitorView, name: &str) -> HttpResponse {
+    let found = report::check(monitor, view, name).or_else(|| {
+        let incidents = view.all_incidents(monitor.history());
+        report::check(monitor, view, view.record.renamed(name, &incidents)?)
     });
 
     match found {

@@ -1,0 +1,117 @@
+//! The last few probe results of each node for each check, which the page of a check lists.
+//!
+//! The results are copied from the `ReportTable`, which holds only the latest one of each node. So
+//! they are confirmed results (M2), and cause no further traffic. They are never written to disk.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
+use quorate_alerting::probing::reports::{NodeReport, ReportTable};
+use quorate_protocol::text::Name;
+use quorate_protocol::time::LocalTime;
+
+/// The maximum number of results in a list. That many are kept for each node, because a list may
+/// leave out all other nodes.
+const RESULTS_MAX: usize = 10;
+
+/// The recent results of all checks.
+#[derive(Default)]
+pub(super) struct RecentProbes {
+    checks: BTreeMap<Name, Vec<NodeResults>>,
+}
+
+/// The part of a probe result that is kept.
+#[derive(Clone)]
+pub(super) struct RecentProbe {
+    /// When the probe began, on this node's monotonic clock.
+    pub(super) began: LocalTime,
+    pub(super) outcome: ProbeOutcome,
+    pub(super) latency_us: u32,
+    /// Consecutive results with the same reason share one allocation.
+    pub(super) reason: Arc<str>,
+}
+
+/// The recent results of one node for one check.
+struct NodeResults {
+    node: Name,
+    /// When the newest probe began, on the probing node's clock. A node sends its results again
+    /// after it has reconnected, and this time identifies the repetition.
+    newest: Option<LocalTime>,
+    /// The results, newest first.
+    results: VecDeque<RecentProbe>,
+}
+
+impl RecentProbes {
+    /// Adds those results of the check `name` in `table` that are new.
+    pub(super) fn update(&mut self, name: &Name, table: &ReportTable) {
+        let reports = table.of(name);
+        for report in reports {
+            let nodes = self
+                .checks
+                .entry(name.clone())
+                .or_insert_with(|| Vec::with_capacity(reports.len()));
+            match nodes.iter_mut().find(|it| it.node == report.node) {
+                Some(known) => known.add(report),
+                None => nodes.push(NodeResults::new(report)),
+            }
+        }
+    }
+
+    /// Drops the results that an edit of cluster.yaml has made void. `changed` are the checks that
+    /// the edit has added, changed or removed. `table` must already reflect the edit.
+    pub(super) fn reconfigure(&mut self, changed: &[Name], table: &ReportTable) {
+        self.checks.retain(|name, _| !table.of(name).is_empty());
+        for name in changed {
+            self.checks.remove(name);
+            // A peer that learned of the edit earlier may already have sent a result.
+            self.update(name, table);
+        }
+    }
+
+    /// Returns the latest results of the check `name` from any of `nodes`, newest first.
+    pub(super) fn list(&self, name: &str, nodes: &[&Name]) -> Vec<(Name, RecentProbe)> {
+        let mut list = Vec::new();
+        for NodeResults { node, results, .. } in self.checks.get(name).into_iter().flatten() {
+            if nodes.contains(&node) {
+                list.extend(results.iter().map(|result| (node.clone(), result.clone())));
+            }
+        }
+
+        list.sort_by_key(|(_, result)| Reverse(result.began));
+        list.truncate(RESULTS_MAX);
+        list
+    }
+}
+
+impl NodeResults {
+    fn new(first: &NodeReport) -> Self {
+        let results = VecDeque::with_capacity(RESULTS_MAX);
+        let mut new = Self { node: first.node.clone(), newest: None, results };
+        new.add(first);
+        new
+    }
+
+    /// Adds the result in `report`, unless it has been added before.
+    fn add(&mut self, report: &NodeReport) {
+        if self.newest == Some(report.observation.probed) {
+            return;
+        }
+        self.newest = Some(report.observation.probed);
+
+        let ProbeResult { outcome, reason, latency_us, .. } = &*report.observation.result;
+        let reason = match self.results.front() {
+            Some(previous) if *previous.reason == **reason => Arc::clone(&previous.reason),
+            Some(_) | None => reason.as_str().into(),
+        };
+
+        self.results.truncate(RESULTS_MAX - 1);
+        self.results.push_front(RecentProbe {
+            began: report.probed,
+            outcome: *outcome,
+            latency_us: u32::try_from(*latency_us).unwrap_or(u32::MAX),
+            reason,
+        });
+    }
+}
