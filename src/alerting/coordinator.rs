@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use quorate_protocol::jobs::JobRecord;
 use quorate_protocol::text::Name;
-use quorate_protocol::time::LocalTime;
+use quorate_protocol::time::{LocalTime, WallTime};
 
 use crate::checks::incidents::IncidentTracker;
 use crate::checks::{job_incidents, uplink};
@@ -31,7 +31,7 @@ use crate::cluster::roster::Roster;
 use crate::cluster::voters::VoterTracker;
 use crate::cluster::{findings, services};
 use crate::command::{CommandRefusal, MonitorCommand};
-use crate::config::MonitorConfig;
+use crate::config::{CheckPolicy, MonitorConfig};
 use crate::message::{ContactMessage, Receipt};
 use crate::mutant::{MonitorRule, keeps};
 use crate::probing::reports::ReportTable;
@@ -111,6 +111,16 @@ impl Coordinator {
     /// reachable at the last step, directly or through a peer.
     pub fn senders(&self) -> &[Name] {
         self.dispatcher.senders()
+    }
+
+    /// Returns when this master last received a beat for the check `name`, and the scheduled run
+    /// for which it expects the next one, if the check has a schedule.
+    pub fn last_received_beat(
+        &self,
+        name: &Name,
+        check: &CheckPolicy,
+    ) -> Option<(WallTime, Option<WallTime>)> {
+        self.tracker.beats.last_received(name, check)
     }
 
     /// Decides whether `node` may go ahead and send the message of the delivery attempt in

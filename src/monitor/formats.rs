@@ -119,6 +119,14 @@ pub struct CheckDetailReport {
     /// The time of the last recorded beat, or null. If beats are frequent, only one beat every ten
     /// minutes is recorded.
     pub last_beat: Option<String>,
+    /// The time of the last beat, whether or not it was recorded. Null if only `last_beat` is known,
+    /// as after a restart of all nodes, or under a master that runs 1.0.0 or earlier.
+    #[serde(default)]
+    pub last_received_beat: Option<String>,
+    /// When the next beat is due, without the grace period. The time is in the past if the job is
+    /// late. Null if no beat is expected, or if the time is unknown.
+    #[serde(default)]
+    pub next_beat_due: Option<String>,
     /// The cron schedule and time zone of a beat check. Null if the check has a fixed period
     /// instead.
     #[serde(default)]

@@ -221,6 +221,17 @@ impl Beats {
         self.latest.get(name).map(|it| it.seen.local)
     }
 
+    /// Returns when this master last received a beat for the check `name`, and the slot at which it
+    /// expects the next one, if the check has a schedule.
+    pub(crate) fn last_received(
+        &self,
+        name: &Name,
+        check: &CheckPolicy,
+    ) -> Option<(WallTime, Option<WallTime>)> {
+        let arrival = *self.latest.get(name)?;
+        Some((arrival.seen.wall, NextBeat::after_arrival(arrival, check).due))
+    }
+
     /// Notes that a run has started, so that its result counts for the right slot (M23). Unlike
     /// [`Self::start`], this sets no time limit.
     pub(crate) fn note_start(&mut self, name: &Name, state: &SubjectState, now: Now) {
@@ -579,6 +590,18 @@ impl RunProgress {
             self.allowance -= 1;
         }
     }
+}
+
+/// Returns when the beat that follows one at the time `arrived` is due, without the grace period.
+/// Returns `None` if the time zone of the check's schedule is unknown.
+pub fn next_due(check: &CheckPolicy, state: &SubjectState, arrived: WallTime) -> Option<WallTime> {
+    if check.beat.schedule.is_none() {
+        return Some(arrived.after(check.every));
+    }
+
+    // The start of a run is known only if its beat was recorded.
+    let started = if state.beat == Some(arrived) { state.beat_run_started } else { None };
+    BeatTimes { arrived, started }.next_due(check, due_after)
 }
 
 /// Returns the incident reason for a beat check that is down although its job reported no failure.

@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use crossbeam_channel::bounded;
 use quorate_node::peer_requests::{ANSWER_LIMIT, NO_MASTER};
+use quorate_protocol::text::Name;
 use quorate_protocol::types::NodeId;
+use quorate_system::thread::lock;
 
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::link::{LinkAnswer, LinkRequest};
+use crate::daemon::received_beats::ReceivedBeat;
 use crate::daemon::requests::log_secret_files;
 use crate::daemon::service::Monitor;
 use crate::daemon::{check, periodic_sends, relay};
@@ -29,6 +32,7 @@ impl Monitor {
                 if !changes.is_empty() {
                     self.try_send_input(LoopInput::PeerChanged(changes));
                 }
+                self.receive_beats(bytes);
                 return None;
             }
             LinkRequest::Receipt(receipt) => {
@@ -68,6 +72,20 @@ impl Monitor {
             }
         };
         Some((answer, Vec::new()))
+    }
+
+    /// Stores the beats in the `payload` of a batch of probe results.
+    fn receive_beats(&self, payload: &[u8]) {
+        if payload.is_empty() {
+            return;
+        }
+
+        // The beats are only displayed, so an unreadable list is simply ignored.
+        let beats: Vec<(Name, ReceivedBeat)> = serde_json::from_slice(payload).unwrap_or_default();
+        let mut known = lock(&self.received_beats);
+        for (name, beat) in beats {
+            known.store(&name, beat);
+        }
     }
 
     /// Probes the check `name` for `peer`. `body` is the cluster.yaml that defines the check.

@@ -18,6 +18,7 @@ use quorate_config::wire::attachment::has_incident_record;
 use quorate_protocol::text::Name;
 use quorate_supervisor::child_limits;
 use quorate_system::clock;
+use quorate_system::thread::lock;
 
 use crate::daemon::committed::CommittedState;
 use crate::daemon::events;
@@ -70,7 +71,7 @@ struct MonitorLoop<'a> {
     committed: Arc<CommittedState>,
     /// Schedules and starts this node's probes.
     prober: Prober,
-    /// Sends this node's probe results and delivery receipts to the other nodes.
+    /// Sends this node's probe results, beats and delivery receipts to the other nodes.
     links: ReportLinks,
     /// The state that only a master needs. Only `follow` creates and drops it. It is `Some` while
     /// this node holds the master's lease, once the conditions listed in `follow` are met.
@@ -134,8 +135,10 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
 
         state.prober.reprobe_after_cut();
         let next_probe = state.prober.start_due(monitor.now());
-        let next_step =
-            state.mastership.as_mut().map(|it| it.advance(&state.committed, monitor.now()));
+        let next_step = state
+            .mastership
+            .as_mut()
+            .map(|it| it.advance(&state.committed, &state.links, monitor.now()));
 
         // Sleep until the next probe or the master's next step is due, or until an input arrives.
         let next = next_probe.into_iter().chain(next_step).min();
@@ -149,6 +152,7 @@ impl MonitorLoop<'_> {
     fn configure(&mut self) {
         let changed = self.prober.configure(&self.committed, self.monitor.now());
         self.links.configure(&self.committed, &changed);
+        lock(&self.monitor.received_beats).reconfigure(self.committed.config());
     }
 
     /// Loads the latest committed cluster.yaml and incident record. If this node has gained or lost

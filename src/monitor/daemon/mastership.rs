@@ -31,6 +31,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, TryRecvError};
 use quorate_alerting::command::MonitorCommand;
+use quorate_alerting::config::CheckMode;
 use quorate_alerting::coordinator::Coordinator;
 use quorate_alerting::message::Receipt;
 use quorate_alerting::sending::dispatch::PermitRequest;
@@ -44,11 +45,14 @@ use quorate_protocol::jobs::{JOB_RECORD, JobRecord};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 use quorate_protocol::types::Term;
+use quorate_system::thread::lock;
 
 use crate::daemon::committed::CommittedState;
 use crate::daemon::events;
 use crate::daemon::link::{LinkAnswer, PeriodicSend};
 use crate::daemon::periodic_sends::PeriodicSends;
+use crate::daemon::received_beats::ReceivedBeat;
+use crate::daemon::report_links::ReportLinks;
 use crate::daemon::sending;
 use crate::daemon::service::Monitor;
 use crate::daemon::stored_record::encode_record;
@@ -196,7 +200,12 @@ impl MonitorMastership {
     }
 
     /// Does all work that is due, and returns when to call this method again.
-    pub(super) fn advance(&mut self, committed: &CommittedState, now: Now) -> LocalTime {
+    pub(super) fn advance(
+        &mut self,
+        committed: &CommittedState,
+        links: &ReportLinks,
+        now: Now,
+    ) -> LocalTime {
         let proposal_finished = self.collect_proposal(committed, now);
 
         self.advance_drain(now);
@@ -206,6 +215,7 @@ impl MonitorMastership {
         // only just finished, because `committed` was read before.
         if !proposal_finished && self.proposal.is_none() && now.local >= self.next_step {
             self.step(committed, now);
+            self.publish_beats(committed, links);
         }
         if let Some(settings) = committed.monitoring() {
             self.start_periodic_sends(settings, now);
@@ -275,6 +285,25 @@ impl MonitorMastership {
                     "with the incident record, cluster.yaml would be {error}: the reasons of \
                      incidents are dropped. Remove checks or contacts"
                 )));
+            }
+        }
+    }
+
+    /// Sends the last beat of each job to the other nodes, if it has changed or if this master has
+    /// not sent it yet.
+    fn publish_beats(&self, committed: &CommittedState, links: &ReportLinks) {
+        let checks = committed.config().checks.iter();
+        for (name, check) in checks.filter(|(_, it)| matches!(it.mode, CheckMode::Beat(_))) {
+            let own = self.coordinator.last_received_beat(name, check);
+            let mut known = lock(&self.monitor.received_beats);
+            let inherited = known.get(name).map(|beat| (beat.time, None));
+            let Some((time, next_slot)) = own.or(inherited) else { continue };
+
+            let beat = ReceivedBeat { term: self.term(), time, next_slot };
+            let has_changed = known.store(name, beat);
+            drop(known);
+            if has_changed {
+                links.publish_beat(name, beat);
             }
         }
     }

@@ -14,6 +14,7 @@ mod event_loop;
 mod prober;
 mod report_links;
 mod recent_probes;
+mod received_beats;
 pub mod link;
 pub mod stored_record;
 mod mastership;

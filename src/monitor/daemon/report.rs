@@ -6,16 +6,19 @@
 //! although the cluster has a master, if the master's commits do not reach this node.
 //!
 //! A report has two sources. `view.record` has the master's verdicts, which give a check its state.
-//! `view.reports` has the probe results of the individual nodes, which explain that state.
+//! `view.reports` has the probe results of the individual nodes, which explain that state. The
+//! report on one check adds what `Monitor` keeps only for display: recent probes and the last beat.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_alerting::checks::reach;
+use quorate_alerting::checks::{beats, reach};
 use quorate_alerting::config::{CheckMode, CheckPolicy, MonitorConfig};
 use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
 use quorate_alerting::probing::reports::NodeReport;
-use quorate_alerting::record::{CheckState, Incident, NoticeKind, Recipient, Subject};
+use quorate_alerting::record::{
+    CheckState, Incident, NoticeKind, Recipient, Subject, SubjectState,
+};
 use quorate_config::wire::control::SCHEMA;
 use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport, count_states};
 use quorate_config::wire::words::Word;
@@ -24,6 +27,7 @@ use quorate_protocol::time::{WallTime, as_ms};
 use quorate_system::clock;
 use quorate_system::thread::lock;
 
+use crate::daemon::received_beats::ReceivedBeat;
 use crate::daemon::{Monitor, MonitorView, obstacles};
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
@@ -68,6 +72,7 @@ pub fn check(monitor: &Monitor, view: &MonitorView, name: &str) -> Option<CheckD
     let mut own_incidents = view.all_incidents(history);
     own_incidents.retain(|incident| incident.subject.check() == Some(&check.name));
     let recorded = view.record.states.get(&Subject::Check(check.name.clone(), None));
+    let received = recorded.and_then(|it| received_beat(monitor, view, name, it));
 
     Some(CheckDetailReport {
         schema: SCHEMA,
@@ -77,6 +82,8 @@ pub fn check(monitor: &Monitor, view: &MonitorView, name: &str) -> Option<CheckD
         notify,
         needs: texts(&policy.needs),
         last_beat: recorded.and_then(|it| it.beat).map(time),
+        last_received_beat: received.map(|it| time(it.time)),
+        next_beat_due: recorded.and_then(|it| next_beat_due(view, policy, it, received)).map(time),
         schedule: policy.beat.schedule.as_ref().map(ToString::to_string),
         started: recorded.and_then(|it| it.beat_started).map(time),
         log: text(recorded.and_then(|it| it.beat_log.as_ref())),
@@ -85,6 +92,45 @@ pub fn check(monitor: &Monitor, view: &MonitorView, name: &str) -> Option<CheckD
         last_failure: last_failure(view, name),
         incidents: newest(view, &own_incidents, RECENT_INCIDENTS_MAX),
     })
+}
+
+/// Returns the last beat of the job `name`, or `None` if only the recorded beat is known.
+fn received_beat(
+    monitor: &Monitor,
+    view: &MonitorView,
+    name: &str,
+    state: &SubjectState,
+) -> Option<ReceivedBeat> {
+    let recorded = state.beat?;
+    let beat = lock(&monitor.received_beats).get(name)?;
+    // Only the latest master can know that no later beat has arrived. That master may be unable to
+    // reach this node, or run a release that publishes no beats.
+    (beat.term >= view.term && beat.time >= recorded).then_some(beat)
+}
+
+/// Returns when the next beat of a job is due, without the grace period. For a job that is late,
+/// this time is in the past.
+fn next_beat_due(
+    view: &MonitorView,
+    policy: &CheckPolicy,
+    state: &SubjectState,
+    received: Option<ReceivedBeat>,
+) -> Option<WallTime> {
+    if !matches!(policy.mode, CheckMode::Beat(_)) || policy.is_paused || view.master.is_none() {
+        return None;
+    }
+
+    match (received, state.beat) {
+        (Some(beat), _) => beat.next_slot.or_else(|| beats::next_due(policy, state, beat.time)),
+        // If the job is up although that time has passed, a beat has probably gone unrecorded.
+        (None, Some(recorded)) => beats::next_due(policy, state, recorded)
+            .filter(|due| view.now.wall < *due || state.state != CheckState::Up),
+        // The first beat is awaited from `since`. Once that beat is missed, `since` is the start of
+        // the outage instead.
+        (None, None) if state.state != CheckState::Unknown => None,
+        (None, None) if policy.beat.schedule.is_some() => beats::next_slot(policy, state.since),
+        (None, None) => Some(state.since.after(policy.every)),
+    }
 }
 
 /// Returns the current result of `node` for the check `name`. If there is none, the outcome is

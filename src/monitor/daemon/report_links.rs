@@ -1,5 +1,5 @@
 //! Sends this node's probe results and delivery receipts to every voter and every probing node
-//! (M2), with one thread for each peer.
+//! (M2), with one thread for each peer. The master also sends the last beat of each job.
 //!
 //! There is no queue. Each thread sends the items that are newer than the last one it sent, and
 //! sends everything again after it reconnects.
@@ -14,7 +14,7 @@ use quorate_alerting::message::Receipt;
 use quorate_alerting::observation::Observation;
 use quorate_alerting::probing::reports::{BATCH_INTERVAL, ObservationBatch};
 use quorate_alerting::sending::dispatch::MESSAGES_MAX;
-use quorate_config::wire::peer_link;
+use quorate_config::wire::{json, peer_link};
 use quorate_node::events::logger::repeated;
 use quorate_node::network::session::{Session, SessionError};
 use quorate_protocol::membership::Member;
@@ -25,6 +25,7 @@ use quorate_system::thread::spawn;
 
 use crate::daemon::committed::CommittedState;
 use crate::daemon::link::LinkRequest;
+use crate::daemon::received_beats::ReceivedBeat;
 use crate::daemon::service::Monitor;
 
 /// How many delivery receipts a node remembers. A receipt is the outcome of one attempt to send a
@@ -34,16 +35,18 @@ pub(super) const RECEIPTS_KEPT: usize = MESSAGES_MAX * CONTACTS_MAX;
 /// The maximum number of probe results in one frame.
 const BATCH_MAX: usize = 100;
 
-/// The probe results and delivery receipts that this node publishes. Each item has a sequence
-/// number, so that a sending thread can tell which items it has not sent yet.
+/// The probe results, beats and delivery receipts that this node publishes. Each item has a
+/// sequence number, so that a sending thread can tell which items it has not sent yet.
 #[derive(Default)]
 struct OwnReports {
-    /// The sequence number of the newest probe result or delivery receipt.
+    /// The sequence number of the newest item.
     last_number: u64,
     /// The revision of cluster.yaml that the probe results belong to.
     revision: u64,
     /// The latest probe result of each check, with its sequence number.
     observations: BTreeMap<Name, (u64, Observation)>,
+    /// The last beat of each job that this node has published as master, with its sequence number.
+    beats: BTreeMap<Name, (u64, ReceivedBeat)>,
     /// The recent receipts, newest first.
     receipts: VecDeque<(u64, Receipt)>,
 }
@@ -64,14 +67,15 @@ impl ReportLinks {
     /// Applies a new revision of cluster.yaml. Drops the results of the `changed` checks, and
     /// starts or stops threads to match the set of peers.
     pub(super) fn configure(&mut self, committed: &CommittedState, changed: &[Name]) {
+        let checks = &committed.config().checks;
         let mut own = lock(&self.own);
         own.revision = committed.document.revision;
         for name in changed {
             own.observations.remove(name);
         }
+        own.beats.retain(|name, _| checks.contains_key(name));
         drop(own);
 
-        let checks = &committed.config().checks;
         let mut probing: Vec<&str> = Vec::new();
         for node in checks.values().flat_map(|check| check.nodes.iter()) {
             let node: &str = node;
@@ -125,6 +129,14 @@ impl ReportLinks {
         own.observations.insert(check.clone(), (own.last_number, observation));
     }
 
+    /// Sends the last beat of the job `check` to the peers at once.
+    pub(super) fn publish_beat(&self, check: &Name, beat: ReceivedBeat) {
+        let own = &mut *lock(&self.own);
+        own.last_number += 1;
+        own.beats.insert(check.clone(), (own.last_number, beat));
+        self.flush();
+    }
+
     /// Sends `receipt`, the outcome of a delivery attempt, at once to the master and to the other
     /// voters. If the master fails before it commits the outcome, the next master already knows it,
     /// and does not send the message again (N2).
@@ -168,8 +180,8 @@ fn run(monitor: &Monitor, own: &Mutex<OwnReports>, peer: &NodeId, wakeups: &Rece
     }
 }
 
-/// Sends the probe results and receipts that `peer` has not got yet. Uses the connection `link`, or
-/// connects anew if that is `None`. Returns the connection for the next call.
+/// Sends the items that `peer` has not got yet. Uses the connection `link`, or connects anew if
+/// that is `None`. Returns the connection for the next call.
 fn send_on_link(
     monitor: &Monitor,
     own: &Mutex<OwnReports>,
@@ -186,9 +198,8 @@ fn send_on_link(
     Ok(link)
 }
 
-/// Sends all probe results and receipts whose sequence number is above `sent`, and returns the
-/// highest number. Always sends at least one batch, even an empty one, to show that this node is
-/// alive.
+/// Sends all items whose sequence number is above `sent`, and returns the highest number. Always
+/// sends at least one batch, even an empty one, to show that this node is alive.
 fn send_news(
     monitor: &Monitor,
     session: &mut Session,
@@ -204,17 +215,26 @@ fn send_news(
     let receipts: Vec<_> = receipts.map(|(_, it)| LinkRequest::Receipt(it.clone())).collect();
     let news = own.observations.iter().filter(|(_, (number, _))| *number > sent);
     let mut news: Vec<_> = news.map(|(name, (_, it))| (name.clone(), it.clone())).collect();
+    let beats = own.beats.iter().filter(|(_, (number, _))| *number > sent);
+    let beats: Vec<_> = beats.map(|(name, (_, it))| (name.clone(), *it)).collect();
     let OwnReports { last_number, revision, .. } = *own;
     drop(own);
 
-    let mut send = |request: &LinkRequest| session.send_bytes(&peer_link::encode(request, &[]));
-    receipts.iter().try_for_each(&mut send)?;
+    for receipt in &receipts {
+        session.send_bytes(&peer_link::encode(receipt, &[]))?;
+    }
+
+    // The beats are the payload of the first batch. A request of their own would make a peer with
+    // an earlier release respond with an error, which ends the session.
+    let mut payload = if beats.is_empty() { String::new() } else { json::of(&beats) };
     loop {
         let observations = news.split_off(news.len().saturating_sub(BATCH_MAX));
         let sent = monitor.now().local;
         let clock = Some(monitor.clock_sample());
         let batch = ObservationBatch { revision, sent, clock, observations };
-        send(&LinkRequest::Observations(batch))?;
+        let request = LinkRequest::Observations(batch);
+        session.send_bytes(&peer_link::encode(&request, payload.as_bytes()))?;
+        payload.clear();
         if news.is_empty() {
             return Ok(last_number);
         }

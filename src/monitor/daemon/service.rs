@@ -42,7 +42,7 @@ use quorate_probe::kinds::ProbeContext;
 use quorate_protocol::durable::Document;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
-use quorate_protocol::types::Position;
+use quorate_protocol::types::{Position, Term};
 use quorate_system::clock;
 use quorate_system::thread::lock;
 use quorate_system::thread::spawn_with_stack;
@@ -51,6 +51,7 @@ use crate::daemon::committed::{CommittedState, ShownState};
 use crate::daemon::contact_watch::ContactEvidence;
 use crate::daemon::event_loop::{self, LoopInput};
 use crate::daemon::preparation::DeliveryPreparation;
+use crate::daemon::received_beats::ReceivedBeats;
 use crate::daemon::recent_probes::RecentProbes;
 use crate::daemon::relay::RelayedState;
 use crate::daemon::self_watch::WatchState;
@@ -104,6 +105,7 @@ pub struct Monitor {
     /// The last few results that have passed through `reports`. They are kept apart from that
     /// table, so that they are not copied with it.
     pub(super) recent_probes: Mutex<RecentProbes>,
+    pub(super) received_beats: Mutex<ReceivedBeats>,
     /// The simulated incidents of recent `--rehearse` requests.
     pub(super) rehearsals: Mutex<Rehearsals>,
     pub(super) contact_evidence: Mutex<ContactEvidence>,
@@ -137,6 +139,8 @@ pub struct MonitorView {
     /// master, or if this node does not receive its commits. The states of the checks are then
     /// shown as unknown.
     pub master: Option<Name>,
+    /// The term of the master that has committed `record`.
+    pub(super) term: Term,
     /// When the master last confirmed that `record` is current.
     pub(super) confirmed: LocalTime,
     pub now: Now,
@@ -193,6 +197,7 @@ impl Monitor {
             clock: Mutex::new(ClusterClock::new(driver.name().as_str().into())),
             reports: Mutex::default(),
             recent_probes: Mutex::default(),
+            received_beats: Mutex::default(),
             rehearsals: Mutex::default(),
             contact_evidence: Mutex::default(),
             inputs: unbounded(),
@@ -225,6 +230,7 @@ impl Monitor {
             reports: Arc::clone(&self.reports()),
             windows,
             node: self.node.clone(),
+            term: shown.position.term,
             confirmed: confirmation.as_ref().map(|it| it.at).unwrap_or_default(),
             master: confirmation.map(|it| it.master),
             now: self.now(),

@@ -5,7 +5,7 @@ import { axis, latencyChart } from './charts.js';
 import { periodSwitcher, remark, shownPeriod, statePill, targetOf, uptimeBars } from './checks.js';
 import { checkControls } from './controls.js';
 import { h } from './dom.js';
-import { DAY, count, joined, latency, moment, percent, rough, span } from './format.js';
+import { DAY, count, instant, joined, latency, moment, percent, rough, span } from './format.js';
 import { incidentEntry } from './incidents.js';
 import { facts, listPanel, panel, probeEntry, probeList } from './parts.js';
 import { store, subject } from './store.js';
@@ -48,6 +48,29 @@ const lastFailure = ({ last_failure: failure }) => failure && panel('Last failur
   failure.detail && h('pre', failure.detail),
 ]);
 
+/** A time to the second, and how far it is from now. */
+function timeOfJob(time) {
+  const leftMs = Date.parse(time) - Date.now();
+  return [instant(time), ' ', h('small', leftMs > 0 ? `in ${rough(leftMs)}` : `${rough(-leftMs)} ago`)];
+}
+
+function lastBeat({ last_beat: recorded, last_received_beat: received }) {
+  if (received) return timeOfJob(received);
+  return recorded ? [timeOfJob(recorded), h('p', h('small', 'Further beats may have arrived in the ten minutes after this one.'))] : 'none yet';
+}
+
+/** When a job has to report, and when it last did. A schedule ends in its time zone. */
+function jobPanel(detail) {
+  const [, expression, zone] = /^(.+) (\S+)$/.exec(detail.schedule ?? '') ?? [];
+  return panel('Job', facts({
+    Schedule: expression ? h('code', expression) : `every ${span(detail.every_ms)}`,
+    'Time zone': zone,
+    'Last beat': lastBeat(detail),
+    Started: detail.started && timeOfJob(detail.started),
+    'Next beat due': detail.next_beat_due && timeOfJob(detail.next_beat_due),
+  }));
+}
+
 const recentProbes = ({ recent_probes: probes = [] }) => probes.length > 0 && panel('Recent probes', h('ol.probes', probes.map(probeEntry)));
 
 export function checkView(name) {
@@ -56,13 +79,14 @@ export function checkView(name) {
   if (!detail) {
     return panel('No such check', h('p', `There is no check “${name}”. It may have been removed. `, h('a', { href: '/' }, 'See all checks')));
   }
-  const [first] = detail.states, isFailing = detail.states.some(check => check.down_at.length);
+  const [first] = detail.states, isFailing = detail.states.some(check => check.down_at.length), isJob = first?.kind === 'beat';
   return [
     h('section.subject', h('h2', name), h('p.soft', first && targetOf(first)), detail.states.map(verdict),
       h('div.controls', checkControls(name, detail.states)),
       first?.description && h('p.lines', first.description),
       /^https?:\/\//i.test(first?.runbook) && h('p', h('a', { href: first.runbook }, 'Runbook'))),
     savedBeatPanel(name),
+    isJob && jobPanel(detail),
     isFailing && lastFailure(detail),
     detail.states.map(history),
     !isFailing && lastFailure(detail),
@@ -71,9 +95,8 @@ export function checkView(name) {
       panel('Settings', facts({
         Group: first?.group,
         Severity: first?.severity,
-        [first?.kind === 'beat' ? 'Expects a beat' : 'Probed']: `every ${span(detail.every_ms)}`,
-        'Sent by': first?.kind === 'beat' && sentBy(name),
-        'Last beat': detail.last_beat && moment(detail.last_beat),
+        Probed: !isJob && `every ${span(detail.every_ms)}`,
+        'Sent by': isJob && sentBy(name),
         'Depends on': detail.needs.join(', '),
         'Alerts go to': detail.notify.join(', ') || h('span.warning', 'no contact'),
       }))),
