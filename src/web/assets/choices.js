@@ -9,6 +9,8 @@ const BOXES_IN_VIEW = 12;
 export const listOf = value => [value ?? []].flat();
 export const textsOf = value => listOf(value).map(String);
 export const namesOf = entries => listOf(entries).map(entry => `${entry.name}`);
+/** A switch of cluster.yaml, which may be spelled `yes` or `on`; undefined if it is not set. */
+export const switchOf = value => `${value ?? ''}` ? /^(true|yes|on)$/i.test(value) : undefined;
 export const groupsOf = tree => [...new Set(listOf(tree.checks).flatMap(check => textsOf(check.group)))];
 
 /** A check box for each of `names`, under one label. `ticked()` lists the chosen names. */
@@ -39,7 +41,7 @@ export const oneOf = names => (key, value) => {
 /** The field for the `public` of a check where groups have pages. An empty box would not mean that it is hidden. */
 export function visibilityField(key, value) {
   const options = [['', 'Only if its group has a page'], ['true', 'Yes'], ['false', 'No']];
-  const chosen = `${value ?? ''}` && `${/^(true|yes|on)$/i.test(value)}`;
+  const chosen = `${switchOf(value) ?? ''}`;
   const choice = labelled(labelOf(key), select(options, chosen), `${key.help} If its group has a page, no other page shows it.`);
   return wholeField(choice, value, () => choice.input.value ? choice.input.value === 'true' : undefined);
 }

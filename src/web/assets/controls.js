@@ -1,12 +1,14 @@
 // The buttons of the views. Each function returns those that the operator has the permission for.
 
+import { listOf, namesOf, textsOf } from './choices.js';
 import { action, confirmed, openDialog } from './dialog.js';
-import { h } from './dom.js';
+import { h, show } from './dom.js';
 import { askToRemoveChecks, cloneCheck, editCheck, pauseChecks, probeResult, resumeChecks } from './editor.js';
-import { DAY, HOUR, MINUTE, moment, span } from './format.js';
+import { DAY, HOUR, MINUTE, abridged, moment, span } from './format.js';
+import { isPublic } from './group_pages.js';
 import { acrossHandover, stopWarning } from './handover.js';
 import { labelled, select, utcTime } from './inputs.js';
-import { ask, edit, may, monitor, post } from './session.js';
+import { ask, currentDocument, edit, may, monitor, post } from './session.js';
 import { store } from './store.js';
 import { planMaintenance } from './windows.js';
 
@@ -21,7 +23,19 @@ const override = (change, goal, isDone) => acrossHandover(edit(() => [change]).t
 /** The distinct values of a field of the checks. */
 const allOf = field => [...new Set(store.checks?.checks.map(check => check[field]).filter(Boolean))];
 
-function silence(name) {
+/** What visitors see if those checks of `tree` are silenced that `isCovered` accepts. A silence does not hide an outage that has begun. */
+function publicEffect(tree, isCovered) {
+  const names = namesOf(listOf(tree.checks).filter(check => isCovered(check) && isPublic(tree, check)));
+  const isDown = name => store.incidents?.incidents.some(one => one.check === name && !one.ended && !one.warning && !one.planned);
+  const announced = names.filter(name => !isDown(name)), down = names.filter(isDown);
+  return [
+    announced.length > 0 && h('p.planned', `The public page will announce “Planned maintenance” for ${abridged(announced)}.`),
+    down.length > 0 && h('p.planned', `The public page will keep showing the outage of ${abridged(down)}, and then announce “Planned maintenance” for the rest of the silence.`),
+  ];
+}
+
+async function silence(name) {
+  const { tree } = await currentDocument(), effect = h('div', { role: 'status' });
   const choices = [
     ['All checks and nodes', 'silence', { check: null }],
     ...allOf('group').map(group => [`The group ${group}`, 'silence-group', { group }]),
@@ -33,7 +47,12 @@ function silence(name) {
     const [label, command, fields] = choices[what.input.value], for_ms = Number(time.input.value);
     return record({ [command]: { ...fields, for_ms, by: '' } }, `${label}: silenced for ${span(for_ms)}.`);
   };
-  openDialog('Silence alerts', [what.node, time.node], { Silence });
+  what.input.onchange = () => {
+    const [, , { group, check }] = choices[what.input.value];
+    show(effect, publicEffect(tree, one => group ? textsOf(one.group).includes(group) : !check || `${one.name}` === check));
+  };
+  what.input.onchange();
+  openDialog('Silence alerts', [what.node, time.node, effect], { Silence });
 }
 
 function postNote(check) {
@@ -47,8 +66,18 @@ function postNote(check) {
 export const acknowledge = (name, about) => may('operate')
   && action('Acknowledge', () => record({ acknowledge: { name, by: '' } }, `Acknowledged: no more reminders about ${name}.`), { about, isPrimary: true });
 
-export const endSilence = ({ check }) => may('operate') && action(check ? 'End' : 'End all',
-  () => record({ silence: { check, for_ms: 0, by: '' } }, check ? 'The silence has ended.' : 'All silences have ended.'), { about: check ?? 'silences' });
+/** Ends the silence of `check`; if that is null, all silences. */
+const unsilence = check => record({ silence: { check, for_ms: 0, by: '' } }, check ? 'The silence has ended.' : 'All silences have ended.');
+
+export const endSilence = ({ check }) => may('operate') && action(check ? 'End' : 'End all', () => unsilence(check), { about: check ?? 'silences' });
+
+/** Ends the silence that covers the check `name`. A silence of everything cannot be ended for one check. */
+function endSilenceOf(name) {
+  const isSilenced = check => store.incidents?.silences.some(one => one.check === check);
+  return isSilenced(null)
+    ? confirmed('End silence', 'all checks and nodes', 'This check is silenced together with everything else. All silences end.', () => unsilence(null))
+    : isSilenced(name) && action('End silence', () => unsilence(name));
+}
 
 export const endGroupSilence = group => may('operate')
   && action('End', () => record({ 'silence-group': { group, for_ms: 0, by: '' } }, 'The silence has ended.'), { about: `the group ${group}` });
@@ -70,6 +99,7 @@ export function checkControls(name, states) {
   return [
     states.some(check => check.incident !== null && !check.acknowledged) && acknowledge(name),
     may('operate') && states[0]?.kind !== 'beat' && action('Probe now', probe),
+    may('operate') && endSilenceOf(name),
     incidentControls(name),
     may('operate') && (isPaused ? action('Resume', () => resumeChecks([name])) : action('Pause', () => pauseChecks([name]))),
     may('admin') && [

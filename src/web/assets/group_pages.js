@@ -1,6 +1,6 @@
 // The public pages of groups in the Settings view, and their form.
 
-import { boxes, groupsOf, listOf, textsOf } from './choices.js';
+import { boxes, groupsOf, listOf, switchOf, textsOf } from './choices.js';
 import { action, openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { Draft, askToRemove, valueAt } from './editor.js';
@@ -12,7 +12,12 @@ import { may } from './session.js';
 
 const hasGroupOf = (page, check) => textsOf(check.group).some(group => textsOf(page.group).includes(group));
 
-export const isOnMainPage = (tree, check) => check.public === true && !listOf(tree.pages).some(page => hasGroupOf(page, check));
+const isOnPage = (page, check) => switchOf(check.public) !== false && hasGroupOf(page, check);
+
+export const isOnMainPage = (tree, check) => switchOf(check.public) && !listOf(tree.pages).some(page => hasGroupOf(page, check));
+
+/** Whether any public page shows the check. */
+export const isPublic = (tree, check) => isOnMainPage(tree, check) || listOf(tree.pages).some(page => isOnPage(page, check));
 
 /** Makes the field for the groups of a page, of which one may have no checks yet. */
 const groupsField = tree => (key, value) => {
@@ -40,7 +45,7 @@ async function editPage(old) {
 
 function pageEntry(tree, page) {
   const name = `${page.name}`, path = `/public/${name}/`, about = `page ${name}`;
-  const shown = listOf(tree.checks).filter(check => check.public !== false && hasGroupOf(page, check));
+  const shown = listOf(tree.checks).filter(check => isOnPage(page, check));
   return h('li.ends.wrap', { key: name },
     h('div', h('p', h('a', { href: path }, page.title ?? name)), h('small', joined(path, textsOf(page.group).join(', '), count(shown.length, 'check')))),
     may('admin') && h('div.controls',
