@@ -29,7 +29,7 @@ pub(super) const KEY: Key = PERIOD
         "The period within which a job must report, or its schedule and time zone, such as \
      `\"0 2 * * 1-5 Europe/Berlin\"`.",
     )
-    .label("Beat")
+    .label("Beat (cron job)")
     .help(
         "How often the job must report, or its cron schedule, such as `0 2 * * 1-5 \
          Europe/Berlin`.",

@@ -128,7 +128,7 @@ await play({
   async 'a form that is open during a failover is saved, and the login holds on another node'() {
     await anna.follow('Checks');
     await anna.begin('Add check');
-    await anna.enter({ Name: 'during', Kind: ['Beat'], Period: '1h' });
+    await anna.enter({ Name: 'during', Kind: ['Beat (cron job)'], Period: '1h' });
     await crash(alpha);
     await sees(boris.page, 'This node does not answer');
     await eventually(async () => assert.match(await quorate(charlie, 'status', '--json'), /"master": ?\{\s*"id": ?"(bravo|charlie)"/));

@@ -38,7 +38,7 @@ await play({
   async 'the line that a new beat shows works in a shell, and a clone has another token'() {
     await anna.follow('Checks');
     await anna.begin('Add a check');
-    await anna.enter({ Name: BEAT, Kind: ['Beat'], Period: '3600', Group: 'Jobs' });
+    await anna.enter({ Name: BEAT, Kind: ['Beat (cron job)'], Period: '3600', Group: 'Jobs' });
     assert.equal(await dialog.getByLabel('Interval').count(), 0);
     const line = await dialog.locator('pre').innerText(), token = await anna.field('Token').inputValue();
     await audit(page);
