@@ -6,6 +6,8 @@ import { button, panel } from './parts.js';
 import { store } from './store.js';
 
 const TOKEN_BYTES = 16;
+/** The default of `web.port`. */
+const DEFAULT_PORT = 9943;
 
 /** The beat that was just saved. A node never returns its token, and the page forgets it with the next view. */
 let saved = null;
@@ -15,10 +17,29 @@ const newToken = () => [...crypto.getRandomValues(new Uint8Array(TOKEN_BYTES))].
 const isKnown = token => typeof token === 'string' && !token.includes('REDACTED-');
 const shellWord = text => `'${text.replaceAll("'", "'\\''")}'`;
 
+const hostOf = node => `${node.address}`.replace(/:\d+$/, '').toLowerCase();
+
+/**
+ * Where a job can report: at the shared address, or else at each node that serves the web interface by default.
+ * A `url` that names a node is not a shared address.
+ */
+function origins({ web, nodes }) {
+  const first = new URL(web?.url ?? location), named = nodes.find(node => hostOf(node) === first.hostname);
+  if (web?.url && !named) return [first.origin];
+  const others = nodes.filter(node => (node.role ?? 'voter') === 'voter' && `${node.id}` !== `${named?.id ?? store.session.node}`);
+  return [first.origin, ...others.map(node => `https://${hostOf(node)}:${web?.port ?? DEFAULT_PORT}`)];
+}
+
+/** A line that requests `path` at one origin after the other. With `||` in place of the loop, `job && …` would report a failed job as done. */
+function curlLine([first, ...others], path) {
+  const curl = `curl -fsS${store.session.self_signed ? 'k' : ''} -m 10`;
+  if (!others.length) return `${curl} --retry 5 ${shellWord(first + path)}`;
+  return `for node in ${[first, ...others].map(shellWord).join(' ')}; do ${curl} --retry 2 "$node"${shellWord(path)} && break; done`;
+}
+
 /** The command for the beat of that name, with a button that copies it. */
 function command({ name, token }, tree) {
-  const url = `${new URL(tree.web?.url ?? location).origin}/beat/${encodeURIComponent(name)}/${encodeURIComponent(token)}`;
-  const isSelfSigned = store.session.self_signed, line = `curl -fsS${isSelfSigned ? 'k' : ''} -m 10 --retry 5 ${shellWord(url)}`;
+  const places = origins(tree), line = curlLine(places, `/beat/${encodeURIComponent(name)}/${encodeURIComponent(token)}`);
   const copy = async ({ currentTarget }) => {
     getSelection().selectAllChildren(currentTarget.previousSibling);
     show(currentTarget, await navigator.clipboard.writeText(line).then(() => 'Copied', () => 'Press Ctrl+C'));
@@ -26,8 +47,9 @@ function command({ name, token }, tree) {
   return [
     h('div.command', h('pre', line), button('Copy', copy)),
     h('small', 'Run this at the end of the job. Copy it now: the token cannot be shown again later.',
-      url.includes('%') && [' In a crontab, write each ', h('code', '%'), ' as ', h('code', '\\%'), '.'],
-      isSelfSigned && [' With ', h('code', '-k'), ', curl accepts the certificate that the node has generated, and any other.']),
+      places.length > 1 && ' The command tries the nodes in turn, until one accepts the beat.',
+      line.includes('%') && [' In a crontab, write each ', h('code', '%'), ' as ', h('code', '\\%'), '.'],
+      store.session.self_signed && [' With ', h('code', '-k'), ', curl accepts the certificate that the node has generated, and any other.']),
   ];
 }
 
