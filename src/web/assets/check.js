@@ -62,10 +62,11 @@ function lastBeat({ last_beat: recorded, last_received_beat: received }) {
 /** When a job has to report, and when it last did. A schedule ends in its time zone. */
 function jobPanel(detail) {
   const [, expression, zone] = /^(.+) (\S+)$/.exec(detail.schedule ?? '') ?? [];
+  const isForeignZone = zone !== Intl.DateTimeFormat().resolvedOptions().timeZone;
   return panel('Job', facts({
     Schedule: expression ? h('code', expression) : `every ${span(detail.every_ms)}`,
-    'Time zone': zone,
-    'Last beat': lastBeat(detail),
+    'Time zone': zone && [zone, isForeignZone && h('p', h('small', 'The times below are in your own zone.'))],
+    'Last beat': detail.states[0].state !== 'paused' && lastBeat(detail),
     Started: detail.started && timeOfJob(detail.started),
     'Next beat due': detail.next_beat_due && timeOfJob(detail.next_beat_due),
   }));
@@ -91,16 +92,17 @@ export function checkView(name) {
     detail.states.map(history),
     !isFailing && lastFailure(detail),
     h('div.two',
-      detail.probes.length > 0 && panel('What each node sees', probeList(detail.probes)),
-      panel('Settings', facts({
-        Group: first?.group,
-        Severity: first?.severity,
-        Probed: !isJob && `every ${span(detail.every_ms)}`,
-        'Sent by': isJob && sentBy(name),
-        'Depends on': detail.needs.join(', '),
-        'Alerts go to': detail.notify.join(', ') || h('span.warning', 'no contact'),
-      }))),
-    recentProbes(detail),
+      h('div.view',
+        detail.probes.length > 0 && panel('What each node sees', probeList(detail.probes)),
+        panel('Settings', facts({
+          Group: first?.group,
+          Severity: first?.severity,
+          Probed: !isJob && `every ${span(detail.every_ms)}`,
+          'Sent by': isJob && sentBy(name),
+          'Depends on': detail.needs.join(', '),
+          'Alerts go to': detail.notify.join(', ') || h('span.warning', 'no contact'),
+        }))),
+      recentProbes(detail)),
     listPanel('Latest incidents', detail.incidents.slice(0, INCIDENTS_MAX).map(incident => incidentEntry(incident))),
   ];
 }
