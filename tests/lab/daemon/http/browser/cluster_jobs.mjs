@@ -168,7 +168,7 @@ await play({
       await page.goto(on('charlie', await linkFor(`only-${permission}`, permission)));
       await anna.choosePassword();
       await anna.follow('backup');
-      await sees(page, 'Expects a beat');
+      await sees(page, 'Last beat');
       assert.deepEqual(await page.locator('.subject button').allTextContents(), offered);
     }
   },

@@ -79,6 +79,25 @@ fn the_forms_need_no_yaml_and_editing_several_checks_creates_one_revision() {
 }
 
 #[test]
+fn a_follower_shows_the_votes_probes_and_beats_of_a_check_across_a_failover() {
+    await_room(weights::BROWSER);
+    if require(&["curl"]).is_none() {
+        return;
+    }
+    if !rustix::process::geteuid().is_root() {
+        return skip("only root can run the commands of checks as different users");
+    }
+
+    // The check tests whether its user owns the file `target`, which never succeeds on charlie.
+    let cluster = started(3, |name| {
+        let user = if name == "charlie" { "nobody" } else { "root" };
+        format!("checks: {{commands: [/bin/sh], user: {user}}}")
+    });
+    cluster.make_master("alpha");
+    play_signed_in("check_page.mjs", &cluster, cluster.place().join("target").to_str().unwrap());
+}
+
+#[test]
 fn the_pages_show_the_findings_and_are_green_only_on_current_reports() {
     await_room(weights::BROWSER);
     play_signed_in("findings.mjs", &started(1, |_| String::new()), "");
