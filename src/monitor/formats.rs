@@ -119,8 +119,8 @@ pub struct CheckDetailReport {
     /// The time of the last recorded beat, or null. If beats are frequent, only one beat every ten
     /// minutes is recorded.
     pub last_beat: Option<String>,
-    /// The time of the last beat, whether or not it was recorded. Null if only `last_beat` is known,
-    /// as after a restart of all nodes, or under a master that runs 1.0.0 or earlier.
+    /// The time of the last beat, whether or not it was recorded. Null if only `last_beat` is
+    /// known, as after a restart of all nodes, or under a master that runs 1.0.0 or earlier.
     #[serde(default)]
     pub last_received_beat: Option<String>,
     /// When the next beat is due, without the grace period. The time is in the past if the job is
@@ -139,8 +139,8 @@ pub struct CheckDetailReport {
     pub log: Option<String>,
     /// The latest result from each of the check's nodes.
     pub probes: Vec<ProbeReport>,
-    /// The last ten confirmed results from the nodes that have a vote, newest first. The list begins
-    /// anew when the queried daemon starts, and when the check is edited.
+    /// The last ten confirmed results from the nodes that have a vote, newest first. The list
+    /// begins anew when the queried daemon starts, and when the check is edited.
     #[serde(default)]
     pub recent_probes: Vec<RecentProbeReport>,
     /// The latest failure that any node has reported since the queried daemon started, or null.
