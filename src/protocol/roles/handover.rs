@@ -455,10 +455,11 @@ impl HandoverCheck<'_> {
             return all.filter(|id| self.check_within(id, max_lag).is_ok()).cloned().collect();
         };
 
-        // The sort is stable, so nodes with equal prospects stay in the order of `candidates`.
+        // The sort is stable, so nodes with equal prospects stay in their order.
         let mut chosen: Vec<&Choice> = self
             .available_within(max_lag)
-            .filter_map(|id| choices.iter().find(|choice| choice.id == *id))
+            .into_iter()
+            .filter_map(|id| choices.iter().find(|choice| choice.id == id))
             .collect();
         chosen.sort_by_key(|choice| choice.prospect);
         chosen.into_iter().map(|choice| choice.id.clone()).collect()
@@ -467,13 +468,18 @@ impl HandoverCheck<'_> {
     /// Returns the nodes that could take over if failing services, hooks and programs are ignored.
     /// `placement::decide` chooses among these nodes.
     pub(crate) fn available(&self) -> Vec<NodeId> {
-        self.available_within(self.voter.lag_limit()).cloned().collect()
+        self.available_within(self.voter.lag_limit())
     }
 
-    fn available_within(&self, max_lag: Option<u64>) -> impl Iterator<Item = &NodeId> {
-        self.candidates()
-            .filter(move |id| self.check_apart_from_failures(id, max_lag).is_ok())
+    fn available_within(&self, max_lag: Option<u64>) -> Vec<NodeId> {
+        let mut available: Vec<_> = self
+            .candidates()
+            .filter(|id| self.check_apart_from_failures(id, max_lag).is_ok())
             .filter(|id| self.check_fence(id).is_ok())
+            .cloned()
+            .collect();
+        self.voter.sort_for_repair(&mut available, self.now);
+        available
     }
 
     /// Returns the possible successors for a master on which a hook or program keeps failing, or

@@ -200,7 +200,7 @@ fn after_a_repair_on_the_master_alone_only_one_unrepaired_node_is_tried() {
 
 /// R177
 #[test]
-fn a_failover_prefers_a_node_without_a_failure_to_an_excused_one_unless_its_data_is_older() {
+fn a_repair_prefers_a_node_without_a_failure_to_an_excused_one_unless_its_data_is_older() {
     let cases = [(1000, all_healthy(), C), (5000, all_healthy(), B), (1000, excused(), B)];
     for (position_of_b, third, expected) in cases {
         let mut cluster = TestCluster::led_by_a(3);
@@ -212,8 +212,20 @@ fn a_failover_prefers_a_node_without_a_failure_to_an_excused_one_unless_its_data
             [at(5000, all_healthy()), at(position_of_b, excused()), at(1000, third)],
         );
 
-        cluster.crash(A);
+        cluster.report_fitness(A, at(5000, with_services_down(CACHE)));
         cluster.await_that("another node acts", |it| it.acting().is_some_and(|node| node != A));
         assert_eq!(cluster.acting(), Some(expected), "{position_of_b}");
     }
+}
+
+/// R41, R177
+#[test]
+fn a_failover_to_an_excused_node_moves_the_services_only_once() {
+    let mut cluster = after_a_failback_to_an_excused_node();
+    cluster.report_fitness(A, all_healthy());
+    cluster.assert_only_acting(A, RECOVERY);
+
+    cluster.crash(A);
+    cluster.await_that("another node acts", |it| it.acting().is_some_and(|node| node != A));
+    cluster.assert_only_acting(B, RECOVERY);
 }

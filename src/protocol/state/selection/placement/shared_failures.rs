@@ -11,9 +11,9 @@
 //! verdict would depend on which node happens to be master when the cause goes away.
 //!
 //! The verdict is only a guess, because an operator may have repaired the master alone. It allows
-//! mastership to move back to this node, but the node ranks behind those without a failure. If the
-//! service then fails here again, the new failure is not treated as shared, which prevents a second
-//! failback.
+//! mastership to move back to this node, but a master whose service is down prefers a node without a
+//! failure. If the service fails here again, the new failure is not treated as shared, which
+//! prevents a second failback.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -22,7 +22,6 @@ pub(crate) struct Severity {
     /// Whether the node reports itself as fit although a service failed when it last ran there.
     has_failed_run: bool,
     pub(super) doubt: Option<Doubt>,
-    pub(super) is_excused: bool,
 }
 
 /// The reasons for unfitness, ordered from the mildest to the most serious.
@@ -85,7 +84,6 @@ impl Suitability {
             // while.
             has_failed_run: self.unfitness.is_none() && !self.failed_runs.is_empty(),
             doubt: self.doubt.filter(|it| *it > Doubt::AwaitsBackup),
-            is_excused: self.is_excused,
         }
     }
 

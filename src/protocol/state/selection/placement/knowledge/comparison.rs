@@ -52,8 +52,7 @@ impl NodeState {
     /// Returns how serious the problems of node `id` are, as the sort key for `by_suitability`.
     ///
     /// Recent data matters more than a current service file. So an outdated file on `id` is not
-    /// counted as a problem if another candidate has current files but older data. The same goes
-    /// for an excused failure.
+    /// counted as a problem if another candidate has current files but older data.
     pub(crate) fn severity_of(&self, id: &NodeId, now: Moment) -> Severity {
         if !self.keeps(Rule::RankByFitness) {
             return Severity::default();
@@ -65,10 +64,20 @@ impl NodeState {
         {
             severity.doubt = None;
         }
-        if severity.is_excused && self.has_newer_data_than(|rival| !rival.is_excused, id, now) {
-            severity.is_excused = false;
-        }
         severity
+    }
+
+    /// Sorts the possible successors of a master on which a service is down. An excused node goes
+    /// behind the nodes that are otherwise as suitable, unless it has newer data (R177).
+    ///
+    /// Elections do not use this order. A failback to the excused node would follow at once, and
+    /// the services would move twice.
+    pub(crate) fn sort_for_repair(&self, candidates: &mut [NodeId], now: Moment) {
+        candidates.sort_by_cached_key(|id| {
+            let goes_behind = self.suitability(id).is_excused
+                && !self.has_newer_data_than(|rival| !rival.is_excused, id, now);
+            (self.severity_of(id, now), goes_behind)
+        });
     }
 
     /// Returns whether `id` has newer data than some possible successor that satisfies `is_rival`.
