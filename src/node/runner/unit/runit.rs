@@ -65,12 +65,15 @@ pub(super) fn log_file(name: &str) -> Option<PathBuf> {
 /// Returns the state of the service. If `sv status` fails, the service counts as changing.
 pub(super) fn state(name: &str) -> Result<UnitState, String> {
     // A new runsv starts a second copy by itself, unless the service has a `down` file.
-    if !old_copy(name)?.is_empty() {
+    let abandoned = abandoned_session(name)?;
+    if let Some(session) = abandoned
+        && !survivors(name, session)?.is_empty()
+    {
         return Ok(UnitState::Crashed);
     }
 
     let state = status(name).map_or(UnitState::Changing, |line| state_in(&line));
-    if state == UnitState::Running && abandoned_session(name)?.is_some() {
+    if state == UnitState::Running && abandoned.is_some() {
         record_session(name)?;
     }
     Ok(state)
@@ -140,6 +143,23 @@ impl<'a> RunitStop<'a> {
     pub(super) fn new(name: &'a str) -> Self {
         Self { name, has_asked: false, has_asked_old_copy: false }
     }
+
+    /// Sends the signals of `sv down` to an old copy, because no runsv passes the request on.
+    /// Succeeds if there is no old copy.
+    fn ask_old_copy(&mut self) -> Result<(), String> {
+        let name = self.name;
+        let Some(session) = abandoned_session(name)? else { return Ok(()) };
+        let old_copy = survivors(name, session)?;
+        // The id of an empty session can be reused, so its record must not stay.
+        let Some(pid) = old_copy.first() else { return forget_session(name) };
+
+        if !self.has_asked_old_copy {
+            self.has_asked_old_copy = true;
+            signal_all(&old_copy, Signal::TERM);
+            signal_all(&old_copy, Signal::CONT);
+        }
+        Err(left_by_runsv(name, *pid))
+    }
 }
 
 impl UnitStop for RunitStop<'_> {
@@ -150,36 +170,26 @@ impl UnitStop for RunitStop<'_> {
             self.has_asked = capture(&["sv", "down", name])?.status.success();
         }
 
-        // No runsv passes the request on to an old copy. Send it the signals of `sv down`.
-        let old_copy = old_copy(name)?;
-        if let Some(pid) = old_copy.first() {
-            if !std::mem::replace(&mut self.has_asked_old_copy, true) {
-                signal_all(&old_copy, Signal::TERM);
-                signal_all(&old_copy, Signal::CONT);
-            }
-            return Err(left_by_runsv(name, *pid));
-        }
-        // From now on, the id of the old session can be reused.
-        if abandoned_session(name)?.is_some() {
-            old_session::forget(name).map_err(|error| record_failure(name, &error))?;
-        }
-
+        // A failure with the old copy must not spare the processes of the present one.
+        let old_copy_ended = self.ask_old_copy();
         if !is_down(name)? {
             return Err(format!("{name} has not stopped"));
         }
 
         let orphans = orphans(name)?;
         signal_all(&orphans, Signal::KILL);
-        match orphans.first() {
-            Some(pid) => Err(format!("{name} has left the process {pid}")),
-            None => old_session::forget(name).map_err(|error| record_failure(name, &error)),
+        if let Some(pid) = orphans.first() {
+            return Err(format!("{name} has left the process {pid}"));
         }
+
+        old_copy_ended?;
+        forget_session(name)
     }
 
     fn kill(&mut self) -> Result<(), String> {
-        signal_all(&old_copy(self.name)?, Signal::KILL);
+        let old_copy_ended = kill_old_copy(self.name);
         capture(&["sv", "kill", self.name])?;
-        self.ask()
+        self.ask().and(old_copy_ended)
     }
 }
 
@@ -213,7 +223,7 @@ fn is_down(name: &str) -> Result<bool, String> {
 /// Records the session of the service's runsv, so that the service can be found if runsv is killed.
 fn record_session(name: &str) -> Result<(), String> {
     let all = snapshot()?;
-    if let Some(runsv) = runsv(name, &all).filter(|it| it.session == it.pid)
+    if let Some(runsv) = leading_runsv(name, &all)
         && let Err(error) = old_session::record(name, runsv)
     {
         // A user other than root cannot write the record, but may still control a service.
@@ -224,6 +234,10 @@ fn record_session(name: &str) -> Result<(), String> {
     Ok(())
 }
 
+fn forget_session(name: &str) -> Result<(), String> {
+    old_session::forget(name).map_err(|error| record_failure(name, &error))
+}
+
 fn abandoned_session(name: &str) -> Result<Option<Session>, String> {
     Session::abandoned(name).map_err(|error| record_failure(name, &error))
 }
@@ -231,6 +245,11 @@ fn abandoned_session(name: &str) -> Result<Option<Session>, String> {
 /// Returns the processes of the service that have outlived their runsv.
 fn old_copy(name: &str) -> Result<Vec<i32>, String> {
     let Some(session) = abandoned_session(name)? else { return Ok(Vec::new()) };
+    survivors(name, session)
+}
+
+/// Returns the living processes of the service's abandoned `session`.
+fn survivors(name: &str, session: Session) -> Result<Vec<i32>, String> {
     let all = snapshot()?;
     Ok(session.survivors(&all, runsv(name, &all)))
 }
@@ -254,7 +273,7 @@ fn record_failure(name: &str, error: &io::Error) -> String {
 /// Returns an empty list if runsv is not a session leader.
 fn orphans(name: &str) -> Result<Vec<i32>, String> {
     let all = snapshot()?;
-    let Some(runsv) = runsv(name, &all).filter(|it| it.session == it.pid) else {
+    let Some(runsv) = leading_runsv(name, &all) else {
         return Ok(Vec::new());
     };
 
@@ -263,6 +282,11 @@ fn orphans(name: &str) -> Result<Vec<i32>, String> {
     let members = all.processes.iter().filter(|it| it.session == runsv.pid && *it != runsv);
     let orphans = members.filter(|it| !it.is_dead() && !supervised.contains(it));
     Ok(orphans.map(|it| it.pid).collect())
+}
+
+/// Returns the service's runsv if it leads a session of its own.
+fn leading_runsv<'a>(name: &str, all: &'a Snapshot) -> Option<&'a Process> {
+    runsv(name, all).filter(|it| it.session == it.pid)
 }
 
 /// Finds the runsv process that supervises the service in this PID namespace. Each runsv has the

@@ -138,6 +138,21 @@ fn a_service_that_has_outlived_its_runsv_is_ended_before_a_start_and_at_a_stop()
 }
 
 #[test]
+fn a_service_whose_session_record_is_damaged_is_killed_but_not_reported_as_stopped() {
+    let Some(machine) = Machine::alone("runit") else { return };
+    machine.define("shop", STUBBORN);
+    run_hook(&machine, "shop master master cluster");
+    assert_eq!(machine.count_started("shop"), 1);
+
+    machine.must("sed -i s/$/x/ /run/quorate-runit/shop");
+    machine.hook("shop backup backup cluster").refused(1, &["/run/quorate-runit/shop", "damaged"]);
+    assert_eq!(machine.count("shop"), 0);
+
+    machine.must("rm /run/quorate-runit/shop");
+    run_hook(&machine, "shop backup backup cluster");
+}
+
+#[test]
 fn a_stranger_that_has_got_the_session_id_of_a_killed_runsv_is_left_alone() {
     // The stranger leads its session, or has gone into the background like a daemon.
     for ending in ["", "&"] {

@@ -50,7 +50,8 @@ impl Session {
             let (id, started) = numbers.trim_start().split_once(' ')?;
             Some(Self { id: id.parse().ok()?, started: started.parse().ok()? })
         };
-        parse().map(Some).ok_or_else(|| io::ErrorKind::InvalidData.into())
+        let damaged = "the file is damaged; remove it once no process of the service is left";
+        parse().map(Some).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, damaged))
     }
 
     /// Returns the living processes of this abandoned session. `successor` is the service's present
