@@ -13,7 +13,7 @@ use quorate_config::wire::history::{FILE, FILE_BYTES_MAX, OLDER_FILE, event_of};
 use rustix::fs::{AtFlags, Mode, OFlags, openat, renameat, unlinkat};
 use rustix::io::Errno;
 
-/// The most bytes that are carried over. They hold about 200 events.
+/// The most bytes that are reserved for events about masters.
 const CARRIED_BYTES_MAX: usize = 64 << 10;
 /// The name under which the new older file is written.
 const UNFINISHED_FILE: &str = ".history.log.1.unfinished";
@@ -37,14 +37,26 @@ fn merge(directory: &OwnedFd) -> io::Result<Vec<u8>> {
     text.extend(read(directory, FILE)?);
     let lines: Vec<&[u8]> = text.split_inclusive(|byte| *byte == b'\n').collect();
 
-    // All of the newest lines are kept.
-    let file_bytes = usize::try_from(FILE_BYTES_MAX).unwrap_or(usize::MAX);
-    let newest = last_within(&lines, file_bytes - CARRIED_BYTES_MAX);
-
-    let earlier = &lines[..lines.len() - newest.len()];
     let about_masters: Vec<&[u8]> =
-        earlier.iter().copied().filter(|it| is_about_masters(it)).collect();
-    Ok([last_within(&about_masters, CARRIED_BYTES_MAX), newest].concat().concat())
+        lines.iter().copied().filter(|it| is_about_masters(it)).collect();
+    let mut carried = last_within(&about_masters, CARRIED_BYTES_MAX);
+
+    // The newest lines fill the rest of the file. Those that are in `carried` already have room.
+    let file_bytes = usize::try_from(FILE_BYTES_MAX).unwrap_or(usize::MAX);
+    let mut room = file_bytes - carried.iter().map(|it| it.len()).sum::<usize>();
+    let mut first_kept = lines.len();
+    for line in lines.iter().rev() {
+        if let Some(earlier) = carried.strip_suffix(&[*line]) {
+            carried = earlier;
+        } else if line.len() <= room {
+            room -= line.len();
+        } else {
+            break;
+        }
+        first_kept -= 1;
+    }
+
+    Ok([carried, &lines[first_kept..]].concat().concat())
 }
 
 /// Returns as many of the last `lines` as fit into `room` bytes.

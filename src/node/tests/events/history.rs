@@ -160,6 +160,10 @@ fn other_events_do_not_push_the_changes_of_master_out_of_the_history() {
     assert_eq!(changes.map(|change| change.term).collect::<Vec<_>>(), [1, 2, 3]);
     assert!(event_log.events.is_sorted_by_key(|event| event.term));
     assert!((100..600).contains(&event_log.events.len()), "{}", event_log.events.len());
+
+    // The three changes take no more room than they need.
+    let unused = FILE_BYTES_MAX - fs::metadata(path.join(OLDER_FILE)).unwrap().len();
+    assert!(unused < 2000, "{unused} bytes are unused");
 }
 
 #[test]
