@@ -19,7 +19,7 @@ use crate::checks::incidents::Ballot;
 use crate::checks::verdict::Evidence;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
-use crate::observation::ProbeOutcome;
+use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::probing::reports::{NodeReport, ReportTable};
 use crate::record::{Reach, Record, SubjectState};
 use crate::time::Now;
@@ -55,7 +55,8 @@ pub(crate) fn record_reached_targets(
         // Add the nodes that have now reached the target, and drop those that no longer probe it.
         let recorded = &mut reach.nodes;
         let reached = check.nodes.iter().filter(|node| {
-            recorded.contains(node) || reports.iter().any(|it| it.node == **node && has_reached(it))
+            recorded.contains(node)
+                || reports.iter().any(|it| it.node == **node && has_reached(&it.observation.result))
         });
         let has_changed = !reached.clone().eq(recorded.iter());
         if has_changed {
@@ -78,8 +79,32 @@ pub(crate) fn record_reached_targets(
 /// Returns whether `report` is a failure from a node that has never reached the target, although
 /// other nodes have.
 pub fn is_outsider(state: &SubjectState, check: &CheckPolicy, report: &NodeReport) -> bool {
-    report.outcome() == ProbeOutcome::Down
-        && reached_by(state, check).is_some_and(|it| !it.is_empty() && !it.contains(&report.node))
+    reached_by(state, check).is_some_and(|it| lacks_vote(it, &report.node, report.outcome()))
+}
+
+/// Returns the nodes whose failures the master would ignore if it received `results` for `check`.
+/// `state` is `None` for a check that has not been saved yet.
+pub fn outsiders_among<'a>(
+    state: Option<&SubjectState>,
+    check: &CheckPolicy,
+    results: &'a [(Name, ProbeResult)],
+) -> Vec<&'a Name> {
+    if target_of(check).is_none() {
+        return Vec::new();
+    }
+
+    let recorded = state.and_then(|it| reached_by(it, check)).unwrap_or_default();
+    let reached = results.iter().filter(|(node, it)| recorded.contains(node) || has_reached(it));
+    let reached: Vec<_> = reached.map(|(node, _)| node.clone()).collect();
+
+    let outsiders = results.iter().filter(|(node, it)| lacks_vote(&reached, node, it.outcome));
+    outsiders.map(|(node, _)| node).collect()
+}
+
+/// Returns whether the `outcome` on `node` is ignored, given the nodes that have `reached` the
+/// target.
+fn lacks_vote(reached: &[Name], node: &Name, outcome: ProbeOutcome) -> bool {
+    outcome == ProbeOutcome::Down && !reached.is_empty() && !reached.contains(node)
 }
 
 /// Returns whether opening an outage must be postponed. This is the case if no node has reached the
@@ -134,10 +159,10 @@ fn reached_by<'a>(state: &'a SubjectState, check: &CheckPolicy) -> Option<&'a [N
     Some(&reach.nodes)
 }
 
-/// Returns whether the target responded to the probe in `report`, even if only with an error.
-fn has_reached(report: &NodeReport) -> bool {
-    let has_answer = report.observation.result.has_answer && keeps(MonitorRule::AnyAnswer);
-    report.outcome().is_up() || has_answer
+/// Returns whether the target responded to a probe, even if only with an error.
+fn has_reached(result: &ProbeResult) -> bool {
+    let has_answer = result.has_answer && keeps(MonitorRule::AnyAnswer);
+    result.outcome.is_up() || has_answer
 }
 
 /// Returns the hash of the target that all nodes of `check` probe. Returns `None` if the master

@@ -378,26 +378,15 @@ pub(super) fn on_demand_probes(
     name: &str,
     results: &[(Name, ProbeResult)],
 ) -> Vec<ProbeReport> {
-    let policy = &tested.checks[name];
-    let has_shared_target = policy.mode == CheckMode::Majority && policy.target.is_some();
-
     // Nodes keep their votes through an edit, even if the edit renames the check.
     let state_of = |name: &str| view?.record.states.get(&Subject::Check(name.into(), None));
     let former_name = tested.definitions.checks.get(name).and_then(|it| it.was.as_deref());
     let state = state_of(name).or_else(|| state_of(former_name?));
-    let reached_before = state.and_then(|it| it.reach.as_ref()).map_or(&[][..], |it| &it.nodes);
+    let outsiders = reach::outsiders_among(state, &tested.checks[name], results);
 
-    let mut voters = Vec::new();
-    for (node, result) in results {
-        if result.outcome.is_up() || result.has_answer || reached_before.contains(node) {
-            voters.push(node);
-        }
-    }
-
-    let report = |(node, result): &(Name, ProbeResult)| {
-        let is_outsider = has_shared_target && !voters.is_empty() && !voters.contains(&node);
-        let no_vote = is_outsider && result.outcome == ProbeOutcome::Down;
-        ProbeReport { no_vote, ..probe(node, result) }
+    let report = |(node, result): &(Name, ProbeResult)| ProbeReport {
+        no_vote: outsiders.contains(&node),
+        ..probe(node, result)
     };
     results.iter().map(report).collect()
 }
