@@ -141,8 +141,9 @@ impl BeatTimes {
         check: &CheckPolicy,
         slot_after: fn(&CheckPolicy, WallTime) -> Option<WallTime>,
     ) -> Option<WallTime> {
-        let Some(started) = self.started.filter(|_| keeps(MonitorRule::StartChoosesSlot)) else {
-            return slot_after(check, self.arrived);
+        let started = match self.started {
+            Some(started) if keeps(MonitorRule::StartChoosesSlot) => started,
+            Some(_) | None => return slot_after(check, self.arrived),
         };
 
         // If the start counts for the upcoming slot, it shows how far the job's clock is ahead.
