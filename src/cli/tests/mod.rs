@@ -16,6 +16,7 @@ mod merge;
 mod plan;
 mod render;
 mod screens;
+mod service_start;
 mod timing;
 mod trust;
 mod width;

@@ -43,7 +43,6 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         let report = fetch_report(&paths.socket, &name);
         let exists = report.is_ok();
-        let steady_on = report.as_ref().ok().and_then(steady_node);
 
         // Fail if the service does not exist, with one exception. A service that was removed while
         // stopped stays in cluster.yaml's list of stopped services. `service start` may be used to
@@ -63,7 +62,8 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
         // A service that was running already need not be watched for a crash.
         if !is_stop
             && !deletes_entry
-            && let Some(node) = steady_on
+            && let Some(node) =
+                steady_node(fetch_report(&paths.socket, &name)?, &clock::wall_text())
         {
             console.print(&format!("{name} is running on {node}\n"))?;
             return Ok(Exit::Done.code());
@@ -75,11 +75,19 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
 }
 
 /// Returns the node on which `service` has been running for as long as a start would be watched.
-fn steady_node(service: &ServiceReport) -> Option<String> {
+/// `now` is the local time in RFC 3339.
+///
+/// `since` comes from the master's clock. If that clock is behind, every run looks old, so the
+/// master must also have no failure of the service on record.
+pub(crate) fn steady_node(service: ServiceReport, now: &str) -> Option<String> {
+    let on_master = service.on(service.node.as_deref()?)?;
+    if service.state != ServiceState::Running || on_master.last_failure.is_some() {
+        return None;
+    }
+
     let since = humantime::parse_rfc3339(service.since.as_deref()?).ok()?;
-    let now = humantime::parse_rfc3339(&clock::wall_text()).ok()?;
-    let is_steady = service.state == ServiceState::Running && now >= since + WATCH_FOR;
-    service.node.clone().filter(|_| is_steady)
+    let now = humantime::parse_rfc3339(now).ok()?;
+    if now >= since + WATCH_FOR { service.node } else { None }
 }
 
 /// Returns whether cluster.yaml lists the service `name` as stopped.

@@ -20,7 +20,7 @@
 mod list;
 mod write;
 mod remove;
-mod control;
+pub(crate) mod control;
 mod file;
 mod preflight;
 mod rollout;
