@@ -76,6 +76,8 @@ pub enum MonitorRule {
     TakeOver,
     /// M7: only probes that began after a verdict (up or down) can reverse that verdict.
     FreshReports,
+    /// M7: a node repeats a rare probe once if the verdict has not followed its changed outcome.
+    RepeatedChange,
     /// M8: an incident is opened for a voter that stays unreachable.
     SilentVoter,
     /// M8, M10: a voter that was stopped cleanly gets enough time for a reboot before it is

@@ -28,6 +28,8 @@ const INTERVALS_PER_AGE: u32 = 10;
 /// After a node has regained contact with the master, it waits this long before it repeats a failed
 /// probe. Traffic may flow in one direction some time before it flows in the other.
 const RECONNECTED_WITHIN: Duration = Duration::from_secs(10);
+/// How long a node waits for the master's verdict to follow its changed outcome.
+const VERDICT_WITHIN: Duration = Duration::from_secs(10);
 
 /// Consecutive probes that have returned the same outcome.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +63,8 @@ pub struct ProbeSchedule {
     unconfirmed: u32,
     /// The latest confirmed result, which this node reports to the other nodes.
     confirmed: Option<Observation>,
+    /// When to compare a changed outcome with the master's verdict. `None` once that is done.
+    verdict_due: Option<LocalTime>,
 }
 
 impl ProbeSchedule {
@@ -86,6 +90,7 @@ impl ProbeSchedule {
             streak_began: WallTime(0),
             unconfirmed: 0,
             confirmed: None,
+            verdict_due: None,
         })
     }
 
@@ -157,6 +162,24 @@ impl ProbeSchedule {
         }
     }
 
+    /// Repeats the probe once if this node's outcome has changed, and the master's `verdict` has
+    /// not followed within `VERDICT_WITHIN` (M7).
+    ///
+    /// The master discards a probe that began before it took over, or before it first received a
+    /// batch from this node. The node cannot know these times, and its next turn may be a day away.
+    /// If the check's interval is short, the regular probe comes soon enough.
+    pub fn repeat_uncounted_change(
+        &mut self,
+        check: &CheckPolicy,
+        verdict: impl FnOnce() -> ProbeOutcome,
+        now: LocalTime,
+    ) {
+        let is_due = self.verdict_due.take_if(|due| *due <= now).is_some();
+        if is_due && self.interval(check) > FAILING_INTERVAL && keeps(MonitorRule::RepeatedChange) {
+            self.probe_early_unless(verdict(), now);
+        }
+    }
+
     /// Records the result of the running probe. Returns the observation to report, or `None` if the
     /// result must first be confirmed by another probe (M2).
     pub fn finish(
@@ -219,6 +242,10 @@ impl ProbeSchedule {
         let result =
             Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });
         self.confirmed = Some(Observation { result, probed: began.local, confirmed, since });
+        if before != Some(outcome) {
+            let is_vote = outcome != ProbeOutcome::Error;
+            self.verdict_due = is_vote.then(|| now.local.after(VERDICT_WITHIN));
+        }
 
         // Schedule the next regular probe, unless an early probe is due before it.
         let turn = self.next_turn(check, now);

@@ -220,6 +220,46 @@ fn a_costly_daily_check_is_probed_early_only_after_a_test_with_a_different_resul
     assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
 }
 
+/// M7
+#[test]
+fn a_change_that_a_daily_check_found_just_before_a_takeover_is_reported_within_seconds() {
+    shows(&[MonitorRule::RepeatedChange], || {
+        let mut config = config(3, 1, 1);
+        check(&mut config, 0).every = DAY;
+        let mut world = settled(3, config);
+        world.targets[0].is_costly = true;
+
+        for notices in [&["t0000 down"][..], &["t0000 down", "t0000 up"]] {
+            world.end_mastership();
+            world.targets[0].is_down ^= true;
+            world.test_check(0);
+            world.run_for(8);
+
+            world.elect(0);
+            world.run_for(30);
+            assert_eq!(world.notices_for(0), notices);
+        }
+    });
+}
+
+/// M7
+#[test]
+fn an_outvoted_node_repeats_the_probe_of_a_costly_daily_check_only_once() {
+    let mut config = config(3, 1, 1);
+    check(&mut config, 0).every = DAY;
+    let mut world = settled(3, config);
+    world.targets[0].is_costly = true;
+    world.targets[0].hidden_from = vec![2];
+    world.run_for(30);
+    world.test_check(0);
+    world.run_for(8);
+    world.targets[0].probes.clear();
+
+    world.run_for(600);
+    assert_eq!(world.targets[0].probes.len(), 1);
+    assert_eq!(world.notices_for(0), NOTHING);
+}
+
 /// M31
 #[test]
 fn an_alert_names_the_host_of_the_target_only_if_the_host_can_still_reach_it() {

@@ -412,6 +412,8 @@ fn nodes_that_have_not_probed_since_a_decision_do_not_reverse_it() {
         check(&mut config, 0).every = Duration::from_secs(86_400);
         let mut world = settled(4, config);
         world.elect(3);
+        // Wait until every node has compared its first result with the verdict.
+        world.run_for(10);
 
         // Nodes 0 and 1 restart, which makes them probe at once and see the outage. Node 2 is
         // frozen, so its last result remains a success from before the outage.

@@ -134,6 +134,7 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
         monitor.receive(&monitor.node, empty);
 
         state.prober.reprobe_after_cut();
+        state.prober.reprobe_uncounted(&state.committed, monitor.now());
         let next_probe = state.prober.start_due(monitor.now());
         let next_step = state
             .mastership

@@ -9,6 +9,7 @@
 //! | an operator tests a check | that check, if the result differs here | `reprobe_tested` |
 //! | a delayed alert is due | checks that are not up here | `reprobe_held_back` |
 //! | the master discards results | checks whose verdict differs here | `reprobe_discarded` |
+//! | the verdict ignores a change here | that check, if it is rarely probed | `reprobe_uncounted` |
 //! | several checks fail together | other checks that are up here | `reprobe_for_common_cause` |
 //! | the master is reachable again | checks that have failed here | `reprobe_after_cut` |
 //!
@@ -344,6 +345,18 @@ impl Prober {
 
         for name in &failing_here {
             self.reprobe_dependencies(name, time);
+        }
+    }
+
+    /// Repeats the probes that have changed this node's outcome without changing the verdict.
+    /// `reprobe_discarded` and `reprobe_after_cut` miss a result that is confirmed only after their
+    /// event (M7).
+    pub(super) fn reprobe_uncounted(&mut self, committed: &CommittedState, now: Now) {
+        for (name, ProbedCheck { policy, schedule, .. }) in &mut self.checks {
+            let Some(schedule) = schedule else { continue };
+            let node = (policy.mode == CheckMode::EachNode).then_some(&self.monitor.node);
+            let verdict = || verdict_in(committed, name, node);
+            schedule.repeat_uncounted_change(policy, verdict, now.local);
         }
     }
 

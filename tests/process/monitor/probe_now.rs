@@ -1,8 +1,9 @@
-//! Tests of the effect of `quorate check test` on a check that is probed only once a day (M1).
+//! Tests of a check that is probed only once a day: the effects of a new master, and of
+//! `quorate check test` (M1, M7).
 
 use std::fs;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::{Arc, Mutex, mpsc};
 
 use crate::support::cluster::Cluster;
 use crate::support::node::Node;
@@ -55,6 +56,33 @@ fn a_test_on_any_node_ends_the_outage_of_a_repaired_check() {
     site.set_status(200);
     cluster.nodes[1].ask(&["check", "test", "wiki"]).printed();
     shop.await_alerts(&["down", "up"]);
+}
+
+#[test]
+fn an_outage_is_reported_although_the_master_has_changed_during_its_probe() {
+    let cluster = Cluster::of(3);
+    let (master, _) = cluster.await_settled();
+    let successor = if master == "alpha" { "bravo" } else { "alpha" };
+
+    // The site responds only once `hold` has been dropped.
+    let (hold, held) = mpsc::channel::<()>();
+    let held = Mutex::new(held);
+    let is_probing = Arc::new(AtomicBool::new(false));
+    let shared = Arc::clone(&is_probing);
+    let site = StubServer::http(move |_| {
+        shared.store(true, Ordering::SeqCst);
+        held.lock().unwrap().recv().unwrap_err();
+        response(403, "", "")
+    });
+    let url = site.at("URL");
+    let wiki = format!("name: wiki, http: \"{url}\", every: 24h, timeout: 1m, fails: 1");
+    let checks = format!("checks: [{{{wiki}, on: [charlie]}}]\n");
+    let shop = Shop::with_webhook(&cluster.nodes[0], |_| checks);
+    eventually("the probe has begun", || is_probing.load(Ordering::SeqCst).then_some(()));
+
+    cluster.hand_to(successor);
+    drop(hold);
+    shop.await_alerts(&["down"]);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use super::replica::Replica;
 pub(crate) use super::sending::{Arrival, Provider, RETRY_AFTER, Route, Sender};
 use crate::clock::ClusterClock;
 use crate::command::{CommandRefusal, MonitorCommand};
-use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
+use crate::config::{CheckMode, CheckPolicy, ContactPolicy, MonitorConfig};
 use crate::coordinator::Coordinator;
 use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::policy::noise::HOURLY_INCIDENTS_MAX;
@@ -409,6 +409,7 @@ impl World {
                 if !self.machines[node].is_stopped {
                     self.update_cluster_time(node);
                     self.reprobe_after_cut(node);
+                    self.reprobe_uncounted(node);
                     self.probe(node);
                     let since = if has_reconnected { LocalTime(0) } else { self.now(node).local };
                     self.report(node, since);
@@ -455,6 +456,21 @@ impl World {
             if let Some(schedule) = schedule {
                 schedule.repeat_failure_after_cut(check, returned);
             }
+        }
+    }
+
+    /// Makes `node` repeat the probes that have changed its outcome without changing the verdict.
+    fn reprobe_uncounted(&mut self, node: usize) {
+        let now = self.now(node).local;
+        let machine = &mut self.machines[node];
+        for ((name, check), schedule) in self.config.checks.iter().zip(&mut machine.schedules) {
+            let Some(schedule) = schedule else { continue };
+            let verdict = || {
+                let node = (check.mode == CheckMode::EachNode).then(|| machine.name.clone());
+                let state = self.committed.states.get(&Subject::Check(name.clone(), node));
+                state.map_or(ProbeOutcome::Up, |it| it.verdict())
+            };
+            schedule.repeat_uncounted_change(check, verdict, now);
         }
     }
 
