@@ -27,7 +27,7 @@ pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(5);
 const SHUT_OUT_AFTER: Duration = Duration::from_secs(10);
 /// The same for a node that connects to the target, but gets no response or a wrong one. A proxy
 /// fails in this way for as long as the program behind it takes to restart.
-const UNSERVED_AFTER: Duration = Duration::from_secs(120);
+pub(crate) const UNSERVED_AFTER: Duration = Duration::from_secs(120);
 /// How many interruptions of each node's batches are remembered.
 const CUTS_KEPT: usize = 16;
 
@@ -270,6 +270,11 @@ impl ReportTable {
     /// Returns the latest report from `node` about a check, however old.
     pub(crate) fn of_node(&self, check: &str, node: &Name) -> Option<&NodeReport> {
         self.of(check).iter().find(|report| report.node == *node)
+    }
+
+    /// Returns whether a node has last reached the target of a check at an address of its own.
+    pub fn is_up_on_host(&self, check: &str) -> bool {
+        self.of(check).iter().any(|report| report.observation.result.is_own_address)
     }
 
     /// Returns when the last batch from `node` arrived.

@@ -15,6 +15,7 @@ use crate::config::CheckPolicy;
 use crate::hash::stable_hash;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::{Observation, ProbeOutcome, ProbeResult};
+use crate::probing::reports::{SILENT_AFTER, UNSERVED_AFTER};
 use crate::time::Now;
 
 /// The minimum time between two early probes, which run outside the regular schedule.
@@ -177,6 +178,30 @@ impl ProbeSchedule {
         let is_due = self.verdict_due.take_if(|due| *due <= now).is_some();
         if is_due && self.interval(check) > FAILING_INTERVAL && keeps(MonitorRule::RepeatedChange) {
             self.probe_early_unless(verdict(), now);
+        }
+    }
+
+    /// Repeats a rejected request once if the node that hosts the target outvotes this node's
+    /// failure (M31).
+    ///
+    /// Such a failure counts only if a probe finds it again after `UNSERVED_AFTER`. Other failures
+    /// shorten the interval, and get that probe anyway.
+    pub fn repeat_rejected_request(
+        &mut self,
+        check: &CheckPolicy,
+        is_outvoted_by_host: impl FnOnce() -> bool,
+        now: LocalTime,
+    ) {
+        let Some(own) = &self.confirmed else { return };
+        if !own.result.is_resolved || self.interval(check) <= FAILING_INTERVAL {
+            return;
+        }
+
+        // The master dates a probe from the arrival of its report, so allow for a delayed report.
+        let due = own.confirmed.after(UNSERVED_AFTER + SILENT_AFTER);
+        let is_due = own.probed < due && due <= now && self.running.is_none();
+        if is_due && is_outvoted_by_host() {
+            self.probe_early(now);
         }
     }
 

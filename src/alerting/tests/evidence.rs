@@ -249,6 +249,7 @@ fn an_outvoted_node_repeats_the_probe_of_a_costly_daily_check_only_once() {
     check(&mut config, 0).every = DAY;
     let mut world = settled(3, config);
     world.targets[0].is_costly = true;
+    world.targets[0].has_error_page = true;
     world.targets[0].hidden_from = vec![2];
     world.run_for(30);
     world.test_check(0);
@@ -324,6 +325,30 @@ fn a_target_that_serves_only_its_host_is_down_after_two_minutes() {
             assert_eq!(world.notices_for(0), ["t0000 down", "t0000 up"]);
         }
     });
+}
+
+/// M31
+#[test]
+fn a_daily_check_that_only_its_host_passes_is_probed_once_more_after_two_minutes() {
+    for (rejected_nodes, notices) in [(vec![1], &["t0000 down"][..]), (vec![], &[])] {
+        let mut config = config(2, 1, 1);
+        check(&mut config, 0).every = DAY;
+        let mut world = World::new(2, config);
+        world.targets[0].host = Some(0);
+        world.targets[0].has_error_page = true;
+        world.targets[0].is_costly = true;
+        world.targets[0].hidden_from = vec![1];
+        world.run_for(110);
+        assert_eq!(world.notices_for(0), NOTHING);
+
+        world.targets[0].probes.clear();
+        world.targets[0].hidden_from = rejected_nodes;
+        world.run_for(40);
+        assert_eq!(world.notices_for(0), notices);
+
+        world.run_for(600);
+        assert_eq!(world.targets[0].probes.len(), 1);
+    }
 }
 
 /// M31

@@ -350,13 +350,17 @@ impl Prober {
 
     /// Repeats the probes that have changed this node's outcome without changing the verdict.
     /// `reprobe_discarded` and `reprobe_after_cut` miss a result that is confirmed only after their
-    /// event (M7).
+    /// event (M7, M31).
     pub(super) fn reprobe_uncounted(&mut self, committed: &CommittedState, now: Now) {
         for (name, ProbedCheck { policy, schedule, .. }) in &mut self.checks {
             let Some(schedule) = schedule else { continue };
             let node = (policy.mode == CheckMode::EachNode).then_some(&self.monitor.node);
             let verdict = || verdict_in(committed, name, node);
             schedule.repeat_uncounted_change(policy, verdict, now.local);
+
+            let is_outvoted_by_host =
+                || verdict() != ProbeOutcome::Down && self.monitor.reports().is_up_on_host(name);
+            schedule.repeat_rejected_request(policy, is_outvoted_by_host, now.local);
         }
     }
 

@@ -471,6 +471,10 @@ impl World {
                 state.map_or(ProbeOutcome::Up, |it| it.verdict())
             };
             schedule.repeat_uncounted_change(check, verdict, now);
+
+            let is_outvoted_by_host =
+                || verdict() != ProbeOutcome::Down && machine.reports.is_up_on_host(name);
+            schedule.repeat_rejected_request(check, is_outvoted_by_host, now);
         }
     }
 
