@@ -193,6 +193,12 @@ fn after_a_repair_on_the_master_alone_only_one_unrepaired_node_is_tried() {
     cluster.report_fitness(A, with_failed_runs(CACHE));
     cluster.assert_only_acting(C, RECOVERY * 10);
 
+    // While its service runner restarts, `A` does not list its failure.
+    for phase in [Unfitness::Leaving, Unfitness::Broken, Unfitness::Starting] {
+        cluster.report_fitness(A, Fitness { unfitness: Some(phase), ..all_healthy() });
+        cluster.assert_only_acting(C, RECOVERY);
+    }
+
     // The operator repairs `A` too.
     cluster.report_fitness(A, all_healthy());
     cluster.await_that("a failback happens", |it| it.acting().is_some_and(|node| node != C));

@@ -107,12 +107,13 @@ fn pending_failback_to(
     Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
 }
 
-/// Returns whether the last failback has failed, and a service still counts as failing on some
+/// Returns whether the last failback has failed, and a service may still count as failing on some
 /// follower. The service was then probably repaired on this master alone, and would fail on the
 /// other excused nodes too (R177).
 fn has_failback_broken_a_service(voter: &NodeState) -> bool {
+    let mut followers = voter.other_voters().filter(|it| it.may_lead());
     voter.failed_failbacks() > 0
-        && voter.other_voters().any(|it| !voter.suitability(&it.id).failed_runs.is_empty())
+        && followers.any(|it| voter.suitability(&it.id).may_have_failed_runs())
 }
 
 impl NodeState {

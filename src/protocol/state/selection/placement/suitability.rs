@@ -44,6 +44,12 @@ impl Suitability {
         self.unfitness.is_none() && self.failed_runs.is_empty() && self.doubt.is_none()
     }
 
+    /// Returns whether a service may have failed when the node last ran it. Only the service runner
+    /// knows that, so a node that is starting, shutting down or broken may list no such service.
+    pub(crate) fn may_have_failed_runs(&self) -> bool {
+        !self.failed_runs.is_empty() || self.ruled_out().is_none()
+    }
+
     /// Returns whether the node is expected to be able to run `service`. Returns false in these
     /// cases:
     ///
