@@ -32,6 +32,9 @@ const INTERFACE: usize = 36;
 /// The time limit for resetting the connections on an IP address. It is short because the caller is
 /// waiting to remove that address.
 const RESET_WITHIN: Duration = Duration::from_millis(50);
+/// How many connections of each address family are reset even after that limit. On a busy machine,
+/// the time can run out while the connections are still being listed.
+const RESETS_MIN: usize = 32;
 
 /// Resets the TCP connections whose local address is one of `addresses`. Requires a kernel with
 /// `CONFIG_INET_DIAG_DESTROY`.
@@ -56,8 +59,8 @@ pub fn reset_connections(addresses: &[AssignedAddress]) -> io::Result<()> {
             }
         })?;
 
-        for destroy in destroy_requests {
-            if deadline.has_passed() {
+        for (count, destroy) in destroy_requests.into_iter().enumerate() {
+            if count >= RESETS_MIN && deadline.has_passed() {
                 break;
             }
             match netlink.change(destroy, 0) {
