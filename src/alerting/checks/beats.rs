@@ -216,6 +216,27 @@ impl Beats {
         }
     }
 
+    /// Handles a run that was skipped because the earlier run is still working (R127). The skipped
+    /// run is not missing. The last result and the time limit of the earlier run are kept.
+    pub(crate) fn excuse_run(
+        &mut self,
+        name: &Name,
+        state: &mut SubjectState,
+        check: &CheckPolicy,
+        now: Now,
+    ) {
+        let recorded_start = state.beat_started;
+        let started = self.progress_of(name, state, now).started.take();
+
+        self.note_start(name, state, now);
+        self.receive_beat(name, state, check, state.beat_failure.clone(), now);
+        // The result of the earlier run must not make the skipped one due again.
+        self.note_start(name, state, now);
+
+        state.beat_started = recorded_start;
+        self.progress_of(name, state, now).started = started;
+    }
+
     /// Returns when this master last received a beat for the check `name`.
     pub(crate) fn last_arrival(&self, name: &Name) -> Option<LocalTime> {
         self.latest.get(name).map(|it| it.seen.local)

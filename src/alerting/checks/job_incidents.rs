@@ -54,6 +54,14 @@ pub(crate) fn report_changes(
         if failed_jobs.contains(name) {
             return;
         }
+        record.job_changes = run.change;
+
+        if jobs.jobs[name].is_quiet_skip(run) {
+            if has_beat_check(config, name) {
+                beats.excuse_run(name, record.state_mut(name, now.wall), &config.checks[name], now);
+            }
+            continue;
+        }
         if run.failure().is_some() {
             failed_jobs.insert(name);
         }
@@ -63,7 +71,6 @@ pub(crate) fn report_changes(
         } else if config.watch.covers_cluster() {
             update_job_incident(record, name, run, now);
         }
-        record.job_changes = run.change;
     }
 }
 

@@ -281,6 +281,39 @@ fn the_result_of_a_long_cluster_job_does_not_count_for_the_next_scheduled_run() 
     }
 }
 
+/// Returns a cluster whose job began at second 120, and was skipped at the seconds 240 and 360.
+fn with_two_skipped_runs() -> (World, JobRecord) {
+    let mut world = scheduled(120);
+    let mut jobs = JobRecord::default();
+    for second in [120, 240, 360] {
+        world.run_for(second - world.second);
+        let slot = Slot::containing(true_time(second), Duration::from_secs(60));
+        let claim = Claim { job: check_name(0), slot, repeats: false, first_pass: None };
+        jobs.claim(&claim, (1, second), &"n0".into(), true_time(second));
+        world.report_jobs(&jobs);
+    }
+    (world, jobs)
+}
+
+/// R127
+#[test]
+fn a_skipped_run_of_a_cluster_job_is_not_missing() {
+    let (mut world, mut jobs) = with_two_skipped_runs();
+    world.run_for(20);
+    let end = RunEnd { code: Some(0), ..RunEnd::default() };
+    jobs.settle(&BTreeMap::from([((1, 120), Some(end))]));
+    world.report_jobs(&jobs);
+    world.assert_misses(480);
+}
+
+/// R127, M24
+#[test]
+fn a_skipped_run_does_not_extend_the_time_limit_of_the_busy_one() {
+    let (mut world, _) = with_two_skipped_runs();
+    world.assert_state_at(120 + 298, CheckState::Up);
+    world.assert_state_at(120 + 305, CheckState::Down);
+}
+
 /// M23
 #[test]
 fn a_run_that_outlasts_the_next_scheduled_time_does_not_make_the_job_late() {

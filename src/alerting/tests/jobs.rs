@@ -201,3 +201,25 @@ fn a_second_failure_of_a_job_updates_the_exit_code_in_its_incident() {
         assert!(incident.reason.contains(&format!("code {code}")), "{}", incident.reason);
     }
 }
+
+/// R127
+#[test]
+fn a_skipped_run_is_reported_if_it_is_the_third_in_a_row_or_the_busy_run_is_30_minutes_old() {
+    for (skipped, incidents) in [(&[1, 2][..], 0), (&[1, 2, 3], 1), (&[29], 0), (&[30], 1)] {
+        let mut jobs = JobRecord::default();
+        let mut record = Record::default();
+
+        // The second round shows that the count begins anew with each run that starts.
+        for began in [0, 100] {
+            for number in [0].iter().chain(skipped).map(|offset| began + offset) {
+                jobs.claim(&claim("a", number), (1, number), &"n0".into(), minute(number));
+                record = step(&record, &jobs);
+            }
+            assert_eq!(record.open_incidents().count(), incidents, "{skipped:?}");
+
+            let success = RunEnd { code: Some(0), ..RunEnd::default() };
+            jobs.settle(&BTreeMap::from([((1, began), Some(success))]));
+            record = step(&record, &jobs);
+        }
+    }
+}

@@ -47,6 +47,10 @@ const UNUSED_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The tolerated clock skew. If a time in the record is further ahead of a node's clock than this,
 /// some clock is or was wrong.
 const SKEW_MAX: Duration = Duration::from_secs(600);
+/// The number of slots in a row that may be skipped without an alert (R127).
+const QUIET_SKIPS_MAX: usize = 2;
+/// If a run has lasted this long, every slot that is skipped because of it causes an alert (R127).
+const LONG_RUN: Duration = Duration::from_secs(30 * 60);
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// The period in which a job starts at most once.
@@ -255,6 +259,22 @@ pub struct Job {
 }
 
 impl Job {
+    /// Returns whether `run` was skipped only because the run before it was a little slow. Such a
+    /// skip needs no alert (R127).
+    pub fn is_quiet_skip(&self, run: &JobRun) -> bool {
+        if run.outcome != JobOutcome::Skipped {
+            return false;
+        }
+        let Some(index) = self.runs.iter().position(|it| it == run) else { return false };
+        let Some(busy) = self.runs[..index].iter().rposition(|it| !it.is_unstarted()) else {
+            return false;
+        };
+
+        let since_start = &self.runs[busy..=index];
+        let skips = since_start.iter().filter(|it| it.outcome == JobOutcome::Skipped).count();
+        skips <= QUIET_SKIPS_MAX && run.at.since(self.runs[busy].at) < LONG_RUN
+    }
+
     /// Returns the last run whose slot overlaps `slot`. Missed runs are ignored, because a missed
     /// slot may still start.
     fn last_attempt_in(&self, slot: Slot) -> Option<&JobRun> {

@@ -11,6 +11,7 @@ use rustix::process::Signal;
 use crate::lab::support::host::python;
 use crate::lab::support::network::apart;
 use crate::support::command::{Outcome, Running, run};
+use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
@@ -231,4 +232,22 @@ fn a_hangup_that_is_ignored_at_the_start_stays_ignored() {
     client.signal(Signal::HUP);
     client.signal(Signal::TERM);
     assert_eq!(client.wait(), 143);
+}
+
+#[test]
+fn a_job_that_is_typed_by_hand_says_what_it_waits_for_and_that_its_slot_has_run() {
+    let Some(_) = python() else { return };
+    let stage = RunCluster::of(3);
+    stage.cluster.make_master("bravo");
+    let waiting = run_at_a_terminal(&stage, &ONE_SLOT, "<press Ctrl-C,^3", "true");
+    assert!(
+        waiting.stdout.contains("the master is bravo; waiting up to 10m"),
+        "{}",
+        waiting.stdout
+    );
+
+    assert_eq!(stage.run("bravo", &ONE_SLOT, &["sh", "-c", "exit 3"]).code, 3);
+    stage.await_job_results("alpha", &["failed"]);
+    let said = run_at_a_terminal(&stage, &ONE_SLOT, "<the next slot begins", "true").printed();
+    assert!(said.contains("has already run on bravo (failed with exit code 3)"), "{said}");
 }

@@ -186,18 +186,20 @@ fn an_overlapping_slot_is_skipped_and_the_jobs_beat_check_gets_each_result() {
     fixture.starts(1);
 
     // A repeated call within the same time slot starts nothing and exits with 0. So retry until the
-    // next one-second slot has begun.
-    let skipped = eventually("the next slot begins", || {
-        Some(fixture.run("alpha", &flags, &["false"])).filter(|it| it.code != 0)
-    });
-    skipped.refused(TRY_AGAIN, &["job invoices: ", "was skipped"]);
+    // next one-second slot has begun. The third skipped slot causes the alert.
+    for _ in 0..3 {
+        let skipped = eventually("the next slot begins", || {
+            Some(fixture.run("alpha", &flags, &["false"])).filter(|it| it.code != 0)
+        });
+        skipped.refused(TRY_AGAIN, &["job invoices: ", "was skipped"]);
+    }
     let (_, alert) = shop.await_alerts(&["down"]).remove(0);
     assert_eq!(alert["check"], "invoices");
 
     fixture.let_finish();
     assert_eq!(running.wait(), 0);
     shop.await_alerts(&["down", "up"]);
-    fixture.await_job_results("alpha", &["skipped", "succeeded"]);
+    fixture.await_job_results("alpha", &["skipped", "skipped", "skipped", "succeeded"]);
 }
 
 /// R130, M24

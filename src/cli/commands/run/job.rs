@@ -27,6 +27,7 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::{clock, time_zone};
 
 use super::events::{self, RunEvent};
+use super::job_notes::{JobNotes, JobWait};
 use super::mastership::MasterRun;
 use super::output::OutputTail;
 use super::{Next, OTHER_CLOCKS, RunClient, TRY_AGAIN, may_be_temporary, print, report_error};
@@ -95,6 +96,8 @@ impl JobOptions {
 enum ClaimEnd {
     /// The deadline has passed, so the slot has to be reported as missed.
     Overdue,
+    /// The slot has had its run.
+    Closed,
     /// Exit or reconnect, as `Next` says, without reporting the job's time slot as missed.
     Proceed(Next),
 }
@@ -106,6 +109,7 @@ pub(super) struct JobClient<'a> {
     run: RunClient<'a>,
     /// The job and the slot that this process asks the daemon for.
     claim: Claim,
+    notes: JobNotes<'a>,
     publishes_output: bool,
     /// The value of `--wait`.
     wait: Duration,
@@ -138,6 +142,7 @@ impl<'a> JobClient<'a> {
 
         let began = quorate_supervisor::now();
         Self {
+            notes: JobNotes::new(run.socket_path, claim.clone()),
             run,
             claim,
             publishes_output: options.publishes_output,
@@ -163,7 +168,9 @@ impl<'a> JobClient<'a> {
                     return self.report_error(&message, exec::FAILED);
                 }
                 // The error may be temporary, so try again after the pause.
-                Err(error) if may_be_temporary(&error) && !self.is_overdue() => {}
+                Err(error) if may_be_temporary(&error) && !self.is_overdue() => {
+                    self.notes.explain_wait(JobWait::Daemon);
+                }
                 Err(error) => {
                     let failure = Failure::from(error);
                     return self.report_error(&failure.message, failure.exit.code());
@@ -208,12 +215,18 @@ impl<'a> JobClient<'a> {
                 // process must take over if that run is interrupted, so it keeps waiting. Restart
                 // the `--wait` timeout, so that it does not expire while the job runs.
                 Ok(JobVerdict::Running) => {
+                    self.notes.explain_wait(JobWait::End);
                     self.restart_wait();
                     continue;
                 }
-                Ok(JobVerdict::Wait) if !self.is_overdue() => continue,
+                Ok(JobVerdict::Wait) if !self.is_overdue() => {
+                    if grant.is_none() {
+                        self.notes.explain_wait(JobWait::Start(self.wait));
+                    }
+                    continue;
+                }
                 Ok(JobVerdict::Wait) => ClaimEnd::Overdue,
-                Ok(JobVerdict::Done) => ClaimEnd::Proceed(Next::Exit(0)),
+                Ok(JobVerdict::Done) => ClaimEnd::Closed,
                 Ok(JobVerdict::Refused(why)) => {
                     ClaimEnd::Proceed(Next::Exit(self.report_error(&why, Exit::TryAgain.code())))
                 }
@@ -231,6 +244,10 @@ impl<'a> JobClient<'a> {
 
             return match end {
                 ClaimEnd::Overdue => Next::Exit(self.report_missed()),
+                ClaimEnd::Closed => {
+                    self.notes.explain_closed_slot();
+                    Next::Exit(0)
+                }
                 ClaimEnd::Proceed(next) => next,
             };
         }

@@ -44,6 +44,7 @@ use restarts::Restarts;
 mod command_line;
 mod events;
 mod job;
+mod job_notes;
 mod mastership;
 mod output;
 mod restarts;
