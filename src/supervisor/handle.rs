@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use quorate_config::wire::environment;
 use quorate_config::wire::run_session::{GrantReport, SpanReport};
+use quorate_protocol::runner::program::StopRequest;
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
 use quorate_system::procfs;
@@ -41,6 +42,7 @@ pub struct RunSpec {
     /// How long CMD gets between `SIGTERM` and `SIGKILL`. The kill deadline applies if it is
     /// earlier.
     pub grace: Option<Duration>,
+    pub stop_request: StopRequest,
     /// The process group that CMD joins in order to stay in the foreground of a terminal.
     pub group: Option<i32>,
     /// Whether CMD requires a control group of its own. If so, CMD is not started when none can be
@@ -135,6 +137,7 @@ impl ReadySupervisor {
             until: span.until,
             kill: span.kill,
             grace_ms: spec.grace.map(|grace| u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)),
+            stop_request: spec.stop_request,
             group: spec.group,
             needs_cgroup: spec.needs_cgroup,
         };

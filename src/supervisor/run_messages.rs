@@ -1,6 +1,7 @@
 //! The messages between `quorate run` and the supervisor of its program, which is called CMD.
 
 use quorate_config::wire::run_session::MomentReport;
+use quorate_protocol::runner::program::StopRequest;
 use serde::{Deserialize, Serialize};
 
 /// A command for the supervisor.
@@ -20,6 +21,8 @@ pub(crate) enum RunCommand {
         /// How long CMD gets between `SIGTERM` and `SIGKILL`. CMD is killed sooner if the deadline
         /// `kill` comes first.
         grace_ms: Option<u64>,
+        /// The signal that CMD gets in place of `SIGTERM`, and the processes that get it.
+        stop_request: StopRequest,
         /// The process group that CMD joins. With `None`, CMD gets a new group.
         group: Option<i32>,
         /// Whether CMD requires a control group of its own. If so, CMD is not started when none can
@@ -46,7 +49,7 @@ pub(crate) enum RunCommand {
     },
     /// Kills CMD immediately.
     Kill,
-    /// Forwards a signal to CMD.
+    /// Forwards a signal to the main process of CMD. `SIGTERM` becomes its stop signal.
     Signal {
         /// The signal's number.
         number: i32,

@@ -9,6 +9,8 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
+use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_protocol::types::Moment;
 use quorate_system::cgroup::{Cgroup, Own};
 use rustix::event::{PollFd, PollFlags};
@@ -20,11 +22,14 @@ use crate::exec::{self, ExecEnvironment, LauncherConnection};
 use crate::kill_backoff::KillBackoff;
 use crate::process_tree::Left;
 use crate::run_messages::{RunCommand, RunReport};
-use crate::signals::SignalFlags;
+use crate::signals::{self, SignalFlags};
 use crate::stop_schedule::{StopAction, StopSchedule};
 
 /// The subcommand that runs the run supervisor.
 pub const NAME: &str = "run-keeper";
+/// How long a helper may outlive a program's planned exit before it counts as left behind. The
+/// resource tracker of Python's `multiprocessing`, for example, exits only after its parent.
+const HELPERS_EXIT_WITHIN: Duration = Duration::from_secs(1);
 
 /// The entry point of the run supervisor. It supervises `cmd`, and reads its commands from standard
 /// input. The parent ignores the exit code.
@@ -45,6 +50,7 @@ struct RunSupervisor<'a> {
     base: SupervisorBase,
     /// Decides when CMD is asked to terminate, and when it is killed.
     schedule: StopSchedule,
+    stop_request: StopRequest,
     backoff: KillBackoff,
     /// The main process of CMD.
     main: Pid,
@@ -54,6 +60,9 @@ struct RunSupervisor<'a> {
     client_is_gone: bool,
     /// Whether the main process of CMD has been reaped.
     main_has_ended: bool,
+    started: Moment,
+    /// The exit code of the main process until it is reported, and the latest time for that report.
+    unreported_exit: Option<(u8, Moment)>,
     /// Whether `RunReport::Ending` has been sent.
     has_reported_ending: bool,
 }
@@ -73,7 +82,15 @@ impl<'a> RunSupervisor<'a> {
         let entered = base.enter_cgroup().inspect_err(log_no_cgroup);
 
         let (command, stdin) = channel.receive_with_fd()?;
-        let RunCommand::Begin { environment, until, kill, grace_ms, group, needs_cgroup } = command
+        let RunCommand::Begin {
+            environment,
+            until,
+            kill,
+            grace_ms,
+            stop_request,
+            group,
+            needs_cgroup,
+        } = command
         else {
             return Err(io::Error::other("the first command must be `begin`"));
         };
@@ -104,8 +121,12 @@ impl<'a> RunSupervisor<'a> {
         }
         base.resume_at(crate::now(), until);
 
+        // A shell starts a background command with `SIGINT` and `SIGQUIT` ignored.
+        signals::stop_ignoring(signal_of(stop_request.signal).as_raw())?;
+
         let exec_environment =
             ExecEnvironment { environment: &environment, score: base.score.as_deref() };
+        let started = crate::now();
         let (main, start) = exec::start(cmd, until, group, stdin, &exec_environment)?;
 
         // Move the supervisor out of the control group, so that it can kill the group without
@@ -121,11 +142,14 @@ impl<'a> RunSupervisor<'a> {
             channel,
             base,
             schedule,
+            stop_request,
             backoff: KillBackoff::default(),
             main,
             start,
             client_is_gone: false,
             main_has_ended: false,
+            started,
+            unreported_exit: None,
             has_reported_ending: false,
         }))
     }
@@ -145,8 +169,7 @@ impl<'a> RunSupervisor<'a> {
             self.report_ending();
             match action {
                 StopAction::Idle => {}
-                // A stopped process must be resumed, or it could not handle `SIGTERM`.
-                StopAction::Ask => self.base.tree.signal(&[Signal::TERM, Signal::CONT]),
+                StopAction::Ask => self.ask_to_stop(),
                 StopAction::Kill => self.base.kill(),
             }
 
@@ -162,6 +185,24 @@ impl<'a> RunSupervisor<'a> {
             let pause = (action == StopAction::Kill).then(|| self.backoff.pause(now));
             self.wait(now, pause);
         }
+    }
+
+    /// Sends the request to stop. If the main process has exited by itself, it cannot pass the
+    /// request on, so the processes that it has left behind get the signal.
+    fn ask_to_stop(&self) {
+        let signal = signal_of(self.stop_request.signal);
+        // A stopped process must be resumed, or it could not handle the signal.
+        if self.stop_request.to == SignalTarget::First && !self.main_has_ended {
+            self.signal_main(signal);
+            self.base.tree.signal(&[Signal::CONT]);
+        } else {
+            self.base.tree.signal(&[signal, Signal::CONT]);
+        }
+    }
+
+    fn signal_main(&self, signal: Signal) {
+        // An error means that CMD has just exited. The main loop reaps it next.
+        let _ = kill_process(self.main, signal);
     }
 
     /// Tells the client, once, that the supervisor has begun to terminate the supervised program
@@ -191,7 +232,19 @@ impl<'a> RunSupervisor<'a> {
             }
         });
 
+        let now = crate::now();
         if let Some(code) = main_exit_code {
+            self.main_has_ended = true;
+            let is_planned =
+                code == 0 && now.may_have_reached(self.started.after(PLANNED_EXIT_AFTER));
+            let report_by = if is_planned { now.after(HELPERS_EXIT_WITHIN) } else { now };
+            self.unreported_exit = Some((code, report_by));
+        }
+
+        let may_wait = left == Left::Something && self.schedule.is_running();
+        if let Some((code, _)) =
+            self.unreported_exit.take_if(|(_, by)| !may_wait || now.may_have_reached(*by))
+        {
             self.handle_main_exit(code, left);
         }
 
@@ -208,8 +261,6 @@ impl<'a> RunSupervisor<'a> {
     /// Reports to the client that the main process has exited with `code`, and begins to terminate
     /// the processes that are `left`.
     fn handle_main_exit(&mut self, code: u8, left: Left) {
-        self.main_has_ended = true;
-
         // `leaves` reports that CMD left processes behind. It is set only if CMD exited by itself,
         // that is, before the supervisor began to terminate it.
         let leaves = left == Left::Something && self.schedule.is_running();
@@ -240,7 +291,9 @@ impl<'a> RunSupervisor<'a> {
         let client = (!self.client_is_gone).then(|| self.channel.as_fd());
         let sources = [client, self.start.fd_to_poll()].into_iter().flatten();
         let sources = sources.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
-        self.base.wait(now, Some(self.schedule.wake()), pause, sources);
+        let deadline = self.schedule.wake();
+        let wake = self.unreported_exit.map_or(deadline, |(_, by)| by.earliest(deadline));
+        self.base.wait(now, Some(wake), pause, sources);
     }
 
     /// Executes all commands that have arrived. If the client is gone, CMD is killed without a
@@ -269,13 +322,24 @@ impl<'a> RunSupervisor<'a> {
             // A second `Begin` violates the protocol, so CMD is terminated.
             RunCommand::Begin { .. } => self.schedule.end(now),
             RunCommand::Kill => self.schedule.kill(),
-            RunCommand::Signal { number } => {
-                if let Some(signal) = Signal::from_named_raw(number) {
-                    // An error means that CMD has just exited. The main loop reaps it next.
-                    let _ = kill_process(self.main, signal);
-                }
-            }
+            RunCommand::Signal { number } => match Signal::from_named_raw(number) {
+                Some(Signal::TERM) => self.signal_main(signal_of(self.stop_request.signal)),
+                Some(signal) => self.signal_main(signal),
+                None => {}
+            },
         }
+    }
+}
+
+fn signal_of(signal: StopSignal) -> Signal {
+    match signal {
+        StopSignal::Term => Signal::TERM,
+        StopSignal::Int => Signal::INT,
+        StopSignal::Quit => Signal::QUIT,
+        StopSignal::Hup => Signal::HUP,
+        StopSignal::Usr1 => Signal::USR1,
+        StopSignal::Usr2 => Signal::USR2,
+        StopSignal::Winch => Signal::WINCH,
     }
 }
 

@@ -75,10 +75,15 @@ impl SignalFlags {
 /// Makes sure that the kernel keeps the exit status of children. It would discard the status if
 /// this process had inherited `SIGCHLD` as ignored.
 pub(super) fn keep_exit_statuses() -> io::Result<()> {
-    if is_in_mask(ignored()?, SIGCHLD) {
+    stop_ignoring(SIGCHLD)
+}
+
+/// Makes sure that neither this process nor its future children ignore the signal `number`.
+pub(super) fn stop_ignoring(number: i32) -> io::Result<()> {
+    if is_in_mask(ignored()?, number) {
         // Installing any handler replaces the "ignore" disposition, both for this process and for
         // its children.
-        flag::register(SIGCHLD, Arc::default())?;
+        flag::register(number, Arc::default())?;
     }
     Ok(())
 }

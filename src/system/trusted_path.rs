@@ -5,6 +5,8 @@
 //! directory, each link and the file itself must belong to root or to the daemon's user, and must
 //! not be writable by other users. A sticky directory such as /tmp is accepted, because users
 //! cannot remove or rename each other's files in it.
+//!
+//! [`Owners::AnyFor`] relaxes the rule for a program that runs without privileges.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -29,6 +31,33 @@ const WRITABLE_BY_GROUP: u32 = 0o020;
 const WRITABLE_BY_OTHERS: u32 = 0o002;
 const STICKY: u32 = 0o1000;
 
+/// The accounts that may be able to change a path.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Owners {
+    /// Root, and the user with this id.
+    RootAnd(u32),
+    /// Any user and any group, such as those that deploy an application. Only a path that all users
+    /// can change is rejected.
+    ///
+    /// All users can create an entry in a directory such as /tmp. Such an entry must therefore
+    /// belong to root, or to the user with this id.
+    AnyFor(u32),
+}
+
+impl Owners {
+    pub fn of_this_process() -> Self {
+        Self::RootAnd(geteuid().as_raw())
+    }
+
+    /// Returns the acceptable owners of an entry of `directory`.
+    fn of_entries_in(self, directory: &Path) -> Self {
+        let Self::AnyFor(user_id) = self else { return self };
+        let is_private =
+            fs::metadata(directory).is_ok_and(|it| it.mode() & WRITABLE_BY_OTHERS == 0);
+        if is_private { self } else { Self::RootAnd(user_id) }
+    }
+}
+
 /// Why a program must not, or cannot, be started.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UntrustedPath {
@@ -52,24 +81,29 @@ fn rejection(message: String, advice: impl Into<String>) -> UntrustedPath {
 
 /// Checks that this process can safely start the program at `path`.
 pub fn check(path: &Path) -> Result<(), UntrustedPath> {
-    check_for(path, geteuid().as_raw(), NODE_FILE)
+    check_for(path, Owners::of_this_process(), NODE_FILE)
 }
 
 /// Checks that only root and this process's user can change the file or directory at `path`.
 pub fn check_owners(path: &Path) -> Result<(), UntrustedPath> {
-    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    walk(&path, geteuid().as_raw(), NODE_FILE).map(drop)
+    check_owners_for(path, Owners::of_this_process(), NODE_FILE)
 }
 
-/// Checks that the user with the id `user_id` can safely start the program at `path`. `source` is
-/// the configuration file that names the program, and appears in the advice of an error.
-pub fn check_for(path: &Path, user_id: u32, source: &str) -> Result<(), UntrustedPath> {
+/// Checks that only `owners` can change the file or directory at `path`. `source` is the
+/// configuration file that names the path, and appears in the advice of an error.
+pub fn check_owners_for(path: &Path, owners: Owners, source: &str) -> Result<(), UntrustedPath> {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    walk(&path, owners, source).map(drop)
+}
+
+/// Like `check_owners_for`, and also checks that the program at `path` can be started.
+pub fn check_for(path: &Path, owners: Owners, source: &str) -> Result<(), UntrustedPath> {
     if !path.is_absolute() {
         let message = format!("{} is not an absolute path", path.display());
         return Err(rejection(message, "write the full path, beginning with /"));
     }
 
-    let (program, meta) = walk(path, user_id, source)?;
+    let (program, meta) = walk(path, owners, source)?;
     let shown = program.display();
     if !meta.is_file() {
         let advice = format!("name a program in {source}");
@@ -87,21 +121,22 @@ pub fn check_for(path: &Path, user_id: u32, source: &str) -> Result<(), Untruste
 
 /// Resolves `path` one component at a time, checking the owner and mode of each. Returns the
 /// resolved path and its metadata.
-fn walk(path: &Path, user_id: u32, source: &str) -> Result<(PathBuf, Metadata), UntrustedPath> {
+fn walk(path: &Path, owners: Owners, source: &str) -> Result<(PathBuf, Metadata), UntrustedPath> {
     let mut remaining: Vec<OsString> = reversed_components(path);
     let mut current = PathBuf::from("/");
-    let mut meta = trusted_metadata(&current, user_id, source)?;
+    let mut meta = trusted_metadata(&current, owners, source)?;
     let mut links = 0;
 
     while let Some(component) = remaining.pop() {
         if component == ".." {
             current.pop();
-            meta = trusted_metadata(&current, user_id, source)?;
+            meta = trusted_metadata(&current, owners, source)?;
             continue;
         }
 
+        let entry_owners = owners.of_entries_in(&current);
         current.push(component);
-        meta = trusted_metadata(&current, user_id, source)?;
+        meta = trusted_metadata(&current, entry_owners, source)?;
         if meta.is_symlink() {
             links += 1;
             let target =
@@ -133,13 +168,16 @@ fn reversed_components(path: &Path) -> Vec<OsString> {
     names.collect()
 }
 
-/// Returns the metadata of `path`, or an error if a user other than root and `user_id` can change
+/// Returns the metadata of `path`, or an error if anybody but `owners` can change
 /// it. A final symbolic link is not followed.
-fn trusted_metadata(path: &Path, user_id: u32, source: &str) -> Result<Metadata, UntrustedPath> {
+fn trusted_metadata(path: &Path, owners: Owners, source: &str) -> Result<Metadata, UntrustedPath> {
     let meta = fs::symlink_metadata(path).map_err(|error| inaccessible(path, &error, source))?;
     let shown = path.display();
 
-    if meta.uid() != 0 && meta.uid() != user_id {
+    if let Owners::RootAnd(user_id) = owners
+        && meta.uid() != 0
+        && meta.uid() != user_id
+    {
         let message = format!("{shown} belongs to user {}, not to root", meta.uid());
         let alternative =
             if user_id == 0 { String::new() } else { format!(" (or to user {user_id})") };
@@ -156,10 +194,13 @@ fn trusted_metadata(path: &Path, user_id: u32, source: &str) -> Result<Metadata,
         return Ok(meta);
     }
 
-    // Write access for the group is acceptable only if it is the root group.
+    // Write access for the group is acceptable if it is the root group, or if any owner is.
     let writers = if mode & WRITABLE_BY_OTHERS != 0 {
         "all users"
-    } else if mode & WRITABLE_BY_GROUP != 0 && meta.gid() != 0 {
+    } else if mode & WRITABLE_BY_GROUP != 0
+        && meta.gid() != 0
+        && matches!(owners, Owners::RootAnd(_))
+    {
         "its group"
     } else {
         return Ok(meta);

@@ -18,8 +18,8 @@ use crate::time::Now;
 /// failover or restart.
 const ABSENCE_MIN: Duration = Duration::from_secs(10);
 /// How long a service may take to start or stop before an incident is opened. For its users, a slow
-/// start or stop is an outage.
-const TRANSITION_MAX: Duration = Duration::from_secs(40);
+/// start or stop is an outage. A stop within the service's `stop` time is exempt (R298).
+pub const TRANSITION_MAX: Duration = Duration::from_secs(40);
 /// How long a service must run before its incidents end (R278).
 ///
 /// A successful start alone proves little. Even a program that keeps crashing runs for a moment
@@ -59,12 +59,18 @@ pub enum ServiceCondition {
     /// The service is starting. An open incident stays open in this state. A new incident is opened
     /// only if the start takes too long.
     Starting,
-    /// The service is being stopped on purpose. This opens an incident only if the stop takes too
-    /// long.
+    /// The service is being stopped on purpose, and is within its `stop` time. Or it has stopped,
+    /// and the handover waits for such a service. This opens no incident (R298).
+    Draining,
+    /// The service is being stopped on purpose, but no `stop` time limits the wait. For example,
+    /// the handover waits for a hook. This opens an incident only if it takes too long.
     ///
     /// The time spent stopping is not added to the downtime that follows. Otherwise a slow stop and
     /// a short gap before the restart could together open an incident.
     Stopping,
+    /// A long stop has just used up the service's `stop` time, as the text describes. This opens an
+    /// incident at once (R298).
+    Overrun(String),
     /// The service is down for the given reason.
     Down(String),
     /// The service is not running while the cluster is in maintenance. This state neither opens nor
@@ -120,12 +126,12 @@ impl TrackedService {
     /// Returns whether the service is already down, and the new sample `next` only shows an
     /// after-effect of that outage instead of a new cause.
     fn is_consequence_of_outage(&self, next: &ServiceSample) -> bool {
-        use ServiceCondition::{Down, Stopping};
+        use ServiceCondition::{Down, Draining, Stopping};
 
         match (&self.sample.condition, &next.condition) {
             // A service that has failed is stopped before it moves to another node. It still counts
             // as down during that stop.
-            (Down(_), Stopping) => true,
+            (Down(_), Draining | Stopping) => true,
             (Down(_), Down(_)) => match next.cause {
                 OutageCause::NoMaster => true,
                 // After a service has failed, the master stops it and steps down. Samples taken
@@ -139,10 +145,13 @@ impl TrackedService {
 
     /// Returns whether the sample `next` continues the run, stop or absence that began at `since`.
     fn is_same_period(&self, next: &ServiceSample) -> bool {
-        use ServiceCondition::{Down, Maintained, Running, Starting, Stopped, Stopping};
+        use ServiceCondition::{
+            Down, Draining, Maintained, Overrun, Running, Starting, Stopped, Stopping,
+        };
 
         match self.sample.condition {
             Running => next.condition == Running,
+            Draining | Overrun(_) => matches!(next.condition, Draining | Overrun(_)),
             Stopping => next.condition == Stopping,
             // An absence continues through any attempts to start the service.
             Starting | Down(_) => matches!(next.condition, Starting | Down(_) | Stopping),
@@ -217,9 +226,11 @@ fn open_if_due(
         ServiceCondition::Down(reason) => (reason.as_str(), ABSENCE_MIN),
         ServiceCondition::Starting => ("its start has not finished", TRANSITION_MAX),
         ServiceCondition::Stopping => ("its stop has not finished", TRANSITION_MAX),
-        ServiceCondition::Running | ServiceCondition::Maintained | ServiceCondition::Stopped => {
-            return;
-        }
+        ServiceCondition::Overrun(reason) => (reason.as_str(), Duration::ZERO),
+        ServiceCondition::Running
+        | ServiceCondition::Draining
+        | ServiceCondition::Maintained
+        | ServiceCondition::Stopped => return,
     };
     let subject = Subject::Service(service.name.clone());
 
@@ -252,6 +263,8 @@ fn open_if_due(
         own.advice.clone()
     } else if matches!(service.condition, ServiceCondition::Down(_)) {
         advice_for_outage(service, roster)
+    } else if matches!(service.condition, ServiceCondition::Overrun(_)) {
+        format!("if it needs more time, run quorate service set {} stop=TIME", service.name)
     } else {
         format!("if that lasts, read the log of the service runner on {}", roster.node)
     };

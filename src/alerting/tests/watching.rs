@@ -179,6 +179,24 @@ fn a_voter_that_cannot_vote_most_of_the_time_is_reported_as_lost_only_once() {
     assert_eq!(world.notices_during(20), ["node n2 up"]);
 }
 
+/// R298
+#[test]
+fn a_stop_within_its_time_is_not_reported_and_one_that_overruns_is_reported_once() {
+    let overrun = ServiceCondition::Overrun("it did not stop within 90s".into());
+    let down_and_up = ["service web down", "service web up"];
+    for (end, expected) in [(ServiceCondition::Stopping, &[][..]), (overrun, &down_and_up)] {
+        let mut world = settled(config(3, 0));
+        observe_web(&mut world, &ServiceCondition::Draining);
+        assert!(world.notices_during(90).is_empty());
+
+        observe_web(&mut world, &end);
+        let mut news = world.notices_during(10);
+        observe_web(&mut world, &ServiceCondition::Running);
+        news.extend(world.notices_during(60));
+        assert_eq!(news, expected);
+    }
+}
+
 /// M25
 #[test]
 fn a_service_that_does_not_finish_starting_or_stopping_is_an_outage() {

@@ -28,8 +28,15 @@ pub(super) fn excerpts(paths: &Paths, service: &Service, failure: &ServiceFailur
     let mut text = String::new();
     let mut needs_runner_log = false;
     for step in steps {
-        // A step that is not a unit of the init system has no log of its own. Its output is in the
-        // service runner's log.
+        // The step's user controls this file, so root does not read it.
+        if let Step::Command { setup, .. } = step
+            && let Some(log) = &setup.log
+        {
+            text += &format!("\nThe output of {step} is in {}.\n", sanitized(log));
+        }
+
+        // The service runner's log has the output of every other step that is not a unit, and the
+        // reason why a program could not be started.
         let (Some(init), Some(name)) = (Init::running(), step.unit()) else {
             needs_runner_log = true;
             continue;

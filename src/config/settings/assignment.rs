@@ -282,6 +282,9 @@ pub fn parse<'a>(
 
     let converted = if path.len() == depth {
         value(declared, text)?
+    } else if declared.name == "env" {
+        // The value of a variable is text, even if it looks like a list.
+        item(declared.value, text)
     } else {
         // The dotted key continues below the declared key. For example, `headers` is declared, but
         // `headers.X-Key` is not.

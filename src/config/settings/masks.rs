@@ -30,6 +30,7 @@ use self::finder::{previous_items, texts_of};
 use super::cluster::{self, hash};
 use super::command::quoted;
 use super::error::{ConfigError, Location};
+use super::keys::Secrecy;
 use super::spans::{Spans, Step};
 use super::yaml::{self, YamlNode};
 
@@ -368,6 +369,11 @@ fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
         let ranges = if is_in_secret_section(top, path) {
             let finder = SecretFinder { top, tree: &tree };
             finder.secrets_in(path, value)
+        } else if let [.., Step::Key(parent), Step::Key(variable)] = path
+            && parent == "env"
+            && is_sensitive(variable)
+        {
+            in_value(Secrecy::Whole, value)
         } else {
             // In a service file, only the keys of health probes are declared as secret, and this
             // value is not in a probe. It may still be a program's argument, so search it for

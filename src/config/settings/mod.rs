@@ -47,6 +47,8 @@ pub mod error;
 mod kind;
 pub mod service;
 pub mod service_probe;
+mod service_program;
+pub mod env_file;
 pub mod route;
 pub mod suggest;
 mod template;

@@ -17,6 +17,7 @@ use super::keys::{
 use super::reader::{Field, Source, Strictness, Table};
 use super::route::{self, ServiceRoute};
 use super::service_probe::{self, OnProbeFailure, ServiceProbe, ServiceTest};
+use super::service_program::{self, ProgramKeys};
 use super::spans::Spans;
 use super::yaml::{self, YamlNode};
 use super::{extension, probe_kinds, spelling};
@@ -50,7 +51,7 @@ pub const SMALL_FILE: File = File {
     top: &Mapping::new("", &[ServiceKeys::KEYS]),
 };
 
-const STEP: Mapping = Mapping::new("run and backup", &[StepKeys::KEYS]).about(
+const STEP: Mapping = Mapping::new("run and backup", &[StepKeys::KEYS, ProgramKeys::KEYS]).about(
     "A step is a `unit`, a `command`, or a pair of `start` and `stop`. You may omit either \
             half of the pair.",
 );
@@ -549,11 +550,16 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
 
     // Determine the kind of step. `kind` is the key that selects it, and `allowed` lists the other
     // keys that this kind accepts, for the check further down. A script step (`start` or `stop`)
-    // accepts all the other keys, so it is returned at once.
-    let (step, kind, allowed): (_, _, &[&str]) = match (unit, command) {
-        (Some(name), _) => (Step::Unit { name, timeout }, "unit", &["timeout"]),
-        (None, Some(command)) => (Step::Command { command, user }, "command", &["user"]),
+    // accepts all of `StepKeys`, so it is returned at once.
+    let (step, kind, allowed) = match (unit, command) {
+        (Some(name), _) => (Step::Unit { name, timeout }, "unit", vec!["timeout"]),
+        (None, Some(command)) => {
+            let (setup, stop_request) = service_program::read(&table)?;
+            let allowed = ["user"].into_iter().chain(ProgramKeys::KEYS.iter().map(|key| key.name));
+            (Step::Command { command, user, setup, stop_request }, "command", allowed.collect())
+        }
         (None, None) if start.is_some() || stop.is_some() => {
+            service_program::refuse_keys(&table)?;
             return Ok(Step::Script(ScriptStep { start, stop, check, user, timeout }));
         }
         (None, None) => {
@@ -568,7 +574,7 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
             .problem_with("unit", "quorate cannot run itself: it has to run on every node")
             .hint("name the unit that should run on the master only"));
     }
-    refuse_others(&table, kind, allowed)?;
+    refuse_others(&table, kind, &allowed)?;
     Ok(step)
 }
 

@@ -2,6 +2,7 @@
 //! others.
 
 mod cluster;
+mod env_file;
 mod hooks;
 mod hostile;
 mod node;

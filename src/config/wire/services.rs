@@ -340,6 +340,13 @@ pub struct ServiceNodeReport {
     /// field is not serialized, so it is set only within the daemon.
     #[serde(skip)]
     pub has_failed_run: bool,
+    /// The service's `stop` time, if a planned stop on the node has just used it up. This field is
+    /// not serialized either.
+    #[serde(skip)]
+    pub overrun_stop_ms: Option<u64>,
+    /// Whether the node is handing over, and the service was failing before. Not serialized.
+    #[serde(skip)]
+    pub has_failed_before_stop: bool,
     /// Whether the service could move to the node.
     #[serde(default)]
     pub ready: bool,
@@ -393,6 +400,11 @@ impl ServiceReport {
     /// Returns the state of the service on `node`.
     pub fn on(&self, node: &str) -> Option<&ServiceNodeReport> {
         self.nodes.iter().find(|report| report.node == node)
+    }
+
+    /// Returns the state that the master itself has reported.
+    pub fn on_master(&self) -> Option<&ServiceNodeReport> {
+        self.on(self.node.as_deref()?)
     }
 
     /// Returns a failure that a node has had with the wanted version of the service file, which is

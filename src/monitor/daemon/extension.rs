@@ -119,7 +119,7 @@ impl Extension for Monitor {
     }
 
     fn observe_services(&self, services: &[ServiceReport], config: &ClusterConfig) {
-        let samples = samples::service_samples(services, config);
+        let samples = samples::service_samples(services, config.maintenance.as_ref());
         let now = self.now().local;
         self.watch.roster().observe_services(samples, now);
     }

@@ -18,16 +18,19 @@ use std::time::Duration;
 use quorate_alerting::cluster::blackout::Downtime;
 use quorate_alerting::cluster::findings::{FindingSample, FindingsSample};
 use quorate_alerting::cluster::roster::OwnObstacle;
-use quorate_alerting::cluster::services::{OutageCause, ServiceCondition, ServiceSample};
+use quorate_alerting::cluster::services::{
+    OutageCause, ServiceCondition, ServiceSample, TRANSITION_MAX,
+};
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_config::assessment::{
     Causes, SelfReports, awaits_pull, is_about_obstacle, is_about_probe,
 };
+use quorate_config::settings::duration;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
 use quorate_config::wire::services::{ServiceProblem, ServiceReport, ServiceState};
-use quorate_protocol::membership::{ClusterConfig, Override};
+use quorate_protocol::membership::Override;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_system::clock;
 
@@ -220,11 +223,43 @@ pub(super) fn own_obstacle(status: &StatusReport) -> Option<OwnObstacle> {
     })
 }
 
-pub(super) fn service_samples(
+pub fn service_samples(
     services: &[ServiceReport],
-    config: &ClusterConfig,
+    maintenance: Option<&Override>,
 ) -> Vec<ServiceSample> {
-    services.iter().map(|service| service_sample(service, config.maintenance.as_ref())).collect()
+    // In a handover, the services that have stopped wait for those that are still stopping. That
+    // excuses no service which had failed before.
+    let is_in_time = services.iter().any(is_within_stop_time);
+
+    let mut samples = Vec::new();
+    for service in services {
+        let mut sample = service_sample(service, maintenance);
+        let has_failed = service.on_master().is_some_and(|it| it.has_failed_before_stop);
+        if sample.condition == ServiceCondition::Stopping && is_in_time && !has_failed {
+            sample.condition = ServiceCondition::Draining;
+        }
+        samples.push(sample);
+    }
+    samples
+}
+
+/// Returns whether the master is stopping the steps of `service`, and has time left for that.
+fn is_within_stop_time(service: &ServiceReport) -> bool {
+    service
+        .on_master()
+        .is_some_and(|it| it.state == Some(ServiceState::Stopping) && it.overrun_stop_ms.is_none())
+}
+
+/// Describes a stop of `service` that has just used up its time, if that took long enough to be an
+/// outage. A shorter one is only an event.
+fn long_overrun(service: &ServiceReport) -> Option<String> {
+    service.nodes.iter().find_map(|it| {
+        let allowed = Duration::from_millis(it.overrun_stop_ms?);
+        let shown = duration::show(allowed);
+        let text =
+            format!("it did not stop within {shown} on {}, and was stopped by force", it.node);
+        (allowed >= TRANSITION_MAX).then_some(text)
+    })
 }
 
 /// Returns the condition of `service`. `maintenance` is the cluster's maintenance mode, if it is
@@ -249,6 +284,8 @@ pub fn service_sample(service: &ServiceReport, maintenance: Option<&Override>) -
         None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
         None => ServiceCondition::Starting,
     };
+    let overrun = if maintenance.is_none() { long_overrun(service) } else { None };
+    let condition = overrun.map_or(condition, ServiceCondition::Overrun);
     ServiceSample { name: service.name.as_str().into(), condition, cause: outage_cause(service) }
 }
 

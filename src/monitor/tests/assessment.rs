@@ -23,7 +23,7 @@ use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{
     LocalService, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
-use quorate_monitor::daemon::samples::{sample, service_sample};
+use quorate_monitor::daemon::samples::{sample, service_sample, service_samples};
 
 use super::reports::{follower, full_disk, peer};
 use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
@@ -105,6 +105,8 @@ impl Scene {
             conflicts: false,
             trial_ms: None,
             has_failed_run: false,
+            overrun_stop_ms: None,
+            has_failed_before_stop: false,
             ready: true,
             obstacle: None,
             problem: None,
@@ -972,4 +974,31 @@ fn an_idle_service_on_the_master_counts_as_starting_unless_its_start_is_blocked(
     web.reason = Some("its file has a mistake".into());
     let down = ServiceCondition::Down("it runs nowhere: its file has a mistake".into());
     assert_eq!(service_sample(&web, None).condition, down);
+}
+
+/// R298
+#[test]
+fn a_handover_is_no_outage_while_any_service_is_within_its_stop_time() {
+    use ServiceCondition::{Draining, Overrun, Stopping};
+
+    let mut stopped = Scene::changed(|_| {}).status.services.remove(0);
+    stopped.state = ServiceState::Stopping;
+    let beside_worker = |state, overrun_stop_ms| {
+        let mut worker = stopped.clone();
+        worker.nodes[ALPHA].state = Some(state);
+        worker.nodes[ALPHA].overrun_stop_ms = overrun_stop_ms;
+        let samples = service_samples(&[stopped.clone(), worker], None);
+        samples.into_iter().map(|it| it.condition).collect::<Vec<_>>()
+    };
+
+    assert_eq!(beside_worker(ServiceState::Stopping, None), [Draining, Draining]);
+    assert_eq!(beside_worker(ServiceState::Idle, None), [Stopping, Stopping]);
+    assert_eq!(beside_worker(ServiceState::Stopping, Some(5_000)), [Stopping, Stopping]);
+
+    let overrun = Overrun("it did not stop within 45s on alpha, and was stopped by force".into());
+    assert_eq!(beside_worker(ServiceState::Idle, Some(45_000)), [Stopping, overrun]);
+
+    stopped.nodes[ALPHA].state = Some(ServiceState::Stopping);
+    stopped.nodes[ALPHA].has_failed_before_stop = true;
+    assert_eq!(service_samples(&[stopped], None)[0].condition, Stopping);
 }

@@ -178,7 +178,7 @@ impl Driver {
         for update in core.lease_holders.take_inputs() {
             self.step_and_apply(&mut core, update);
         }
-        core.announce_jobs();
+        core.announce_stop_waits();
         for update in core.take_holder_record_inputs() {
             self.step_and_apply(&mut core, update);
         }
@@ -342,9 +342,9 @@ struct Core {
     lease_holders: LeaseHolders,
     /// The mailboxes through which the programs that run under the lease are told of changes to it.
     mailboxes: Mailboxes,
-    /// How long a planned stop would wait for the running jobs, as last announced by
-    /// `Notice::Jobs`. It is kept to detect changes.
-    announced_job_wait: Option<Duration>,
+    /// How long a planned stop would wait for the running jobs and programs, as last announced by
+    /// `Notice::StopWaits`. It is kept to detect changes.
+    announced_stop_waits: [Option<Duration>; 2],
     /// The services that have failed for a reason that would affect every node. This is the set
     /// that subscribers were last sent in a `Notice::SharedFailures`.
     announced_shared_failures: BTreeSet<Label>,

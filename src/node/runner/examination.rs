@@ -30,13 +30,14 @@ use quorate_config::settings::service_probe::{OnProbeFailure, ServiceTest};
 use quorate_config::settings::users;
 use quorate_protocol::text::program_name;
 use quorate_system::init::Init;
+use quorate_system::trusted_path::Owners;
 use rustix::fs::{Access, access};
 
 use crate::runner::addresses::Addresses;
 use crate::runner::files::{self, Definitions};
 use crate::runner::trial::TrialResult;
 use crate::runner::unit::Unit;
-use crate::runner::{helper, reserved};
+use crate::runner::{helper, program, reserved};
 use crate::storage::config_files;
 
 /// The result of one check, together with the word from the service file that was checked, such as
@@ -173,14 +174,21 @@ pub(super) fn defect(service: &Service) -> Option<String> {
     None
 }
 
-/// Returns the first problem with the unit, programs or user of `step`. A problem with a program is
-/// ignored if the callback `is_excused` returns true for the program's path.
+/// Returns the first problem with the unit, programs, files or user of `step`. A problem with a
+/// program or file is ignored if the callback `is_excused` returns true for its path.
 fn defect_of_step(step: &Step, is_excused: &dyn Fn(&str) -> bool) -> Option<String> {
     match step {
         Step::Unit { name, .. } => defect_of_unit(name, is_excused),
-        Step::Command { command, user } => {
-            let defect = defect_of_program(command, user.as_deref())?;
-            if is_excused(&command[0]) { None } else { Some(defect) }
+        Step::Command { command, user, setup, .. } => {
+            if let Some(defect) = defect_of_program(command, user.as_deref()) {
+                return if is_excused(&command[0]) { None } else { Some(defect) };
+            }
+
+            let mut setup = setup.clone();
+            for path in [&mut setup.dir, &mut setup.env_file, &mut setup.log] {
+                path.take_if(|path| is_excused(path));
+            }
+            program::rehearse(user.as_deref(), &command[0], &setup).err()
         }
         Step::Script(script) => {
             let mut programs = [&script.start, &script.stop, &script.check].into_iter().flatten();
@@ -316,7 +324,24 @@ pub(super) fn examine(
         }
     }
 
+    found.extend(service.run.iter().chain(&service.backup).flat_map(examine_setup));
     found
+}
+
+/// Returns the problems with the directory, variables and log of a `command` step. Returns nothing
+/// if the program or its user is unusable, which `examine` reports already.
+fn examine_setup(step: &Step) -> Vec<Examined> {
+    let Step::Command { command, user, setup, .. } = step else { return Vec::new() };
+    let path = &command[0];
+    if check_program(path, user.as_deref()).is_err() {
+        return Vec::new();
+    }
+
+    let results = match program::rehearse(user.as_deref(), path, setup) {
+        Ok(warnings) => warnings.into_iter().map(TrialResult::Warning).collect(),
+        Err(why) => vec![TrialResult::Error(why)],
+    };
+    results.into_iter().map(|result| (path.clone(), result)).collect()
 }
 
 /// Returns an error for each unit under `backup` that starts and stops together with a unit under
@@ -354,7 +379,7 @@ fn programs_of(service: &Service) -> Vec<Program<'_>> {
     for step in service.run.iter().chain(&service.backup) {
         match step {
             Step::Unit { .. } => {}
-            Step::Command { command, user } => {
+            Step::Command { command, user, .. } => {
                 programs.push(Program { path: &command[0], user: user.as_deref() });
             }
             Step::Script(script) => {
@@ -488,12 +513,12 @@ fn units_of<'a>(steps: impl IntoIterator<Item = &'a Step>) -> BTreeSet<String> {
 /// to run as that user. Without a `user`, the program runs as this process's user.
 fn check_program(program: &str, user: Option<&str>) -> Result<(), String> {
     let Some(user) = user else {
-        return helper::trusted(program, rustix::process::geteuid().as_raw());
+        return program::trusted(program, Owners::of_this_process());
     };
 
-    let account = helper::account(&users::read("/etc/passwd"), user)?;
+    let account = program::account(&users::read("/etc/passwd"), user)?;
     if !account.is_available() {
         return Err(format!("only root can run {} as another user", program_name(program)));
     }
-    helper::trusted(program, account.uid)
+    program::trusted(program, program::owners_for(account.uid))
 }

@@ -8,6 +8,7 @@
 //! | arguments | task |
 //! |---|---|
 //! | `as USER PROGRAM …` | runs a program as a user, or as the current user if `USER` is empty |
+//! | `rehearse USER PROGRAM SETUP` | tests whether `as` could start a program |
 //! | `unspared PROGRAM …` | runs a program without the runner's protection from the OOM killer |
 //! | `each …` | runs several commands in sequence |
 //! | `unit-step NAME EVENT` | starts or checks a unit of a service |
@@ -17,23 +18,16 @@
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_config::settings::users;
 use quorate_config::wire::environment;
-use quorate_protocol::text::program_name;
 use quorate_supervisor::{child_limits, exec};
-use quorate_system::account::Account;
 use quorate_system::init::Init;
-use quorate_system::trusted_path;
-use rustix::fs::Mode;
-use rustix::process::{Signal, geteuid, getppid, set_parent_process_death_signal, setsid, umask};
 
 use crate::runner::step::StepHost;
 use crate::runner::unit::{JobOrder, Unit, UnitFault};
-use crate::runner::{each, vip};
+use crate::runner::{each, program, vip};
 
 /// The subcommand that starts this helper.
 pub const NAME: &str = "service-step";
@@ -58,7 +52,7 @@ pub(super) enum HookFailure {
 }
 
 /// Returns a command line that runs `command` as `user`. When executed, it refuses to run the
-/// program if anyone other than root and `user` can modify the program file.
+/// program unless `program::trusted` accepts the program file.
 pub(super) fn as_user(user: Option<&str>, command: &[String]) -> Vec<String> {
     let prefix = [PROGRAM, NAME, "as", user.unwrap_or_default()].map(str::to_owned);
     [&prefix, command].concat()
@@ -91,8 +85,11 @@ pub fn run(argv: &[OsString]) -> u8 {
     // `execute_unspared` replace this process, so they return only on failure.
     let (prefix, outcome) = match argv[..] {
         ["as", user, program, ref arguments @ ..] => {
-            print("quorate", &execute(user, program, arguments));
+            print("quorate", &program::execute(user, program, arguments));
             return exec::CANNOT_START;
+        }
+        [program::REHEARSE, user, program, setup] => {
+            return program::print_rehearsal(user, program, setup);
         }
         ["unspared", program, ref arguments @ ..] => {
             print("quorate", &execute_unspared(program, arguments));
@@ -115,11 +112,14 @@ pub fn run(argv: &[OsString]) -> u8 {
     code
 }
 
-/// Starts the unit `name` if `event` is `start`, and otherwise checks it. Returns the exit code.
+/// Starts the unit `name` if `event` is `start`, and otherwise checks it and prints its
+/// `UnitActivity`. Returns the exit code.
 fn unit_step(name: &str, event: &str) -> u8 {
     let outcome = match Init::running() {
         Some(init) if event == "start" => Unit { init, name }.start(),
-        Some(init) => Unit { init, name }.verify(),
+        Some(init) => Unit { init, name }.activity().and_then(|activity| {
+            writeln!(io::stderr(), "{}", activity.line()).map_err(|error| error.to_string().into())
+        }),
         None => Err(UnitFault::Unknown(NO_INIT.to_owned())),
     };
 
@@ -129,7 +129,7 @@ fn unit_step(name: &str, event: &str) -> u8 {
     UNIT_FAULT
 }
 
-fn print(program: &str, message: &str) {
+pub(super) fn print(program: &str, message: &str) {
     // If standard error is closed, the exit code still reports the failure.
     let _ = writeln!(io::stderr(), "{program}: {message}");
 }
@@ -210,82 +210,10 @@ fn unit_hook(argv: &[&str]) -> Result<(), HookFailure> {
 /// The error message for a machine without a supported init system.
 pub(super) const NO_INIT: &str = "neither systemd nor OpenRC nor runit is running here";
 
-/// Replaces this process with `program`, running as `user`. Returns only on failure, with the
-/// reason.
-#[expect(clippy::disallowed_methods, reason = "the programs of services start here only")]
-fn execute(user: &str, program: &str, arguments: &[&str]) -> String {
-    // Start a new session. The runner can then tell by the session id which processes the program
-    // has left behind, and which are the runner's own.
-    //
-    // Errors are ignored, because `setsid` fails only in two harmless cases:
-    //
-    // - This process already leads a session.
-    // - The program is a probe, and leads its own process group. The runner kills a probe through
-    //   that group, so no session is needed.
-    let _ = setsid();
-    // The program must not inherit the runner's CPU priority and OOM score.
-    child_limits::spare_no_longer();
-    umask(Mode::WGRP | Mode::WOTH);
-
-    let mut command = Command::new(program);
-    command.args(arguments).current_dir("/");
-    match become_user(user, &mut command).and_then(|()| trusted(program, geteuid().as_raw())) {
-        Ok(()) => format!("cannot start {program}: {}", command.exec()),
-        Err(why) => why,
-    }
-}
-
 /// Replaces this process with `program`, running with the normal OOM score. Returns only on
 /// failure, with the reason.
 #[expect(clippy::disallowed_methods, reason = "the programs of an init pass through here")]
 fn execute_unspared(program: &str, arguments: &[&str]) -> String {
     child_limits::spare_no_longer();
     format!("cannot run {program}: {}", Command::new(program).args(arguments).exec())
-}
-
-/// Switches this process to `user`, and sets that user's variables in the environment of `command`.
-/// Does nothing if `user` is empty.
-fn become_user(user: &str, command: &mut Command) -> Result<(), String> {
-    if user.is_empty() {
-        return Ok(());
-    }
-
-    let passwd = users::read("/etc/passwd");
-    let account = account(&passwd, user)?;
-    let name = users::name_of(&passwd, account.uid).unwrap_or(user);
-    command
-        .env("USER", name)
-        .env("LOGNAME", name)
-        .envs(users::home_of(&passwd, name).map(|home| ("HOME", home)));
-
-    let parent = getppid();
-    let groups = users::groups_of(&users::read("/etc/group"), name);
-    account
-        .assume_with(&groups)
-        .map_err(|error| format!("cannot change to user {user}: {error}"))?;
-
-    // Changing the user clears the parent-death signal (prctl(2), `PR_SET_PDEATHSIG`). Set it
-    // again, and check that the parent has not died in between.
-    let dies_with_parent =
-        set_parent_process_death_signal(Some(Signal::KILL)).is_ok() && getppid() == parent;
-    if dies_with_parent { Ok(()) } else { Err("its supervisor has ended".into()) }
-}
-
-/// Looks up `user`, a name or a number, in the text `passwd` of /etc/passwd.
-pub(super) fn account(passwd: &str, user: &str) -> Result<Account, String> {
-    let ids = users::ids_of(passwd, user);
-    ids.map(|(uid, gid)| Account { uid, gid })
-        .ok_or_else(|| format!("/etc/passwd has no user {user}: add it, or correct `user`"))
-}
-
-/// Checks that `program` exists, and that only root and the user with the id `user` can modify it.
-pub(super) fn trusted(program: &str, user: u32) -> Result<(), String> {
-    // A missing program with a space in its name is probably a command line that was written as one
-    // string.
-    if program.contains(' ') && !Path::new(program).exists() {
-        let name = program_name(program);
-        return Err(format!("{name} does not exist: put a comma before each of its arguments"));
-    }
-    trusted_path::check_for(Path::new(program), user, "the service file")
-        .map_err(|why| why.to_string())
 }

@@ -158,9 +158,16 @@ impl Host {
                 }
                 (StepOrder::SetLimits(limits), Some(run)) => run.set_limits(limits),
                 (StepOrder::Stop, Some(run)) => run.stop(),
+                (StepOrder::CheckUnit, Some(run)) => run.request_check(),
                 (StepOrder::Abandon, Some(run)) => run.abandon(),
                 // The run has already ended, so the order is obsolete.
-                (StepOrder::SetLimits(_) | StepOrder::Stop | StepOrder::Abandon, None) => {}
+                (
+                    StepOrder::SetLimits(_)
+                    | StepOrder::Stop
+                    | StepOrder::CheckUnit
+                    | StepOrder::Abandon,
+                    None,
+                ) => {}
             }
         }
 
@@ -239,6 +246,11 @@ impl Host {
                 hosted.checks = Some(checks);
             }
             ServiceOrder::StopChecks => hosted.checks = None,
+            ServiceOrder::RestartChecks => {
+                if let (Some(checks), Some(service)) = (&mut hosted.checks, &hosted.service) {
+                    checks.restart(service, &self.probes);
+                }
+            }
             ServiceOrder::RestartHealth => {
                 hosted.health = match &hosted.service {
                     Some(service) => start_health(service, &self.probes),

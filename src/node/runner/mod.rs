@@ -44,6 +44,7 @@ mod launcher;
 mod step;
 mod probes;
 pub mod helper;
+mod program;
 pub(crate) mod each;
 pub mod unit;
 mod unit_check;
@@ -755,6 +756,7 @@ fn wall_ms() -> u64 {
 }
 
 fn log_messages(effects: &Effects) {
+    effects.notes.iter().for_each(|message| log::info!("{message}"));
     effects.warnings.iter().for_each(|message| log::warn!("{message}"));
     effects.errors.iter().for_each(|message| repeated(Level::Error, message.clone()));
 }

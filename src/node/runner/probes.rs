@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded};
 use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::service::ServicePosition;
+use quorate_config::settings::service::{Service, ServicePosition};
 use quorate_config::settings::service_probe::{
     OnProbeFailure, ProbeResources, ServiceProbe, ServiceProbeError, ServiceTest,
 };
@@ -328,9 +328,11 @@ impl ProbeThread<Option<UnitTraces>> {
 /// The running `check` probes of one service.
 #[derive(Default)]
 pub(super) struct RunningChecks {
-    /// The probes with `on_fail: count` or `on_fail: alert`. They can share a list because an
-    /// `alert` probe reports its failure as `Inconclusive`, which causes no restart.
-    ordinary: Vec<ProbeThread<ProbeState>>,
+    /// The probes with `on_fail: count`.
+    counted: Vec<ProbeThread<ProbeState>>,
+    /// The probes with `on_fail: alert`. They report a failure as `Inconclusive`, which causes no
+    /// restart.
+    alerting: Vec<ProbeThread<ProbeState>>,
     /// The probes with `on_fail: down`. They affect only how the service is reported, and cause no
     /// restart.
     reporting: Vec<ProbeThread<ProbeState>>,
@@ -346,8 +348,19 @@ impl RunningChecks {
     ) {
         let thread = ProbeThread::check(service, probe, grace, host);
         match probe.on_fail {
-            OnProbeFailure::Count | OnProbeFailure::Alert => self.ordinary.push(thread),
+            OnProbeFailure::Count => self.counted.push(thread),
+            OnProbeFailure::Alert => self.alerting.push(thread),
             OnProbeFailure::Down => self.reporting.push(thread),
+        }
+    }
+
+    /// Starts the checks of `service` anew, with a new grace period. The probes with `on_fail:
+    /// alert` have no such period. They keep their results, so that their alert is not sent again.
+    pub(super) fn restart(&mut self, service: &Service, host: &ProbeHost) {
+        self.counted.clear();
+        self.reporting.clear();
+        for probe in service.checks.iter().filter(|it| it.on_fail != OnProbeFailure::Alert) {
+            self.add(&service.name, probe, service.grace, host);
         }
     }
 
@@ -356,7 +369,7 @@ impl RunningChecks {
     /// A probe with `on_fail: down` must not cause a restart, so its failure is ignored here, and
     /// is reported by `refusal` instead. Only the state `Inconclusive` of those probes is included.
     pub(super) fn verdict(&self) -> ProbeState {
-        let ordinary = verdict(&self.ordinary);
+        let ordinary = combine(verdict(&self.counted), verdict(&self.alerting));
         match verdict(&self.reporting) {
             limit @ ProbeState::Inconclusive(_) => combine(ordinary, limit),
             ProbeState::Unknown | ProbeState::Passes | ProbeState::Fails(_) => ordinary,

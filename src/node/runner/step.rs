@@ -46,10 +46,11 @@
 //! - A failure of the `stop` program replaces any earlier failure.
 //!
 //! The child module `hook_driver` drives script and unit steps. `programs` builds the command
-//! lines.
+//! lines, and `unit_restarts` follows what the init system does with a unit.
 
 mod hook_driver;
 mod programs;
+mod unit_restarts;
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -64,8 +65,7 @@ use quorate_protocol::runner::record::AppliedStep;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::channel::ChannelMessage;
 use quorate_supervisor::child_limits::ChildLimits;
-use quorate_supervisor::exec;
-use quorate_supervisor::handle::{ReadySupervisor, RunSpec, RunSupervisorHandle, SupervisorEvent};
+use quorate_supervisor::handle::{ReadySupervisor, RunSupervisorHandle, SupervisorEvent};
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::hooks::messages::{HookCommand, StopNotice};
 use quorate_supervisor::kill_backoff::KillBackoff;
@@ -73,6 +73,7 @@ use quorate_supervisor::process_tree::{Left, ProcessTree};
 use rustix::process::{Pid, WaitOptions, waitpid};
 
 use self::programs::command_line;
+use self::unit_restarts::UnitRestarts;
 use crate::runner::launcher::{IdleSupervisor, Launch, Launcher};
 use crate::runner::unit_check::UnitCheck;
 
@@ -163,6 +164,14 @@ impl Task {
     }
 }
 
+/// The progress of a check that the state machine has requested. A check that was already running
+/// does not count, because its result may be older than the request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum RequestedCheck {
+    Due,
+    Running,
+}
+
 #[derive(Debug)]
 enum Supervisor {
     /// The supervisor is being started, and must be running by the given time.
@@ -217,6 +226,8 @@ pub(super) struct StepRun {
     /// Decides whether the check of a unit can be skipped. Set only for a unit step, once it has
     /// started.
     unit_check: Option<UnitCheck>,
+    requested_check: Option<RequestedCheck>,
+    unit_restarts: UnitRestarts,
     /// Whether the step's last check has passed. A started step without a check counts as verified.
     is_verified: bool,
     /// Paces the attempts to kill leftover processes while the step is closing.
@@ -277,6 +288,8 @@ impl StepRun {
             next_check: None,
             failed_checks: 0,
             unit_check: None,
+            requested_check: None,
+            unit_restarts: UnitRestarts::default(),
             is_verified: false,
             backoff: KillBackoff::default(),
             next_sweep: None,
@@ -326,15 +339,10 @@ impl StepRun {
         self.supervisor = match idle {
             IdleSupervisor::Hooks(handle) => Supervisor::Hooks(handle),
             IdleSupervisor::Command(ready) => {
-                let started = command_line(&self.applied.step).zip(self.limits);
-                let (cmd, limits) = started
+                let (spec, limits) = self
+                    .run_spec()
+                    .zip(self.limits)
                     .expect("this supervisor is launched only for a `command` step with a lease");
-
-                // Start the program in the runner's process group, not in a new one. The program
-                // will call `setsid`, which would fail if it were the leader of its own group.
-                let environment = self.environment(Task::Start);
-                let group = exec::foreground();
-                let spec = RunSpec { cmd, environment, grace: None, group, needs_cgroup: false };
 
                 self.stage = Stage::Started;
                 self.is_verified = true;
@@ -352,6 +360,9 @@ impl StepRun {
             needs_stop: self.needs_undo,
             has_run_stop: self.has_run_stop,
             failure: self.failure.clone(),
+            transition: self.unit_restarts.transition,
+            unit_restarts: self.unit_restarts.count,
+            awaits_unit_check: self.requested_check.is_some(),
         }
     }
 
@@ -367,6 +378,11 @@ impl StepRun {
 
     pub(super) fn set_limits(&mut self, limits: Limits) {
         self.new_limits = Some(limits);
+    }
+
+    /// Runs the step's check as soon as possible.
+    pub(super) fn request_check(&mut self) {
+        self.requested_check = Some(RequestedCheck::Due);
     }
 
     /// Begins a planned stop.
@@ -454,7 +470,9 @@ impl StepRun {
                 self.fail("it went into the background: make it stay in the foreground");
             }
             SupervisorEvent::Ended { code, .. } => {
-                self.fail_by(FailureCause::WentDown, &format!("it exited with code {code}"));
+                let cause =
+                    if code == 0 { FailureCause::CleanExit } else { FailureCause::WentDown };
+                self.fail_by(cause, &format!("it exited with code {code}"));
             }
             // The supervisor is stopping its program although the runner has not asked it to. It
             // does that only when the lease has expired, so report that as the failure.

@@ -245,7 +245,7 @@ impl Services {
                     | Notice::Events
                     | Notice::GateOpened
                     | Notice::HolderRecord
-                    | Notice::Jobs
+                    | Notice::StopWaits
                     | Notice::SharedFailures
             ) {
                 wakers.iter().for_each(|waker| waker.wake());

@@ -193,6 +193,8 @@ impl Services {
         let confirmation = self.driver.fence_confirm_number();
         let shared_failures = self.driver.shared_failures();
         let job_wait_ms = self.driver.job_wait().map(milliseconds);
+        let program_wait_ms = self.driver.program_wait().map(milliseconds);
+        let is_stopping_for_fault = self.driver.is_stopping_for_fault();
 
         let state = self.lock();
         Situation {
@@ -210,6 +212,8 @@ impl Services {
             confirmation,
             expects_record: self.marker.is_set(),
             job_wait_ms,
+            program_wait_ms,
+            is_stopping_for_fault,
             maintenance,
             shared_failures,
         }

@@ -6,9 +6,12 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::data::text::program_name;
+use crate::runner::program::{ProgramSetup, StopRequest};
 
 /// How long the start of a step may take, unless it has a `timeout`.
 pub const START_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long a program must have run for its exit with code 0 to count as planned (R295).
+pub const PLANNED_EXIT_AFTER: Duration = Duration::from_secs(10);
 
 /// The content of a valid service file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -53,7 +56,14 @@ pub enum Step {
     /// A systemd unit.
     Unit { name: String, timeout: Duration },
     /// A program that keeps running under a supervisor.
-    Command { command: Vec<String>, user: Option<String> },
+    Command {
+        command: Vec<String>,
+        user: Option<String>,
+        #[serde(default)]
+        setup: ProgramSetup,
+        #[serde(default)]
+        stop_request: StopRequest,
+    },
 }
 
 /// A step that consists of separate commands for starting, stopping and checking.

@@ -96,6 +96,19 @@ pub struct StepProgress {
     pub has_run_stop: bool,
     /// Why the step has failed to run or to stop.
     pub failure: Option<StepFailure>,
+    /// What the init system is doing with the step's unit, without an order from the runner.
+    pub transition: Option<UnitTransition>,
+    /// How often the init system has been seen to restart the step's unit.
+    pub unit_restarts: u32,
+    /// Whether the result of a [`StepOrder::CheckUnit`] is still missing.
+    pub awaits_unit_check: bool,
+}
+
+/// A phase of an orderly stop or restart by the init system, such as `systemctl restart` (R296).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum UnitTransition {
+    Stopping,
+    Starting,
 }
 
 /// The reason why a step has failed to run or to stop.
@@ -111,6 +124,9 @@ pub enum FailureCause {
     /// The step had started, and then its check failed or its command exited. An operator may have
     /// stopped it on purpose.
     WentDown,
+    /// The command exited with code 0, and left no process behind. The state machine decides
+    /// whether that is a failure (R295).
+    CleanExit,
     /// The program cannot be executed.
     NoProgram,
     /// Any other failure.
@@ -179,6 +195,8 @@ pub struct Effects {
     /// A file operation. The state machine waits for its result before it orders the next one.
     pub file: Option<FileOrder>,
     pub daemon: Vec<DaemonOrder>,
+    /// Messages about normal events, to log.
+    pub notes: Vec<String>,
     pub warnings: Vec<String>,
     /// Error messages to log. The same message may be repeated in later rounds.
     pub errors: Vec<String>,
@@ -194,6 +212,8 @@ pub enum StepOrder {
     SetLimits(Limits),
     /// Begin a planned stop.
     Stop,
+    /// Ask the init system for the state of the step's unit now.
+    CheckUnit,
     /// Run the `stop` of a step whose supervisor is gone.
     CleanUp(AppliedStep),
     /// Kill a run that was started with `CleanUp`.
@@ -214,6 +234,8 @@ pub enum ServiceOrder {
         grace: Duration,
     },
     StopChecks,
+    /// Discard the results of the running checks, and begin a new grace period.
+    RestartChecks,
     /// Discard the result of the `health` probes, and run them again immediately.
     RestartHealth,
     /// Report which of these systemd units are running.

@@ -44,6 +44,11 @@ pub struct Situation {
     /// How long a planned stop waits for the jobs that are running on this node, or `None` if no
     /// job is running.
     pub job_wait_ms: Option<u64>,
+    /// The longest `--grace` of the programs that run under `quorate run` on this master. Services
+    /// with an address stop after these programs (R297).
+    pub program_wait_ms: Option<u64>,
+    /// Whether mastership is ending because of a fault of this node, such as its `health` command.
+    pub is_stopping_for_fault: bool,
     pub maintenance: Option<MaintenanceKind>,
     /// The services whose last failure on this node had a cause that affected all nodes. Such a
     /// failure does not count against this node (R177).
@@ -232,6 +237,12 @@ pub struct LocalService {
     /// failed (R177).
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_run: bool,
+    /// Whether mastership is ending, and the service was failing when that began (R298).
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub has_failed_before_stop: bool,
+    /// The service's `stop` time, if a planned stop has just used it up without finishing (R298).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overrun_stop_ms: Option<u64>,
     /// Whether `obstacle` is set because a `stop` has failed.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_stop: bool,

@@ -15,6 +15,7 @@
 
 // Data types
 pub mod definition;
+pub mod program;
 pub mod record;
 pub mod messages;
 pub mod effects;

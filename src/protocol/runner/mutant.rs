@@ -49,6 +49,10 @@ pub(crate) enum RunnerRule {
     /// R225: a service waits until other services on this node have stopped the steps and released
     /// the addresses that it needs.
     LeftoverFirst,
+    /// R295: a program that exits with 0 after a long run is started again in place.
+    PlannedExit,
+    /// R297: in a planned end of mastership, services with an address stop after the others.
+    AddressesStopLast,
 }
 
 #[cfg(test)]

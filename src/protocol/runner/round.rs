@@ -10,6 +10,7 @@ use crate::runner::lease::Limits;
 use crate::runner::machine::{EnvironmentOf, RoleContext};
 use crate::runner::messages::Situation;
 use crate::runner::record::{AppliedStep, StepContext};
+use crate::runner::service::StopGroup;
 
 /// The inputs that all services share in one round, and the place where their orders are collected.
 pub(super) struct Round<'a> {
@@ -18,6 +19,8 @@ pub(super) struct Round<'a> {
     pub(super) duty: Option<RoleContext<'a>>,
     /// The deadlines of the lease. They remain set while the mastership is ending.
     pub(super) lease: Option<Limits>,
+    /// The group of services whose turn it is to stop, while mastership ends in a planned way.
+    pub(super) stopping_group: Option<StopGroup>,
     pub(super) situation: &'a Situation,
     pub(super) observed: &'a Observations,
     /// The steps that are certain to be in the runner's record on disk.

@@ -14,13 +14,19 @@
 //! | `has_begun` | Has this run taken over an inherited step, so that the old `stop` is not due? |
 //! | `needs_stop` | Does the step go to `Cleanup` when the sequence ends? |
 //! | `has_run_stop` | If so, has its `stop` already been tried? |
+//!
+//! A single step can also *restart in place*, while the other steps keep running. That happens
+//! after the planned exit of a program (R295), and when the init system restarts a unit (R296).
 
 use alloc::sync::Arc;
+use core::time::Duration;
 
 use crate::data::types::Moment;
 use crate::runner::cleanup::{Cleanup, Inheritance};
-use crate::runner::definition::{Role, Step};
-use crate::runner::effects::{RunId, StepFailure, StepOrder, StepProgress};
+use crate::runner::definition::{Definition, PLANNED_EXIT_AFTER, Role, Step};
+use crate::runner::effects::{
+    FailureCause, RunId, StepFailure, StepOrder, StepProgress, UnitTransition,
+};
 use crate::runner::lease::Limits;
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{AppliedStep, StepContext};
@@ -31,6 +37,8 @@ use crate::runner::round::Round;
 pub(super) struct Sequence {
     pub(super) context: Arc<StepContext>,
     steps: Vec<AppliedStep>,
+    /// How long a planned stop may take. Unlike that of `context`, it follows the service file.
+    pub(super) stop_time: Duration,
     /// One run for each step that was ordered to start, in the order of `steps`.
     runs: Vec<Run>,
     /// The steps that an earlier sequence failed to stop. This sequence takes them over by starting
@@ -38,8 +46,12 @@ pub(super) struct Sequence {
     pub(super) inherited: Inheritance,
     /// Whether all steps were running at some point, even if they have failed or stopped since.
     pub(super) was_started: bool,
+    /// Whether the last call of `observe` found that a restart in place has finished.
+    pub(super) has_just_restarted: bool,
     /// The time at which the remaining steps are stopped by force. Set once stopping has begun.
     stop_by: Option<Moment>,
+    /// The end of the service's `stop` time, if stopping began as a planned stop.
+    planned_end: Option<Moment>,
     /// The stop deadlines that were last passed to the running steps.
     limits: Option<Limits>,
 }
@@ -52,12 +64,74 @@ struct Run {
     /// The deadlines that were last sent to the supervisor.
     limits: Limits,
     was_ordered_to_stop: bool,
+    /// When the step was first seen to be up.
+    started: Option<Moment>,
+    /// When `progress.transition` last changed.
+    transition_since: Moment,
+    /// When the program was first seen to have exited with code 0.
+    exited: Option<Moment>,
+    /// Whether the program has had a planned exit, and the run that replaces it is not up yet.
+    is_respawning: bool,
 }
 
 impl Run {
-    /// Whether the step is up, and has not failed since.
+    /// Orders `step` to start.
+    fn begin(step: &AppliedStep, limits: Limits, round: &mut Round<'_>) -> Self {
+        Self {
+            id: round.begin_run(StepOrder::Start(step.clone(), limits)),
+            progress: StepProgress::default(),
+            limits,
+            was_ordered_to_stop: false,
+            started: None,
+            transition_since: round.now,
+            exited: None,
+            is_respawning: false,
+        }
+    }
+
+    /// Stores the observed `progress`. Returns whether it shows the end of a restart in place.
+    fn observe(&mut self, progress: &StepProgress, now: Moment) -> bool {
+        let mut has_restarted = progress.unit_restarts != self.progress.unit_restarts;
+        if progress.transition != self.progress.transition {
+            self.transition_since = now;
+        }
+        self.progress.clone_from(progress);
+
+        if progress.is_started && self.started.is_none() {
+            self.started = Some(now);
+            has_restarted |= core::mem::take(&mut self.is_respawning);
+        }
+        if progress.failure.as_ref().is_some_and(|it| it.cause == FailureCause::CleanExit) {
+            self.exited.get_or_insert(now);
+        }
+        has_restarted
+    }
+
+    /// Records a failure if the init system takes too long to stop or start the unit of `step`.
+    fn limit_transition(&mut self, step: &Step, stop_time: Duration, now: Moment) {
+        let (verb, allowed) = match self.progress.transition {
+            Some(UnitTransition::Stopping) => ("stop", stop_time),
+            Some(UnitTransition::Starting) => ("start", step.timeout()),
+            None => return,
+        };
+
+        if now.waited_since(self.transition_since) >= allowed {
+            let message = format!("{step}: it did not {verb} within {}s", allowed.as_secs());
+            self.progress
+                .failure
+                .get_or_insert(StepFailure { cause: FailureCause::WentDown, message });
+        }
+    }
+
+    /// Whether the program has exited with code 0 after a long run (R295).
+    fn has_planned_exit(&self) -> bool {
+        let Some((started, exited)) = self.started.zip(self.exited) else { return false };
+        exited.may_have_reached(started.after(PLANNED_EXIT_AFTER)) && keeps(RunnerRule::PlannedExit)
+    }
+
+    /// Whether the step is up or restarts in place, and has not failed.
     fn is_working(&self) -> bool {
-        self.progress.is_started && self.progress.failure.is_none()
+        (self.progress.is_started || self.is_respawning) && self.progress.failure.is_none()
     }
 
     /// Whether the step's `stop` may still have to run.
@@ -73,11 +147,14 @@ impl Sequence {
     pub(super) fn new(context: Arc<StepContext>, steps: &[Step], inherited: Inheritance) -> Self {
         Self {
             steps: context.apply(steps),
+            stop_time: context.stop_time(),
             context,
             runs: Vec::new(),
             inherited,
             was_started: false,
+            has_just_restarted: false,
             stop_by: None,
+            planned_end: None,
             limits: None,
         }
     }
@@ -89,6 +166,15 @@ impl Sequence {
     /// Whether this sequence consists of exactly `steps`.
     pub(super) fn has_steps(&self, steps: &[Step]) -> bool {
         self.steps.iter().map(|it| &it.step).eq(steps)
+    }
+
+    /// Adopts the `stop` time of the changed service file `new`. Steps that the file replaces keep
+    /// their old time if that is longer.
+    pub(super) fn adopt_stop_time(&mut self, new: &Definition) {
+        if !self.is_stopping() {
+            let is_kept = self.has_steps(new.steps(self.context.role));
+            self.stop_time = if is_kept { new.stop } else { self.stop_time.max(new.stop) };
+        }
     }
 
     /// Returns the steps that must be in the runner's record on disk before the first step starts.
@@ -127,6 +213,47 @@ impl Sequence {
         self.runs.iter().all(Run::is_working)
     }
 
+    /// Returns what the init system is doing with the units that have not failed. If they are in
+    /// different phases, the result is the earlier one.
+    pub(super) fn transition(&self) -> Option<UnitTransition> {
+        let working = self.runs.iter().filter(|run| run.is_working());
+        working.filter_map(|run| run.progress.transition).min()
+    }
+
+    /// Whether a step is restarting in place, or the init system has yet to say whether one is.
+    pub(super) fn may_be_restarting(&self) -> bool {
+        self.transition().is_some()
+            || self.runs.iter().any(|run| run.is_respawning || run.progress.awaits_unit_check)
+    }
+
+    /// Asks the init system for the state of each unit. `may_be_restarting` is true until all
+    /// answers have arrived.
+    pub(super) fn check_units(&mut self, round: &mut Round<'_>) {
+        for (applied, run) in self.steps.iter().zip(&mut self.runs) {
+            if applied.step.unit().is_some() && run.is_working() {
+                run.progress.awaits_unit_check = true;
+                round.effects.steps.push((run.id, StepOrder::CheckUnit));
+            }
+        }
+    }
+
+    /// Whether a unit has failed because the init system took too long to stop it.
+    pub(super) fn has_overdue_unit(&self) -> bool {
+        let mut failed =
+            self.runs.iter().map(|run| &run.progress).filter(|it| it.failure.is_some());
+        failed.any(|progress| progress.transition == Some(UnitTransition::Stopping))
+    }
+
+    /// Whether the steps are stopping, and their time for that has run out.
+    pub(super) fn is_stop_overdue(&self, now: Moment) -> bool {
+        self.stop_by.is_some_and(|by| now.may_have_reached(by)) && !self.has_ended()
+    }
+
+    /// Whether a planned stop has had the service's whole `stop` time, and has not finished.
+    pub(super) fn has_overrun(&self, now: Moment) -> bool {
+        self.planned_end.is_some_and(|end| now.may_have_reached(end)) && !self.has_ended()
+    }
+
     pub(super) fn is_stopping(&self) -> bool {
         self.stop_by.is_some()
     }
@@ -153,7 +280,11 @@ impl Sequence {
 
     /// Begins a planned stop, which may take as long as the service's `stop` timeout.
     pub(super) fn stop_in_order(&mut self, now: Moment) {
-        self.stop(now.after(self.context.stop_time()));
+        let end = now.after(self.stop_time);
+        if !self.is_stopping() {
+            self.planned_end = Some(end);
+        }
+        self.stop(end);
     }
 
     /// Starts the next step, provided that the previous steps are working. All steps that have a
@@ -168,9 +299,21 @@ impl Sequence {
             return;
         }
 
-        let id = round.begin_run(StepOrder::Start(next.clone(), limits));
-        let progress = StepProgress::default();
-        self.runs.push(Run { id, progress, limits, was_ordered_to_stop: false });
+        self.runs.push(Run::begin(next, limits, round));
+    }
+
+    /// Starts each program again that has had a planned exit, once its processes are gone (R295).
+    fn respawn(&mut self, limits: Limits, round: &mut Round<'_>) {
+        for (applied, run) in self.steps.iter().zip(&mut self.runs) {
+            if run.has_planned_exit() && run.is_working() && run.progress.has_ended {
+                let service = &self.context.service;
+                let step = &applied.step;
+                let note =
+                    format!("service {service}: {step} exited with code 0; starting it again");
+                round.effects.notes.push(note);
+                *run = Run { is_respawning: true, ..Run::begin(applied, limits, round) };
+            }
+        }
     }
 
     /// Whether the records that allow cleaning up `step` after a crash exist, so that it may start.
@@ -183,9 +326,17 @@ impl Sequence {
 
     /// Updates the progress of each run from the observations of this round.
     pub(super) fn observe(&mut self, round: &Round<'_>) {
-        for run in &mut self.runs {
+        self.has_just_restarted = false;
+        for (applied, run) in self.steps.iter().zip(&mut self.runs) {
             if let Some(progress) = round.observed.steps.get(&run.id) {
-                run.progress.clone_from(progress);
+                self.has_just_restarted |= run.observe(progress, round.now);
+            }
+            run.limit_transition(&applied.step, self.stop_time, round.now);
+
+            // During maintenance, an operator may have asked the program to exit (R144).
+            if run.has_planned_exit() && round.situation.maintenance.is_none() {
+                run.progress.failure = None;
+                run.is_respawning = true;
             }
         }
         self.was_started |= self.is_started();
@@ -194,7 +345,8 @@ impl Sequence {
     /// Sends the stop deadlines to the running steps if they have changed. They are normally those
     /// in `lease`. If the sequence is stopping and has to finish earlier, its own deadline applies.
     ///
-    /// A stopping sequence also orders its last running step to stop.
+    /// A stopping sequence also orders its last running step to stop. Any other sequence replaces
+    /// the programs that have had a planned exit.
     pub(super) fn advance(&mut self, lease: Limits, round: &mut Round<'_>) {
         // Use the sequence's own stop deadline if it comes before the end of the lease.
         let limits = match self.stop_by {
@@ -204,6 +356,9 @@ impl Sequence {
             Some(_) | None => lease,
         };
         self.limits = Some(limits);
+        if !self.is_stopping() {
+            self.respawn(limits, round);
+        }
 
         // Update the deadlines of all running steps. When stopping, order only the most recently
         // started one to stop, so that the steps stop in reverse order.

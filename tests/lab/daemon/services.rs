@@ -2,6 +2,7 @@
 //! manage them.
 
 mod addresses;
+mod celery;
 mod cleanup;
 mod commands;
 mod findings;

@@ -4,5 +4,6 @@ mod deploys;
 mod order;
 mod secrets;
 mod steps;
+mod workers;
 
 use crate::support::services::*;

@@ -82,6 +82,7 @@ fn run_parses_its_own_flags_and_passes_everything_after_the_program_name_on() {
         role: RunWhile::Master,
         timeout: WaitLimit::Endless,
         grace: None,
+        stop_request: Default::default(),
         ending: Ending::Leave,
         containment: Containment::Preferred,
         job: None,

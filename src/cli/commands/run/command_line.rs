@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_config::wire::run_session::RunWhile;
+use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 use quorate_supervisor::{exec, run_supervisor};
 
 use super::{JobOptions, job, print, run};
@@ -20,6 +21,8 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
         option("wait", "TIME", "how long to wait for mastership (default: no limit)"),
         switch("no-wait", "exit with 75 at once if this node is not master"),
         option("grace", "TIME", "how long CMD may take to end after SIGTERM"),
+        option("signal", "NAME", "ask CMD to stop with this signal (default TERM)"),
+        option("signal-to", "WHOM", "processes that get it: all (default) or first"),
         switch("restart", "restart CMD when it ends or mastership returns"),
         option("while", "ROLE", "role of this node: master (default) or backup"),
         option("contain", "WHEN", "control group: auto (default) or require"),
@@ -30,10 +33,13 @@ pub(crate) const RUN: CommandSpec = CommandSpec {
     ],
     about: "Starts CMD as soon as this node is master. For a program that should always\n\
             run on the master, `quorate service add` is simpler.\n\n\
-            When mastership ends, CMD gets a SIGTERM. All its descendants are dead before\n\
-            another node can be master, even if this daemon is killed or hangs. `stop` in\n\
-            cluster.yaml limits the time for stopping. In a transfer, failback or\n\
-            shutdown, the master keeps its lease for --grace.\n\n\
+            When mastership ends, CMD and its descendants get a SIGTERM. All of them are\n\
+            dead before another node can be master, even if this daemon is killed or\n\
+            hangs. `stop` in cluster.yaml limits the time for stopping. In a transfer,\n\
+            failback or shutdown, the master keeps its lease for --grace.\n\n\
+            --signal replaces SIGTERM with INT, QUIT, HUP, USR1, USR2 or WINCH, also when\n\
+            this command forwards it. With --signal-to first, the descendants do not get\n\
+            the signal, so that a pool of workers can finish its tasks.\n\n\
             CMD must stay in the foreground: when CMD ends, its remaining descendants are\n\
             killed. Containers and services that another process starts for CMD are not\n\
             stopped. The environment has QUORATE_TERM (the fencing token), QUORATE_NODE,\n\
@@ -128,6 +134,7 @@ pub struct RunOptions {
     /// How long the program gets to stop before it is killed. The lease's deadline applies if it is
     /// earlier.
     pub grace: Option<Duration>,
+    pub stop_request: StopRequest,
     /// Whether to exit or to restart when the program exits or mastership ends.
     pub ending: Ending,
     /// Whether the program may run without a control group of its own.
@@ -192,9 +199,22 @@ impl RunOptions {
         let containment = args.choice("contain", &containments)?;
         let ending = if args.has("restart") { Ending::Restart } else { Ending::Leave };
 
+        let stop_request = stop_request(args)?;
         let cmd = std::mem::take(&mut args.operands);
-        Ok(Self { role, timeout, grace, ending, containment, job, cmd })
+        Ok(Self { role, timeout, grace, stop_request, ending, containment, job, cmd })
     }
+}
+
+/// Parses `--signal` and `--signal-to`.
+fn stop_request(args: &mut Args) -> Result<StopRequest, UsageError> {
+    let signal = match args.text("signal")? {
+        Some(name) => StopSignal::named(&name).ok_or_else(|| {
+            args.error(format!("--signal {name}: must be one of {}", StopSignal::names()))
+        })?,
+        None => StopSignal::default(),
+    };
+    let targets = [("all", SignalTarget::All), ("first", SignalTarget::First)];
+    Ok(StopRequest { signal, to: args.choice("signal-to", &targets)? })
 }
 
 /// The internal command that runs as the supervisor of the user's program.

@@ -436,6 +436,7 @@ impl<'a> RunClient<'a> {
             cmd: self.options.cmd.clone(),
             environment: environment.collect(),
             grace: self.grace(),
+            stop_request: self.options.stop_request,
             group: self.group,
             needs_cgroup: self.options.containment == Containment::Required,
         }

@@ -80,7 +80,7 @@ pub(super) fn parse_stop_or_start(args: &mut Args) -> Parsed {
 /// `since` comes from the master's clock. If that clock is behind, every run looks old, so the
 /// master must also have no failure of the service on record.
 pub(crate) fn steady_node(service: ServiceReport, now: &str) -> Option<String> {
-    let on_master = service.on(service.node.as_deref()?)?;
+    let on_master = service.on_master()?;
     if service.state != ServiceState::Running || on_master.last_failure.is_some() {
         return None;
     }

@@ -60,6 +60,18 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// Like `text`, but also accepts an integer or a boolean that is written in its usual form.
+    /// Another form, such as `True` or `0x10`, needs quotes, because a rewrite would change it.
+    pub(in crate::settings) fn exact_text(&self) -> Result<&'a str, ConfigError> {
+        if matches!(self.tree, YamlNode::Whole(_) | YamlNode::Switch(_))
+            && let Some(written) = self.source_text()
+            && written == self.literal()?
+        {
+            return Ok(written);
+        }
+        self.text()
+    }
+
     /// Like `literal`, but also accepts a fraction or a negative number, and returns it exactly as
     /// written in the file. That text is obtained from `hex`, which works for any unquoted number.
     pub fn literal_or_number(&self) -> Result<String, ConfigError> {
@@ -88,7 +100,11 @@ impl<'a> Field<'a> {
         if !is_number || self.is_committed() || !is_within_limit {
             return None;
         }
+        self.source_text()
+    }
 
+    /// Returns the value as it is written in the file.
+    fn source_text(&self) -> Option<&'a str> {
         let (spans, path) = self.source.spans(&self.path)?;
         // Use the source text only if the file really has this value at `path`. A value that comes
         // from a default or from normalization is not in the file, so any text at `path` would

@@ -1,7 +1,8 @@
 //! Tests of service files, and of the `KEY=VALUE` arguments that create and change them.
 
 use quorate_config::settings::service::{self, Service, Step};
-use quorate_config::settings::service_edit;
+use quorate_config::settings::{masks, service_edit};
+use quorate_protocol::runner::program::{SignalTarget, StopRequest, StopSignal};
 
 fn parse(text: &str) -> Service {
     service::parse("web", text, "web.yaml").unwrap_or_else(|why| panic!("{why}\n{text}"))
@@ -160,4 +161,49 @@ fn a_plausible_but_unknown_key_is_rejected_with_the_correct_key() {
         let refusal = service::parse("web", text, "web.yaml").unwrap_err().to_string();
         assert!(refusal.contains(expected), "{refusal}");
     }
+}
+
+#[test]
+fn the_keys_of_a_program_are_added_changed_and_removed_by_arguments() {
+    let added = set("", &["run.command=/w", "run.env.A=007", "run.env.B=b", "run.signal=sigint"]);
+    let changes = [
+        "run.env.B=",
+        "run.env.C=a, b: #c",
+        "run.env.D=[1]",
+        "run.env.E=1.10",
+        "run.signal_to=first",
+    ];
+    let service = parse(&set(&added, &changes));
+
+    let [Step::Command { setup, stop_request, .. }] = &service.run[..] else { panic!() };
+    let variables: Vec<_> = setup.env.iter().map(|(name, it)| format!("{name}={it}")).collect();
+    assert_eq!(variables, ["A=007", "C=a, b: #c", "D=[1]", "E=1.10"]);
+    assert_eq!(*stop_request, StopRequest { signal: StopSignal::Int, to: SignalTarget::First });
+}
+
+#[test]
+fn a_key_of_a_program_is_refused_if_it_would_not_work_as_written() {
+    parse("run: {command: [/w], env: {PORT: 80, DEBUG: true, EMPTY: ''}}");
+
+    for (step, reason) in [
+        ("command: [/w], env: {DEBUG: True}", "put it in quotes"),
+        ("command: [/w], env: {QUORATE_TERM: a}", "reserved"),
+        ("command: [/w], env: [A=b]", "run.env.NAME=VALUE"),
+        ("command: [/w], dir: srv", "not an absolute path"),
+        ("command: [/w], signal: STOP", "TERM, INT"),
+        ("unit: w, log: /l", "cannot be used together with `unit`"),
+        ("start: [/w], env_file: /e", "only a step with `command`"),
+    ] {
+        let error = service::parse("web", &format!("run: {{{step}}}"), "web.yaml").unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn a_password_in_env_is_masked() {
+    let text =
+        "run: {command: [/w], env: {DB_PASS: hunter2, DB: 'db://a:hunter2@b', QUEUE: orders}}";
+    let masked = masks::masked_service(text);
+    assert!(!masked.contains("hunter2") && masked.contains("orders"), "{masked}");
+    assert_eq!(masks::restored_service(&masked, text).as_deref(), Some(text));
 }

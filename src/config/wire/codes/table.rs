@@ -184,6 +184,9 @@ codes! {
             "A service does not work on this master. Its steps are restarted; after a second \
              failure mastership moves, unless the service has on_fail: alert.",
             "Read the reason in the message, and the log of the service runner.";
+        ServiceStopForced = "service-stop-forced" [warning]:
+            "A planned stop of a service did not finish within its stop time. Work may be lost.",
+            "Raise stop in the service file, or check that the program exits at its signal.";
         ServiceBlocked = "service-blocked" [warning]:
             "This node could not run a service, so it is master only if no other node can be.",
             "Run quorate service test NAME on this node.";
@@ -750,7 +753,7 @@ codes! {
              only a notice if the service then failed on the master too, and works again.",
             "Repair what quorate service test NAME shows there, then transfer mastership to it.";
         StartWouldFail = "start-would-fail":
-            "A node lacks a unit, a program or a user that the start of a service needs.",
+            "A node lacks a unit, program, file or user that the start of a service needs.",
             "Repair that on the node. The finding ends within seconds, without a reload.";
         NotReloaded = "not-reloaded":
             "A service file differs from what is in effect, or node.yaml has a mistake. The next \

@@ -25,8 +25,8 @@ pub enum Notice<'a> {
     /// This node has started to act as master, has had its lease extended, has begun to stop, or
     /// has finished stopping all its programs.
     Activity,
-    /// [`Driver::job_wait`] has changed.
-    Jobs,
+    /// [`Driver::job_wait`] or [`Driver::program_wait`] has changed.
+    StopWaits,
     /// [`Driver::shared_failures`] has changed.
     SharedFailures,
     /// The election state machine has reported events.
@@ -75,13 +75,13 @@ impl Core {
         }
     }
 
-    /// Sends `Notice::Jobs` if `job_wait` has changed. That is how long a planned stop would wait
-    /// for the running jobs.
-    pub(super) fn announce_jobs(&mut self) {
-        let job_wait = self.lease_holders.job_wait();
-        if self.announced_job_wait != job_wait {
-            self.announced_job_wait = job_wait;
-            self.notify(Notice::Jobs);
+    /// Sends `Notice::StopWaits` if a planned stop would wait for another time than before, either
+    /// for the running jobs or for the programs of `quorate run`.
+    pub(super) fn announce_stop_waits(&mut self) {
+        let waits = [self.lease_holders.job_wait(), self.lease_holders.program_wait()];
+        if self.announced_stop_waits != waits {
+            self.announced_stop_waits = waits;
+            self.notify(Notice::StopWaits);
         }
     }
 

@@ -47,7 +47,7 @@ impl Driver {
     pub(crate) fn set_stop_time(&self, id: HolderId, stop_time: Option<StopTime>) {
         let mut core = self.lock();
         core.lease_holders.set_stop_time(id, stop_time);
-        core.announce_jobs();
+        core.announce_stop_waits();
     }
 
     /// Records that the program `id` has disconnected or does not respond. The caller watches the
@@ -90,6 +90,16 @@ impl Driver {
     /// no job is running (R181).
     pub(crate) fn job_wait(&self) -> Option<Duration> {
         self.lock().lease_holders.job_wait()
+    }
+
+    /// Returns how long the programs of `quorate run` may take to stop, or `None` if no running
+    /// program has `--grace` (R297).
+    pub(crate) fn program_wait(&self) -> Option<Duration> {
+        self.lock().lease_holders.program_wait()
+    }
+
+    pub(crate) fn is_stopping_for_fault(&self) -> bool {
+        self.lock().lease_holders.is_draining_for_fault()
     }
 }
 

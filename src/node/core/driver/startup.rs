@@ -64,7 +64,7 @@ impl Driver {
             started_boot_ns: clock::now().boot_ns,
             lease_holders: LeaseHolders::default(),
             mailboxes: Mailboxes::default(),
-            announced_job_wait: None,
+            announced_stop_waits: [None; 2],
             won: None,
             fence: holder_record::FenceState::default(),
             subscribers: Vec::new(),

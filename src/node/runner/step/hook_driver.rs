@@ -32,8 +32,9 @@ use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
 use quorate_supervisor::hooks::messages::{HookCommand, HookExit, HookReport};
 
-use super::{LEASE_EXPIRED, Stage, StepHost, StepRun, Task};
+use super::{LEASE_EXPIRED, RequestedCheck, Stage, StepHost, StepRun, Task};
 use crate::runner::helper;
+use crate::runner::unit::UnitActivity;
 use crate::runner::unit_check::UnitCheck;
 
 /// The pause between two checks of a script or unit.
@@ -127,13 +128,17 @@ impl StepRun {
         // If they have changed since a skipped check, check at once.
         let is_urgent = self.unit_check.as_ref().is_some_and(|unit| unit.is_check_urgent(now));
         let Some(due_at) = self.next_check else { return };
-        if !is_urgent && !now.may_have_reached(due_at) {
+        let is_requested = self.requested_check.is_some();
+        if !is_urgent && !is_requested && !now.may_have_reached(due_at) {
             return;
         }
         self.next_check = None;
+        if is_requested {
+            self.requested_check = Some(RequestedCheck::Running);
+        }
 
         // Skip the check if the unit passed its previous check and has not changed since.
-        let has_passed = self.is_verified;
+        let has_passed = self.is_verified && !is_requested;
         let can_skip =
             self.unit_check.as_mut().is_some_and(|unit| unit.skip_due_check(has_passed, now));
         if can_skip {
@@ -210,8 +215,8 @@ impl StepRun {
         // line is a complete error message.
         let is_unit_fault =
             self.applied.step.unit().is_some() && end == HookExit::Code(helper::UNIT_FAULT);
-        let failure = problem.map(|problem| match last_line {
-            Some(reason) if is_unit_fault => reason,
+        let failure = problem.map(|problem| match &last_line {
+            Some(reason) if is_unit_fault => reason.clone(),
             Some(line) => format!("{} {problem}: {line}", task.event()),
             None => format!("{} {problem}", task.event()),
         });
@@ -224,7 +229,12 @@ impl StepRun {
                 self.begin_checks(now);
             }
             Task::Check => {
-                self.count_check(failure);
+                self.requested_check.take_if(|it| *it == RequestedCheck::Running);
+                if failure.is_none() && self.applied.step.unit().is_some() {
+                    self.follow_unit(last_line.as_deref().and_then(UnitActivity::parse));
+                } else {
+                    self.count_check(failure);
+                }
                 self.begin_checks(now);
             }
             Task::Stop | Task::Undo => {
@@ -249,6 +259,22 @@ impl StepRun {
         }
     }
 
+    /// Handles a check that has found no fault with the step's unit.
+    fn follow_unit(&mut self, activity: Option<UnitActivity>) {
+        match activity {
+            Some(UnitActivity::Running { start_time }) => {
+                self.unit_restarts.note_running(start_time);
+                self.count_check(None);
+            }
+            Some(UnitActivity::InTransition(seen)) => {
+                self.is_verified = false;
+                self.failed_checks = 0;
+                self.unit_restarts.note_transition(seen);
+            }
+            None => self.count_check(Some("its check reported no state".to_owned())),
+        }
+    }
+
     /// Counts the result of a check. The step is down after `CHECK_FAILURES_MAX` failures in a row,
     /// and recovers as soon as a check passes.
     fn count_check(&mut self, failure: Option<String>) {
@@ -261,6 +287,7 @@ impl StepRun {
 
         self.failed_checks += 1;
         if self.failed_checks >= CHECK_FAILURES_MAX {
+            self.unit_restarts.note_down();
             self.fail_by(FailureCause::WentDown, &why);
         }
     }

@@ -7,10 +7,12 @@ use quorate_config::settings::duration;
 use quorate_config::wire::environment;
 use quorate_config::wire::json::milliseconds;
 use quorate_protocol::runner::definition::{Role, Step};
+use quorate_supervisor::exec;
+use quorate_supervisor::handle::RunSpec;
 use quorate_supervisor::hooks::messages::HookSpec;
 
 use super::{StepHost, StepRun, Task};
-use crate::runner::helper;
+use crate::runner::{helper, program};
 
 /// The maximum time that a unit gets to stop before it is killed, in the cleanup after a failover.
 /// The limit is short, because the next master may already be running the same unit.
@@ -66,8 +68,26 @@ impl StepRun {
         })
     }
 
+    /// Returns how the program of a `command` step is run, or `None` for other kinds of step.
+    pub(super) fn run_spec(&self) -> Option<RunSpec> {
+        let Step::Command { setup, stop_request, .. } = &self.applied.step else { return None };
+        let mut environment = self.environment(Task::Start);
+        environment.push(program::setup_variable(setup));
+
+        Some(RunSpec {
+            cmd: command_line(&self.applied.step)?,
+            environment,
+            grace: None,
+            stop_request: *stop_request,
+            // Start the program in the runner's process group, not in a new one. The program will
+            // call `setsid`, which would fail if it were the leader of its own group.
+            group: exec::foreground(),
+            needs_cgroup: false,
+        })
+    }
+
     /// Returns the environment variables of the program for `task`.
-    pub(super) fn environment(&self, task: Task) -> Vec<(String, String)> {
+    fn environment(&self, task: Task) -> Vec<(String, String)> {
         let context = &self.applied.context;
         let is_master = context.role == Role::Master && matches!(task, Task::Start | Task::Check);
         let stop = match task {
@@ -88,6 +108,6 @@ impl StepRun {
 /// Returns the command line that the supervisor of a `command` step runs, or `None` for other kinds
 /// of step.
 pub(super) fn command_line(step: &Step) -> Option<Vec<OsString>> {
-    let Step::Command { command, user } = step else { return None };
+    let Step::Command { command, user, .. } = step else { return None };
     Some(helper::as_user(user.as_deref(), command).into_iter().map(OsString::from).collect())
 }

@@ -25,6 +25,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
+use quorate_protocol::runner::effects::UnitTransition;
 use quorate_supervisor::child_limits::is_spared_from_oom_killer;
 use quorate_system::cgroup::Cgroup;
 use quorate_system::clock::{Stopwatch, pause};
@@ -81,13 +82,31 @@ impl Unit<'_> {
 
     /// Checks that the unit and the parts that it starts are running.
     pub(super) fn verify(self) -> Result<(), UnitFault> {
-        let states = match self.init {
-            Init::Systemd => systemd::states(self.name)?,
-            Init::OpenRc => openrc::states(self.name)?,
-            Init::Runit => vec![(self.name.to_owned(), runit::state(self.name)?)],
-        };
+        self.expect_running(self.states()?)
+    }
 
-        for (name, state) in states {
+    /// Like `verify`, but a unit that the init system is stopping or restarting has no fault.
+    pub(super) fn activity(self) -> Result<UnitActivity, UnitFault> {
+        let states = self.states()?;
+        if let Some(transition) = states.iter().filter_map(|it| it.transition).min() {
+            return Ok(UnitActivity::InTransition(transition));
+        }
+
+        let start_time = states.iter().filter_map(|it| it.start_time).max().unwrap_or(0);
+        self.expect_running(states)?;
+        Ok(UnitActivity::Running { start_time })
+    }
+
+    fn states(self) -> Result<Vec<MemberState>, String> {
+        match self.init {
+            Init::Systemd => systemd::states(self.name),
+            Init::OpenRc => openrc::states(self.name),
+            Init::Runit => Ok(vec![runit::state(self.name)?]),
+        }
+    }
+
+    fn expect_running(self, states: Vec<MemberState>) -> Result<(), UnitFault> {
+        for MemberState { name, state, .. } in states {
             let state = match state {
                 UnitState::Running => continue,
                 UnitState::Stopped => "stopped",
@@ -226,6 +245,35 @@ impl Unit<'_> {
     }
 }
 
+/// The state of a unit that has no fault. The helper process prints it for the runner.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum UnitActivity {
+    /// `start_time` grows when the unit or a part is restarted on request. It is zero if the init
+    /// system does not show that.
+    Running {
+        start_time: u64,
+    },
+    InTransition(UnitTransition),
+}
+
+impl UnitActivity {
+    pub(super) fn line(self) -> String {
+        match self {
+            Self::Running { start_time } => format!("running since {start_time}"),
+            Self::InTransition(UnitTransition::Stopping) => "stopping".to_owned(),
+            Self::InTransition(UnitTransition::Starting) => "starting".to_owned(),
+        }
+    }
+
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        Some(match line {
+            "stopping" => Self::InTransition(UnitTransition::Stopping),
+            "starting" => Self::InTransition(UnitTransition::Starting),
+            _ => Self::Running { start_time: line.strip_prefix("running since ")?.parse().ok()? },
+        })
+    }
+}
+
 /// The reason why a unit could not be confirmed to be running.
 #[derive(Debug)]
 pub(super) enum UnitFault {
@@ -259,6 +307,17 @@ impl From<String> for UnitFault {
     fn from(why: String) -> Self {
         Self::Unknown(why)
     }
+}
+
+/// The state of a unit, or of one of its parts.
+struct MemberState {
+    name: String,
+    state: UnitState,
+    /// Set during an orderly stop or restart, but not while the init system handles a crash.
+    transition: Option<UnitTransition>,
+    /// When the unit was started, by a clock of the init system. `None` unless that start is known
+    /// to have been requested.
+    start_time: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -375,8 +434,8 @@ pub fn succeeds(argv: &[&str]) -> Result<bool, String> {
     command(argv).status().map(|status| status.success()).map_err(|it| cannot_run(argv[0], &it))
 }
 
-/// Runs a tool of the init system, and returns its exit status and output.
-fn capture(argv: &[&str]) -> Result<Output, String> {
+/// Runs a tool, such as one of the init system, and returns its exit status and output.
+pub(super) fn capture(argv: &[&str]) -> Result<Output, String> {
     command(argv).output().map_err(|error| cannot_run(argv[0], &error))
 }
 
@@ -389,7 +448,7 @@ fn cannot_run(program: &str, error: &io::Error) -> String {
 }
 
 /// Formats the exit status of a failed program, together with the first line of its output.
-fn failure_text(program: &str, output: &Output) -> String {
+pub(super) fn failure_text(program: &str, output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
     let line = text.lines().next().map(|line| format!(": {}", line.trim())).unwrap_or_default();
     format!("{program} ended with {}{line}", output.status)

@@ -10,9 +10,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
+use quorate_protocol::runner::effects::UnitTransition;
 use quorate_system::init::Init;
 use quorate_system::procfs::{Process, environment_of};
 use rustix::fs::{FlockOperation, flock};
@@ -20,9 +22,9 @@ use rustix::io::Errno;
 use rustix::process::Signal;
 
 use super::{
-    OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, depends_on_quorate, failure_text,
-    has_no_parts, missing, outlives, processes_in, signal_all, stamp, starts_at_boot, stdout,
-    succeeds,
+    MemberState, OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, depends_on_quorate,
+    failure_text, has_no_parts, missing, outlives, processes_in, signal_all, stamp, starts_at_boot,
+    stdout, succeeds,
 };
 
 // The exit codes of `rc-service NAME status` (openrc-run(8), sh/supervise-daemon.sh).
@@ -100,12 +102,48 @@ fn lock_file(name: &str) -> String {
 }
 
 /// Returns the states of the service and of each of its parts.
-pub(super) fn states(name: &str) -> Result<Vec<(String, UnitState)>, String> {
-    family(name)?.into_iter().map(|name| state(&name).map(|state| (name, state))).collect()
+pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
+    let mut states = Vec::new();
+    for name in family(name)? {
+        let state = state(&name)?;
+        states.push(MemberState {
+            state,
+            transition: transition(&name),
+            start_time: start_time(&name),
+            name,
+        });
+    }
+    Ok(states)
+}
+
+/// Returns the phase of a stop or start in progress. Without the lock or a process, the state is
+/// only left over from an `rc-service` that was killed.
+///
+/// The second half of a restart has no lock file, because OpenRC deletes that when the service has
+/// stopped (`rc_service_mark` in librc.c).
+fn transition(name: &str) -> Option<UnitTransition> {
+    if state_link(name, "stopping").is_symlink() && is_locked(name) {
+        return Some(UnitTransition::Stopping);
+    }
+
+    let is_starting = state_link(name, "starting").is_symlink()
+        && (is_locked(name) || processes(name).is_ok_and(|pids| !pids.is_empty()));
+    is_starting.then_some(UnitTransition::Starting)
+}
+
+/// Returns when OpenRC marked the service as started, in seconds since the Unix epoch. A respawn by
+/// supervise-daemon does not renew that mark.
+fn start_time(name: &str) -> Option<u64> {
+    state_link(name, "started").symlink_metadata().ok()?.ctime().try_into().ok()
+}
+
+/// Returns the path of the symlink that exists while the service is in `state`.
+fn state_link(name: &str, state: &str) -> PathBuf {
+    Path::new("/run/openrc").join(state).join(name)
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
-    Ok(states(name)?.iter().all(|(_, state)| *state == UnitState::Stopped))
+    Ok(states(name)?.iter().all(|it| it.state == UnitState::Stopped))
 }
 
 /// Returns the other services that start and stop together with the service `name` (its *parts*),
@@ -194,8 +232,9 @@ impl<'a> OpenRcStop<'a> {
         // First step: start the stop script.
         let Some(script) = self.scripts.get_mut(name) else {
             // OpenRC rejects a stop while the service is locked, and the stop command is run only
-            // once. So leave the command to a later call of this function, when the lock is free.
-            if is_locked(name) {
+            // once. So leave the command to a later call of this function, when the lock is free
+            // and no restart is in progress.
+            if is_locked(name) || !restart_commands(name)?.is_empty() {
                 return Ok(());
             }
 
@@ -224,7 +263,7 @@ impl UnitStop for OpenRcStop<'_> {
     /// Stops one service at a time. Each service is stopped before its dependencies.
     fn ask(&mut self) -> Result<(), String> {
         for name in family(self.name)? {
-            if state(&name)? != UnitState::Stopped {
+            if !has_stopped(&name)? {
                 self.advance_stop(&name)?;
                 return Err(format!("{name} has not stopped"));
             }
@@ -240,6 +279,14 @@ impl UnitStop for OpenRcStop<'_> {
 
 /// Kills the processes of one service. Succeeds if the service is stopped afterwards.
 fn kill(name: &str) -> Result<(), String> {
+    // Abort a restart or start that somebody else has requested, which would otherwise bring the
+    // service up after the lease has ended. At SIGTERM, openrc-run restores the service's earlier
+    // state and exits (`handle_signal` and `restore_state` in openrc-run.c).
+    signal_all(&restart_commands(name)?, Signal::TERM);
+    if transition(name) == Some(UnitTransition::Starting) {
+        signal_all(&processes(name)?, Signal::KILL);
+    }
+
     // Refuse to kill a running service that has no pid file, because OpenRC would not notice that
     // its process has died.
     //
@@ -258,8 +305,25 @@ fn kill(name: &str) -> Result<(), String> {
     signal_all(&processes(name)?, Signal::KILL);
     forget_if_crashed(name)?;
 
-    let has_stopped = state(name)? == UnitState::Stopped;
-    if has_stopped { Ok(()) } else { Err(format!("{name} has not stopped")) }
+    if has_stopped(name)? { Ok(()) } else { Err(format!("{name} has not stopped")) }
+}
+
+/// Returns whether the service is stopped, and not merely between the two halves of a restart.
+fn has_stopped(name: &str) -> Result<bool, String> {
+    Ok(restart_commands(name)?.is_empty() && state(name)? == UnitState::Stopped)
+}
+
+/// Returns the processes of `rc-service NAME restart`, which executes the service's script.
+fn restart_commands(name: &str) -> Result<Vec<i32>, String> {
+    let script = format!("/init.d/{name}");
+    processes_that(|pid| {
+        let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        let words: Vec<_> = line.split('\0').collect();
+        let [interpreter, path, arguments @ ..] = &words[..] else { return false };
+        interpreter.ends_with("/openrc-run")
+            && path.ends_with(&script)
+            && arguments.contains(&"restart")
+    })
 }
 
 /// Returns the service and its parts (the services that start and stop with it), in the order in
@@ -348,7 +412,7 @@ pub(super) fn traces(name: &str) -> Option<String> {
     }
 
     let files = shell_files(name).map(stamp);
-    let is_in = |state| Path::new("/run/openrc").join(state).join(name).is_symlink();
+    let is_in = |state| state_link(name, state).is_symlink();
     let states = STATE_DIRECTORIES.map(is_in);
 
     // For a started service, the fingerprint covers only the main daemon processes, because their
@@ -466,15 +530,7 @@ fn zap(name: &str) -> Result<(), String> {
 /// overwrites its environment.
 fn processes(name: &str) -> Result<Vec<i32>, String> {
     let mark = format!("RC_SVCNAME={name}").into_bytes();
-    let namespace_of = |who: &str| fs::read_link(format!("/proc/{who}/ns/pid")).ok();
-    let is_marked = |pid: &i32| {
-        environment_of(*pid).is_some_and(|it| it.contains(&mark))
-            && namespace_of(&pid.to_string()) == namespace_of("self")
-    };
-
-    let entries = fs::read_dir("/proc").map_err(|it| format!("cannot list the processes: {it}"))?;
-    let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let mut found: Vec<_> = pids.filter(is_marked).collect();
+    let mut found = processes_that(|pid| environment_of(pid).is_some_and(|it| it.contains(&mark)))?;
 
     for prefix in GROUP_PREFIXES {
         let group = Path::new("/sys/fs/cgroup").join(format!("{prefix}{name}"));
@@ -488,6 +544,16 @@ fn processes(name: &str) -> Result<Vec<i32>, String> {
         }
     }
     Ok(found)
+}
+
+/// Returns the processes in this PID namespace for which `matches` is true.
+fn processes_that(matches: impl Fn(i32) -> bool) -> Result<Vec<i32>, String> {
+    let namespace_of = |who: &str| fs::read_link(format!("/proc/{who}/ns/pid")).ok();
+    let is_local = |pid: i32| namespace_of(&pid.to_string()) == namespace_of("self");
+
+    let entries = fs::read_dir("/proc").map_err(|it| format!("cannot list the processes: {it}"))?;
+    let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    Ok(pids.filter(|pid| matches(*pid) && is_local(*pid)).collect())
 }
 
 /// Returns a value that OpenRC has recorded for the service, such as `pidfile`.

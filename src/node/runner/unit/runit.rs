@@ -11,6 +11,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use quorate_protocol::runner::effects::UnitTransition;
 use quorate_system::init::Init;
 use quorate_system::procfs::{Process, Snapshot, name_of};
 use rustix::fs::{Mode, OFlags, open};
@@ -18,8 +19,8 @@ use rustix::process::Signal;
 
 use self::old_session::Session;
 use super::{
-    KILLED_WITHIN, RUNIT_DIRECTORIES, UnitState, UnitStop, capture, failure_text, missing, repeat,
-    signal_all, starts_at_boot, stdout, succeeds,
+    KILLED_WITHIN, MemberState, RUNIT_DIRECTORIES, UnitState, UnitStop, capture, failure_text,
+    missing, repeat, signal_all, starts_at_boot, stdout, succeeds,
 };
 
 /// If a service's process is at least this many seconds old when `sv start` gives up, it has stayed
@@ -63,20 +64,32 @@ pub(super) fn log_file(name: &str) -> Option<PathBuf> {
 }
 
 /// Returns the state of the service. If `sv status` fails, the service counts as changing.
-pub(super) fn state(name: &str) -> Result<UnitState, String> {
+pub(super) fn state(name: &str) -> Result<MemberState, String> {
+    // runsv keeps no trace of whether a process has replaced a crashed one, or a restarted one.
+    let member = |state, transition| MemberState {
+        name: name.to_owned(),
+        state,
+        transition,
+        start_time: None,
+    };
+
     // A new runsv starts a second copy by itself, unless the service has a `down` file.
     let abandoned = abandoned_session(name)?;
     if let Some(session) = abandoned
         && !survivors(name, session)?.is_empty()
     {
-        return Ok(UnitState::Crashed);
+        return Ok(member(UnitState::Crashed, None));
     }
 
-    let state = status(name).map_or(UnitState::Changing, |line| state_in(&line));
+    let Ok(status_line) = status(name) else { return Ok(member(UnitState::Changing, None)) };
+    let state = state_in(&status_line);
     if state == UnitState::Running && abandoned.is_some() {
         record_session(name)?;
     }
-    Ok(state)
+
+    // `sv restart` and `sv down` set this flag until the process exits (`stopservice` in runsv.c).
+    let transition = status_line.contains("got TERM").then_some(UnitTransition::Stopping);
+    Ok(member(state, transition))
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {

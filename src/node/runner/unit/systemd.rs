@@ -36,8 +36,8 @@ use rustix::process::Signal;
 
 use self::properties::{Member, RESTARTS_WITH, STARTED_BY, STARTS, TIED, show};
 use super::{
-    JobOrder, OWN_UNITS, UnitState, UnitStop, capture, depends_on_quorate, has_no_parts, missing,
-    outlives, signal_all, stamp, starts_at_boot, succeeds,
+    JobOrder, MemberState, OWN_UNITS, UnitState, UnitStop, capture, depends_on_quorate,
+    has_no_parts, missing, outlives, signal_all, stamp, starts_at_boot, succeeds,
 };
 
 /// The interval at which `start` checks whether the unit's parts have finished starting.
@@ -71,10 +71,17 @@ pub(super) fn start(name: &str) -> Result<bool, String> {
 }
 
 /// Returns the states of the unit and of each part that must run together with it.
-pub(super) fn states(name: &str) -> Result<Vec<(String, UnitState)>, String> {
+pub(super) fn states(name: &str) -> Result<Vec<MemberState>, String> {
     let family = Family::of(name)?;
-    let parts = family.lasting_parts().map(|it| (it.name.clone(), it.state()));
-    Ok([(name.to_owned(), family.unit().state())].into_iter().chain(parts).collect())
+    let state_of = |name: &str, member: &Member| MemberState {
+        name: name.to_owned(),
+        state: member.state(),
+        transition: member.transition(),
+        start_time: member.requested_start_time(),
+    };
+
+    let parts = family.lasting_parts().map(|it| state_of(&it.name, it));
+    Ok([state_of(name, family.unit())].into_iter().chain(parts).collect())
 }
 
 pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
@@ -191,7 +198,10 @@ impl UnitStop for SystemdStop<'_> {
         let (idle, busy): (Vec<_>, Vec<_>) = family.members.iter().partition(|it| it.is_idle());
         let is_due = |member: &&Member| {
             let must_wait = !member.is_trigger() && busy.iter().any(|it| it.starts_after(member));
-            !member.is_deactivating() && !must_wait
+            // A unit that was deactivating before the first request may be restarting. The stop job
+            // then replaces the restart job (systemctl(1), --job-mode).
+            let has_stop_job = member.is_deactivating() && self.last.is_some();
+            !has_stop_job && !must_wait
         };
         stop(busy.iter().copied().filter(is_due), self.order)?;
 

@@ -2,7 +2,9 @@
 //! election, and logs an event for each notable change of a service.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
+use quorate_config::settings::duration;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::services::{LocalService, RunnerReport, RunnerUndo, ServiceState};
 
@@ -71,6 +73,7 @@ impl Services {
         for (name, new) in &current.services {
             let old = previous.services.get(name).unwrap_or(&unreported);
             let events = [
+                overrun_event(name, old, new),
                 state_change_event(name, old, new),
                 invalid_file_event(name, old, new),
                 blocked_event(name, old, new),
@@ -107,6 +110,17 @@ fn state_change_event(name: &str, old: &LocalService, new: &LocalService) -> Opt
         }
         ServiceState::Starting | ServiceState::Stopping => None,
     }
+}
+
+/// Returns an event if a planned stop has used up its time since the previous report (R298).
+fn overrun_event(name: &str, old: &LocalService, new: &LocalService) -> Option<DaemonEvent> {
+    if old.overrun_stop_ms.is_some() {
+        return None;
+    }
+
+    let allowed = duration::show(Duration::from_millis(new.overrun_stop_ms?));
+    let text = format!("did not stop within {allowed}, and is stopped by force");
+    Some(service_event(Code::ServiceStopForced, name, &text))
 }
 
 /// Returns an event if the service file has an error that the previous report did not have.

@@ -215,6 +215,13 @@ impl LeaseHolders {
         self.acting().filter_map(LeaseHolder::job_grace).max()
     }
 
+    /// Returns the longest `--grace` of the programs that run under `quorate run`, apart from jobs.
+    pub fn program_wait(&self) -> Option<Duration> {
+        let programs =
+            self.acting().filter(|it| matches!(it.stop_time, Some(StopTime::Program(_))));
+        programs.filter_map(LeaseHolder::program_grace).max()
+    }
+
     /// Returns the longest time that any program, job or service may take to stop. Holders that
     /// still wait for the lease are included.
     pub fn longest_grace(&self) -> Duration {
@@ -229,6 +236,11 @@ impl LeaseHolders {
     /// (R181).
     pub fn awaits_jobs(&self) -> bool {
         self.stopping.and_then(|stopping| stopping.drain).is_some_and(|drain| drain.awaits_jobs)
+    }
+
+    /// Returns whether a planned end is in progress because this node has a fault.
+    pub fn is_draining_for_fault(&self) -> bool {
+        self.stopping.and_then(|stopping| stopping.drain).is_some_and(|drain| drain.is_fault)
     }
 
     /// Returns the kind of holder that a planned end is waiting for, with that holder's time limit.

@@ -17,9 +17,9 @@ use crate::runner::effects::{DaemonOrder, Observations};
 use crate::runner::lease::Lease;
 use crate::runner::messages::{RunnerPhase, RunnerReport, RunnerUndo};
 use crate::runner::mutant::{RunnerRule, keeps};
-use crate::runner::service::ServiceRun;
+use crate::runner::service::{ServiceRun, StopGroup};
 
-/// The time that is added to the longest `stop` timeout when the runner tells the daemon how long a
+/// The time that is added to the `stop` timeouts when the runner tells the daemon how long a
 /// planned stop may take. It leaves time to stop a step by force if its `stop` times out.
 const GRACE_EXTRA: Duration = Duration::from_secs(5);
 
@@ -50,8 +50,7 @@ impl Machine {
                 .services
                 .values()
                 .all(|service| service.cleanup.is_idle() && service.knows_health());
-        let longest_stop = self.services.values().filter_map(ServiceRun::stop_time).max();
-        let grace = longest_stop.map(|stop| stop + GRACE_EXTRA);
+        let grace = self.stop_time().map(|stop| stop + GRACE_EXTRA);
 
         // Send each message only if the connected daemon has not already received the same content.
         let Some(session) = &mut self.session else { return };
@@ -71,6 +70,20 @@ impl Machine {
             session.report = Some(report.clone());
             self.effects.daemon.push(DaemonOrder::Report(report));
         }
+    }
+
+    /// Returns how long the groups of services may take to stop, one after the other (R297).
+    /// Returns `None` if no service has steps or anything to wait for.
+    fn stop_time(&self) -> Option<Duration> {
+        let (first, later): (Vec<_>, Vec<_>) =
+            self.services.values().partition(|it| it.stop_group() == StopGroup::WithoutAddress);
+
+        let mut first_time = first.into_iter().filter_map(ServiceRun::stop_time).max();
+        if !later.is_empty() {
+            first_time = first_time.max(self.situation.program_wait_ms.map(Duration::from_millis));
+        }
+        let later_time = later.into_iter().filter_map(ServiceRun::stop_time).max();
+        first_time.into_iter().chain(later_time).reduce(Duration::saturating_add)
     }
 
     /// Whether the runner may end its lease. It keeps the lease until every `stop` has been tried,

@@ -52,7 +52,7 @@ use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{Environment, FoundRecord, StepRecord};
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
-use crate::runner::service::ServiceRun;
+use crate::runner::service::{ServiceRun, StopGroup};
 
 /// The role whose steps this node should run, with the term and the name of the master.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -283,6 +283,7 @@ impl Machine {
         self.note_leftovers(observed);
 
         loop {
+            let stopping_group = self.stopping_group(now);
             self.with_round(observed, now, |services, round| {
                 for service in services.values_mut() {
                     service.advance(round);
@@ -290,14 +291,16 @@ impl Machine {
             });
 
             // Another service may be able to start if a slow start has just succeeded, or if a step
-            // or address has just been released. In that case, repeat the loop.
+            // or address has just been released. Or it may be the turn of the next services to
+            // stop. In these cases, repeat the loop.
             //
             // If there are effects, however, return them first. The caller executes them, and calls
             // `advance` again with new observations.
             let has_finished_start = self.retry_after_slow_starts();
             let have_leftovers_changed = self.note_leftovers(observed);
             let may_start_more = has_finished_start || have_leftovers_changed;
-            if !may_start_more || !self.effects.is_empty() {
+            let may_stop_more = self.stopping_group(now) != stopping_group;
+            if !(may_start_more || may_stop_more) || !self.effects.is_empty() {
                 break;
             }
         }
@@ -496,6 +499,7 @@ impl Machine {
             now,
             duty,
             lease: self.lease.map(|lease| lease.limits),
+            stopping_group: self.stopping_group(now),
             situation,
             observed,
             recorded: &self.files.recorded.steps,
@@ -506,6 +510,28 @@ impl Machine {
         };
 
         work(&mut self.services, &mut round);
+    }
+
+    /// Returns the group of services whose turn it is to stop, or `None` if mastership is not
+    /// ending in a planned way (R297).
+    fn stopping_group(&self, now: Moment) -> Option<StopGroup> {
+        let lease = self.lease.filter(|lease| !lease.is_lost(now))?;
+        if !lease.is_ending && self.exit != Some(Exit::Now) {
+            return None;
+        }
+
+        // The programs of `quorate run` stop only when the daemon ends the lease.
+        let earliest = if lease.is_ending && self.situation.program_wait_ms.is_some() {
+            StopGroup::WithoutAddress
+        } else {
+            let awaited = self.services.values().filter(|it| it.delays_later_groups(now));
+            awaited.map(ServiceRun::stop_group).min()?
+        };
+
+        // An outage must not wait for two stops in a row, so all steps then stop side by side.
+        let is_outage = self.situation.is_stopping_for_fault
+            || self.services.values().any(ServiceRun::is_failing);
+        Some(if is_outage { earliest.max(StopGroup::AddressAndSteps) } else { earliest })
     }
 
     /// Returns the role whose steps should currently run, if any.

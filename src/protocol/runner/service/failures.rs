@@ -43,7 +43,7 @@ use crate::data::text::{REASON_BYTES_MAX, one_line};
 use crate::data::time::as_ms;
 use crate::data::types::Moment;
 use crate::runner::definition::{Role, Step};
-use crate::runner::effects::{FailureCause, ProbeState};
+use crate::runner::effects::{FailureCause, ProbeState, UnitTransition};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::FailedRun;
 use crate::runner::round::Round;
@@ -63,26 +63,41 @@ impl ServiceRun {
     /// Stops the steps if a step or a check has failed. During maintenance a service that went down
     /// is left alone, because an operator may have stopped it by hand (R144).
     pub(super) fn stop_if_failed(&mut self, sequence: &mut Sequence, round: &mut Round<'_>) {
-        let failed_check = match &self.observed.checks {
-            Some(ProbeState::Fails(why)) => Some(format!("check {why}")),
-            Some(ProbeState::Passes | ProbeState::Inconclusive(_) | ProbeState::Unknown) | None => {
-                None
-            }
-        };
-        let failed_step = sequence.failures().next().map(|it| it.message.clone());
-        let Some(why) = failed_step.or(failed_check) else { return };
+        let Some(why) = self.failure_of(sequence) else { return };
 
         let may_be_stopped_by_hand = round.situation.maintenance.is_some()
             && sequence.was_started
             && sequence.has_runs()
-            && sequence.failures().all(|it| it.cause == FailureCause::WentDown)
+            && sequence
+                .failures()
+                .all(|it| matches!(it.cause, FailureCause::WentDown | FailureCause::CleanExit))
             && keeps(RunnerRule::MaintenanceLeavesDown);
         if may_be_stopped_by_hand {
             self.left_down = Some(format!("not restarted during maintenance: {why}"));
-        } else {
-            self.note_failure(sequence, why, round);
-            sequence.stop(round.now.after(sequence.context.stop_time().min(FAILED_STOP_MAX)));
+            return;
         }
+
+        self.note_failure(sequence, why, round);
+        if sequence.has_overdue_unit() {
+            self.note_overrun(sequence, round.now);
+        }
+
+        // A step may have failed because it needs a unit that the init system is stopping. That
+        // unit keeps its time to stop (R296).
+        if sequence.transition() == Some(UnitTransition::Stopping) {
+            sequence.stop_in_order(round.now);
+        } else {
+            sequence.stop(round.now.after(sequence.stop_time.min(FAILED_STOP_MAX)));
+        }
+    }
+
+    /// Returns the error message if a step of `sequence` or a check has failed.
+    pub(super) fn failure_of(&self, sequence: &Sequence) -> Option<String> {
+        if let Some(failure) = sequence.failures().next() {
+            return Some(failure.message.clone());
+        }
+        let Some(ProbeState::Fails(why)) = &self.observed.checks else { return None };
+        Some(format!("check {why}"))
     }
 
     /// Records a failure of the service, schedules its restart, and decides whether the failure

@@ -8,6 +8,8 @@
 //! | module | job |
 //! |---|---|
 //! | `failures` | counts failures, delays restarts, and detects recovery |
+//! | `restart_in_place` | excuses the checks while a single step restarts |
+//! | `planned_stop` | orders the services in a planned stop, and notices one that takes too long |
 //! | `foreign_steps` | stops steps that this state machine has not started |
 //! | `report` | builds the service's part of the report to the daemon |
 //!
@@ -18,7 +20,7 @@
 //! | `None` | `None` | the service is idle, stopped or deleted |
 //! | a role | `None` | the role needs no sequence, or the start has to wait (see `start_wanted`) |
 //! | a role | same role, term and steps | the steps start or run, or stop for a restart |
-//! | anything else | `Some` | the old steps are stopping |
+//! | anything else | `Some` | the old steps are stopping, or wait for their turn to stop |
 //!
 //! There is at most one sequence, so the steps of a new role start only after the old sequence has
 //! ended. Steps whose `stop` has not succeeded by then move to `cleanup`.
@@ -26,6 +28,8 @@
 //! `keeps(rule)` is a switch for mutation tests. Read it as `true`.
 
 mod failures;
+mod restart_in_place;
+mod planned_stop;
 mod foreign_steps;
 mod report;
 
@@ -33,6 +37,9 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use core::time::Duration;
 
+use self::planned_stop::Overrun;
+pub(super) use self::planned_stop::StopGroup;
+use self::restart_in_place::CheckHistory;
 use crate::data::types::Moment;
 use crate::runner::cleanup::{Cleanup, master_term};
 use crate::runner::definition::{Definition, Role};
@@ -111,6 +118,11 @@ pub(super) struct ServiceRun {
     /// Whether a failure of the `health` probes was discarded, and they have no new result yet. The
     /// service is reported as starting meanwhile (R294).
     is_rechecking_health: bool,
+    check_history: CheckHistory,
+    /// Whether the service was failing when mastership began to end. Cleared with the lease.
+    has_failed_before_stop: bool,
+    /// The last planned stop, if it took too long and has ended only recently (R298).
+    overrun: Option<Overrun>,
     master_failures: Failures,
     backup_failures: Failures,
     /// The failure message of a service that is down and is not restarted because of maintenance
@@ -142,7 +154,8 @@ pub(super) struct ServiceRun {
     rerun: Rerun,
     /// The state in the last report to the daemon.
     state: ServiceState,
-    /// When `state` last changed, in milliseconds since the Unix epoch.
+    /// When `state` last changed, in milliseconds since the Unix epoch. The next report replaces
+    /// zero with the current time.
     since_ms: u64,
 }
 
@@ -165,6 +178,7 @@ impl ServiceRun {
             self.recheck_failed_health(round);
         }
         self.note_shared_failure(round);
+        self.overrun.take_if(|overrun| round.now.may_have_reached(overrun.reported_until));
 
         // First stop what should not be running.
         if let Some(sequence) = self.sequence.take() {
@@ -219,6 +233,9 @@ impl ServiceRun {
         let may_run = self.definition.is_some() && !self.is_stopped;
         let wanted = if may_run { round.duty.map(|duty| (duty.role, duty.term)) } else { None };
 
+        let is_mastership_ending = round.lease.is_some() && round.duty.is_none();
+        self.has_failed_before_stop = is_mastership_ending && self.is_failing();
+
         if wanted != self.wanted {
             self.wanted = wanted;
             self.is_on_trial = self.failed_run.is_some();
@@ -252,10 +269,21 @@ impl ServiceRun {
         let now = round.now;
         let role = sequence.context.role;
 
-        let is_wanted = self.wanted == Some((role, sequence.context.term))
-            && self.definition.as_ref().is_some_and(|it| sequence.has_steps(it.steps(role)));
-        if !is_wanted {
+        if !sequence.is_stopping() {
+            self.excuse_checks(&mut sequence, round);
+        }
+
+        // A service that fails while it waits for its turn stops here as planned. The failure is
+        // not recorded, because the service may have needed another one that has stopped (R297).
+        let may_run = self.wanted == Some((role, sequence.context.term))
+            || self.may_await_turn(&sequence, round);
+        let is_current =
+            self.definition.as_ref().is_some_and(|it| sequence.has_steps(it.steps(role)));
+        if !may_run || !is_current {
             sequence.stop_in_order(now);
+        }
+        if sequence.has_overrun(now) {
+            self.note_overrun(&sequence, now);
         }
 
         let limits = limits(role, round);
@@ -328,7 +356,8 @@ impl ServiceRun {
     /// planned stop of the steps, but released at once if the lease is lost.
     fn order_addresses(&self, round: &mut Round<'_>) {
         let ServiceObservation { has_new_addresses, holds_addresses, .. } = self.observed;
-        let is_stopping = self.master_sequence().is_some_and(Sequence::is_stopping);
+        let is_stopping =
+            self.master_sequence().is_some_and(Sequence::is_stopping) || self.awaits_turn();
 
         // An address without an expiry time outlasts the lease. Before it is added, the cluster's
         // replicated state must therefore say that this node may have to clean up (R133). If
@@ -458,6 +487,9 @@ impl ServiceRun {
         if self.failed_run.as_ref().is_some_and(|run| run.digest != new.digest) {
             self.failed_run = None;
         }
+        if let Some(sequence) = &mut self.sequence {
+            sequence.adopt_stop_time(&new);
+        }
         if let Some(old) = &old {
             self.cleanup.note_change(old, &new);
         }
@@ -484,6 +516,7 @@ impl ServiceRun {
         // Otherwise the service might be running again by the next report, and its state would seem
         // unchanged.
         self.state = ServiceState::Stopping;
+        self.since_ms = 0;
     }
 
     fn failures(&mut self, role: Role) -> &mut Failures {
@@ -513,9 +546,9 @@ impl ServiceRun {
         self.state == ServiceState::Failed
     }
 
-    /// Whether all steps have started, and the checks pass.
+    /// Whether all steps have started, no unit is being restarted, and the checks pass.
     fn works(&self) -> bool {
-        self.is_started()
+        self.sequence.as_ref().is_some_and(|it| it.is_started() && it.transition().is_none())
             && matches!(
                 self.observed.checks,
                 Some(ProbeState::Passes | ProbeState::Inconclusive(_))
@@ -592,7 +625,7 @@ impl ServiceRun {
         // their stop time and that of the current file.
         let running = self.master_sequence().filter(|it| it.has_runs());
         let defined = self.definition.as_ref().filter(|it| !it.run.is_empty());
-        running.map(|it| it.context.stop_time()).max(defined.map(|it| it.stop))
+        running.map(|it| it.stop_time).max(defined.map(|it| it.stop))
     }
 
     pub(super) fn next_wake(&self, now: Moment) -> Option<Moment> {
@@ -601,6 +634,7 @@ impl ServiceRun {
             self.cleanup.next_wake(),
             self.master_failures.restart_at,
             self.backup_failures.restart_at,
+            self.overrun.map(|overrun| overrun.reported_until),
             self.trial_end().filter(|end| !now.may_have_reached(*end)),
         ];
         all.into_iter().flatten().reduce(Moment::earliest)

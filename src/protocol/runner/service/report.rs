@@ -9,7 +9,7 @@ use super::ServiceRun;
 use crate::data::time::as_ms;
 use crate::runner::cleanup::master_term;
 use crate::runner::definition::{Definition, Role, Step};
-use crate::runner::effects::ProbeState;
+use crate::runner::effects::{ProbeState, UnitTransition};
 use crate::runner::leftovers::Leftover;
 use crate::runner::messages::{HAS_MISTAKE, LocalService, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
@@ -58,6 +58,8 @@ impl ServiceRun {
             trial_ms: self.trial_time().map(as_ms),
             is_starting: obstacle.is_none() && store_failure.is_none() && self.is_starting(),
             has_failed_run: obstacle.is_none() && failed_run_obstacle.is_some(),
+            has_failed_before_stop: self.has_failed_before_stop,
+            overrun_stop_ms: self.overrun.map(|overrun| as_ms(overrun.allowed)),
             has_failed_stop: self.cleanup.failed().next().is_some(),
             awaits_stop: master_term(self.cleanup.steps()).is_some(),
             runs_after_failed_stop: self.last_failed_stop().is_some()
@@ -97,7 +99,7 @@ impl ServiceRun {
 
     /// Returns why the service cannot work on this node, apart from an earlier failure in
     /// `failed_run`.
-    fn obstacle(&self) -> Option<String> {
+    pub(super) fn obstacle(&self) -> Option<String> {
         // A failed `stop` always disqualifies this node as master. The other problems below are
         // ignored if the service is stopped cluster-wide.
         let failed_stop = self.cleanup.failed().next().map(|(_, why)| why.to_owned());
@@ -130,12 +132,14 @@ impl ServiceRun {
 
     /// Returns the state to report, provided that the service has not failed on this master.
     fn progress(&self) -> ServiceState {
-        if self.is_master() {
+        if let Some(sequence) = self.master_sequence()
+            && (sequence.is_stopping() || sequence.transition() == Some(UnitTransition::Stopping))
+        {
+            return ServiceState::Stopping;
+        }
+        if self.is_master() || self.awaits_turn() {
             let is_running = self.works() && !self.is_rechecking_health;
             return if is_running { ServiceState::Running } else { ServiceState::Starting };
-        }
-        if self.master_sequence().is_some() {
-            return ServiceState::Stopping;
         }
 
         let is_cleaned_up = self.sequence.is_none() && self.cleanup.is_empty();

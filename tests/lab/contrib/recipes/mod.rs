@@ -22,6 +22,8 @@ mod service_hook;
 mod unit_cost;
 mod unit_logs;
 mod unit_parts;
+mod unit_restarts;
+mod worker_files;
 
 use std::fs;
 use std::os::unix::fs::symlink;

@@ -18,7 +18,10 @@ const COUNT_PROCESSES: &str = "#!/bin/sh\nfirst=$(sh -c 'echo $$')\nsleep 18\n\
 
 /// Returns a single-node cluster whose service `shop` runs the unit `app`. `define` must create
 /// that unit.
-fn machine_with_unit(init: &'static str, define: impl FnOnce(&Machine)) -> Option<Machine> {
+pub(super) fn machine_with_unit(
+    init: &'static str,
+    define: impl FnOnce(&Machine),
+) -> Option<Machine> {
     let machine = Machine::alone(init)?;
     machine.must("ip link set lo up");
     machine.must(&format!("quorate init-files {init} --root /"));
@@ -30,7 +33,7 @@ fn machine_with_unit(init: &'static str, define: impl FnOnce(&Machine)) -> Optio
     Some(machine)
 }
 
-fn await_running(machine: &Machine) {
+pub(super) fn await_running(machine: &Machine) {
     eventually("the unit runs", || {
         machine.count("app") == 1
             && machine.run("quorate status").stdout.contains("shop running on alpha")

@@ -447,3 +447,34 @@ fn a_health_probe_that_may_depend_on_the_service_address_causes_a_warning() {
         }
     }
 }
+
+/// R297
+#[test]
+fn the_addresses_stay_while_a_program_of_quorate_run_uses_its_grace() {
+    let Some((scene, old)) = AddressCluster::start(BOTH) else { return };
+    let services = &scene.services;
+    let node = services.node(old);
+    let log = |name| File::create(services.file(name)).unwrap();
+
+    // At SIGINT, the program logs its `stop`, and then hangs while the file `slow-a-` exists.
+    let step = services.file("step").display().to_string();
+    let script = format!(
+        "trap 'QUORATE_EVENT=stop exec {step} a' INT; {step} b; while sleep 0.1; do :; done"
+    );
+    let flags = ["run", "--grace", "5m", "--signal", "INT", "--signal-to", "first"];
+    services.order("slow-a-");
+    let mut line = node.line(&flags);
+    line.extend(["--", "sh", "-c", &script].map(Into::into));
+    let _program = Running::start(&node.prefix, line, log("run.log"));
+    services.take_steps(old, 1);
+    services.cluster.let_run_for(services.name(old), 1000);
+
+    let _transfer =
+        node.start_words(&["transfer", services.name((old + 1) % 3)], log("transfer.log"));
+    assert_eq!(services.take_steps(old, 1), ["A a stop"]);
+    scene.run(CLIENT, &format!("ping -q -c 3 -w 60 {}", ADDRESSES[0]));
+    assert!(scene.has(old, ADDRESSES[0]));
+
+    std::fs::remove_file(services.file("slow-a-")).unwrap();
+    assert_eq!(scene.await_holder(old), (old + 1) % 3);
+}

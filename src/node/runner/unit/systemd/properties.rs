@@ -7,7 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use quorate_protocol::runner::definition::PLANNED_EXIT_AFTER;
+use quorate_protocol::runner::effects::UnitTransition;
 use quorate_system::cgroup;
 use quorate_system::procfs::Snapshot;
 
@@ -26,7 +29,8 @@ pub(super) const RESTARTS_WITH: [&str; 4] = ["Requires", "Requisite", "BindsTo",
 /// The remaining properties that `show` queries, in addition to the lists of related units.
 const OTHER_PROPERTIES: &str = "Id,LoadState,ActiveState,UnitFileState,FragmentPath,Job,After,\
     CanStop,Type,RemainAfterExit,ExecStart,ExecStop,ControlPID,ControlGroup,Slice,\
-    ConditionResult,ConditionTimestampMonotonic";
+    ConditionResult,ConditionTimestampMonotonic,SubState,Result,NRestarts,\
+    ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic";
 /// The properties that give a unit a view of the file system that differs from the host's
 /// (systemd.exec(5)).
 const OWN_FILES: [&str; 6] = [
@@ -101,6 +105,47 @@ impl Member {
             "inactive" | "failed" => UnitState::Stopped,
             _ => UnitState::Changing,
         }
+    }
+
+    /// Returns the phase of an orderly stop or restart. A request creates a job, whereas a unit
+    /// whose process has crashed deactivates without one.
+    pub(super) fn transition(&self) -> Option<UnitTransition> {
+        if self.get("SubState").starts_with("auto-restart") {
+            return self.has_planned_exit().then_some(UnitTransition::Starting);
+        }
+        if !self.has_job() {
+            return None;
+        }
+
+        match self.get("ActiveState") {
+            "deactivating" => Some(UnitTransition::Stopping),
+            // In a restart of several units, a unit is inactive until it is its turn to start.
+            "inactive" => Some(UnitTransition::Starting),
+            "activating" if self.is_start_requested() => Some(UnitTransition::Starting),
+            _ => None,
+        }
+    }
+
+    /// Returns when the unit became active, unless `Restart=` has caused that start.
+    pub(super) fn requested_start_time(&self) -> Option<u64> {
+        if self.is_start_requested() { self.number("ActiveEnterTimestampMonotonic") } else { None }
+    }
+
+    /// `NRestarts` counts the starts by `Restart=`, and a requested start resets it.
+    fn is_start_requested(&self) -> bool {
+        self.number("NRestarts").is_none_or(|count| count == 0)
+    }
+
+    /// Returns whether the unit's program has just exited successfully after a long run (R295).
+    fn has_planned_exit(&self) -> bool {
+        let entered = self.number("ActiveEnterTimestampMonotonic").unwrap_or(0);
+        let exited = self.number("ActiveExitTimestampMonotonic").unwrap_or(0);
+        let ran_for = Duration::from_micros(exited.saturating_sub(entered));
+        self.get("Result") == "success" && ran_for >= PLANNED_EXIT_AFTER
+    }
+
+    fn number(&self, key: &str) -> Option<u64> {
+        self.get(key).parse().ok()
     }
 
     /// Returns whether a start or stop job is queued or running for the unit.

@@ -37,6 +37,7 @@ mod oracles;
 mod availability;
 mod renames;
 mod handovers;
+mod workers;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

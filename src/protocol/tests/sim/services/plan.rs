@@ -51,7 +51,7 @@ pub(super) struct Plan {
     /// machine.
     pub(super) web_needs_disk: bool,
     /// Whether the `disk` service has an IP address.
-    has_address: bool,
+    pub(super) has_address: bool,
 }
 
 impl Plan {
@@ -175,5 +175,10 @@ pub(super) fn script(start: &str, stop: &str) -> Step {
 }
 
 fn command(program: &str) -> Step {
-    Step::Command { command: vec![program.into()], user: None }
+    Step::Command {
+        command: vec![program.into()],
+        user: None,
+        setup: Default::default(),
+        stop_request: Default::default(),
+    }
 }

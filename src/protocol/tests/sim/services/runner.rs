@@ -230,8 +230,8 @@ impl Runner {
             ServiceOrder::ReleaseAddresses => service.holds_addresses = false,
             ServiceOrder::StartChecks { .. } => service.checks = Some(ProbeState::Passes),
             ServiceOrder::StopChecks => service.checks = None,
-            // Simulated health results are always current, so there is nothing to restart.
-            ServiceOrder::RestartHealth => {}
+            // Simulated results are always current, so there is nothing to restart.
+            ServiceOrder::RestartHealth | ServiceOrder::RestartChecks => {}
             ServiceOrder::WatchUnits(units) => service.running_units = Some(units.clone()),
             ServiceOrder::StopWatchingUnits => service.running_units = None,
         }

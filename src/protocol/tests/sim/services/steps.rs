@@ -120,6 +120,8 @@ pub(super) struct Resources {
     web_fails_after: Duration,
     /// How long the disk takes to stop.
     stop_takes: Duration,
+    /// How much longer than other steps the command of `web` takes to stop.
+    pub(super) drain_takes: Duration,
 }
 
 /// All step supervisors and resources of one machine.
@@ -177,6 +179,17 @@ impl Steps {
         self.has_changed = true;
     }
 
+    /// Makes the command of `web` exit by itself, if it is running.
+    pub(super) fn exit_command(&mut self, cause: FailureCause) {
+        let mut started = self.supervisors.iter_mut().filter(|it| it.stage == Stage::Started);
+        let command = started.find(|it| Resource::of(&it.applied.step) == Resource::Command);
+        let Some(supervisor) = command else { return };
+
+        supervisor.progress.failure = Some(failure(cause));
+        supervisor.stage = Stage::Ended;
+        self.set_by_hand(Resource::Command, false);
+    }
+
     /// Returns the progress of each step of the current runner.
     pub(super) fn observe(&self) -> BTreeMap<RunId, StepProgress> {
         let mut observed = BTreeMap::new();
@@ -210,6 +223,8 @@ impl Steps {
                 (StepOrder::SetLimits(limits), Some(running)) => running.limits = Some(limits),
                 (StepOrder::Stop, Some(running)) => running.wants_stop = true,
                 (StepOrder::Abandon, Some(running)) => running.stage = Stage::Ended,
+                // The state of a simulated unit is always current.
+                (StepOrder::CheckUnit, Some(_)) => {}
                 // The order is for a supervisor that has already exited.
                 (_, None) => {}
             }
@@ -384,10 +399,14 @@ impl Supervisor {
         Stage::Starting(now.after(takes))
     }
 
-    /// Returns how long the step's `stop` takes. Only releasing a disk that is set up can be slow.
-    /// A misspelled `stop` fails quickly.
+    /// Returns how long the step's `stop` takes. Only the command, and releasing a disk that is set
+    /// up, can be slow. A misspelled `stop` fails quickly.
     fn stop_duration(&self, resources: &Resources) -> Duration {
         let resource = Resource::of(&self.applied.step);
+        if resource == Resource::Command {
+            return QUICK + resources.drain_takes;
+        }
+
         let releases_disk =
             resource == Resource::Disk && resources.held[resource as usize] && !self.has_typo();
         if releases_disk { resources.stop_takes } else { QUICK }

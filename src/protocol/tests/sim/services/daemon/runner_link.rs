@@ -182,6 +182,7 @@ impl Daemon {
             confirmation: self.record().confirmation(&status.node),
             expects_record: files.has_cleanup_marker,
             job_wait_ms: self.lease_holders.job_wait().map(|wait| wait.as_millis() as u64),
+            is_stopping_for_fault: self.lease_holders.is_draining_for_fault(),
             maintenance: self.is_in_maintenance().then_some(MaintenanceKind::Paused),
             shared_failures: self.seen.shared_failures.iter().map(ToString::to_string).collect(),
             ..Situation::default()

@@ -1,0 +1,282 @@
+//! Scripted tests with a worker, the command of the service `web`, that exits by itself or stops
+//! slowly. The service `disk` has the address. Only latencies and start times are random.
+
+use core::ops::Range;
+use core::time::Duration;
+
+use super::defects::{Defect, Workload};
+use super::host::{Afterwards, Host, Process};
+use super::oracles::{HANDOVER_MAX, serves_all};
+use super::plan::{Plan, STOP_LIMIT};
+use super::runner::Runner;
+use super::scenario::{set_sick, transfer};
+use super::steps::{QUICK, Resource};
+use super::world::{NODES, World, millis, seconds};
+use crate::runner::effects::{FailureCause, Input};
+use crate::runner::messages::{LocalService, ServiceState};
+use crate::runner::mutant::{DISABLED, RunnerRule};
+use crate::tests::sim::random::Draw;
+
+const SEEDS: Range<u64> = 1..9;
+/// A stop that takes most of `STOP_LIMIT`.
+const SLOW: Duration = seconds(18);
+
+struct Scene {
+    world: World,
+    /// The node that was master at the beginning.
+    first: usize,
+}
+
+/// The ways in which mastership ends as planned.
+#[derive(Clone, Copy, Debug)]
+enum End {
+    Transfer,
+    Shutdown(Process),
+}
+
+const ENDS: [End; 3] =
+    [End::Transfer, End::Shutdown(Process::Daemon), End::Shutdown(Process::Runner)];
+
+impl Scene {
+    fn new(seed: u64, worker_stop: Duration, disk_stop: Duration) -> Self {
+        let plan = Plan { has_address: true, ..Plan::plain(disk_stop) };
+        let mut world = World::with_plan(plan, Draw::new(seed), false);
+        world.run_for(seconds(90), |_| {});
+
+        let first = world.hosts.iter().position(serves_all).unwrap();
+        world.hosts[first].steps.resources.drain_takes = worker_stop;
+        world.hosts[first].steps.resources.starts.clear();
+        Self { world, first }
+    }
+
+    fn host(&mut self) -> &mut Host {
+        &mut self.world.hosts[self.first]
+    }
+
+    fn report(&mut self, service: &str) -> &LocalService {
+        &self.host().daemon.as_ref().unwrap().report().unwrap().services[service]
+    }
+
+    /// Lets `span` pass, and checks that neither the worker nor the address is on two machines.
+    fn run_for(&mut self, span: Duration) {
+        self.world.run_for(span, |hosts| {
+            assert!(hosts.iter().filter(|it| has_address(it)).count() <= 1);
+            assert!(hosts.iter().filter(|it| it.steps.holds(Resource::Command)).count() <= 1);
+        });
+    }
+
+    fn exit_four_times(&mut self, cause: FailureCause, every: Duration) {
+        for _ in 0..4 {
+            self.host().steps.exit_command(cause);
+            self.run_for(every);
+        }
+    }
+
+    fn begin(&mut self, end: End) {
+        let World { hosts, bus, .. } = &mut self.world;
+        match end {
+            End::Transfer => transfer(&mut hosts[self.first], (self.first + 1) % NODES, bus),
+            End::Shutdown(process) => hosts[self.first].shut_down(&[process], Afterwards::Restart),
+        }
+    }
+
+    /// Lets a minute pass, and returns for how much of it no machine served the address.
+    fn outage_of_address(&mut self) -> Duration {
+        let mut outage = Duration::ZERO;
+        for _ in 0..1200 {
+            self.run_for(millis(50));
+            if !self.world.hosts.iter().any(|it| has_address(it) && it.steps.serves(Resource::Disk))
+            {
+                outage += millis(50);
+            }
+        }
+        outage
+    }
+
+    fn has_moved(&self) -> bool {
+        self.world.hosts.iter().any(|it| it.index != self.first && serves_all(it))
+    }
+}
+
+fn has_address(host: &Host) -> bool {
+    host.runner.as_ref().is_some_and(Runner::has_address)
+}
+
+/// R295
+#[test]
+fn a_worker_that_exits_with_0_after_a_long_run_is_restarted_alone() {
+    for seed in SEEDS {
+        let mut scene = Scene::new(seed, QUICK, QUICK);
+        scene.exit_four_times(FailureCause::CleanExit, millis(10_100));
+
+        let starts = scene.host().steps.resources.starts.iter().map(|it| Resource::of(&it.step));
+        assert_eq!(starts.collect::<Vec<_>>(), [Resource::Command; 4], "seed {seed}");
+        assert_eq!(scene.report("web").state, ServiceState::Running);
+        assert_eq!(scene.report("web").last_failure, None);
+    }
+
+    DISABLED.set(Some(RunnerRule::PlannedExit));
+    let mut scene = Scene::new(1, QUICK, QUICK);
+    scene.exit_four_times(FailureCause::CleanExit, millis(10_100));
+    assert!(scene.has_moved());
+}
+
+/// R295
+#[test]
+fn a_worker_that_exits_sooner_or_in_another_way_moves_mastership() {
+    for (cause, every) in [
+        (FailureCause::CleanExit, millis(9_900)),
+        (FailureCause::WentDown, seconds(65)),
+        (FailureCause::Other, seconds(65)),
+    ] {
+        for seed in SEEDS {
+            let mut scene = Scene::new(seed, QUICK, QUICK);
+            scene.exit_four_times(cause, every);
+            assert!(scene.has_moved() && scene.report("web").has_failed_run, "{cause:?}, {seed}");
+        }
+    }
+}
+
+/// R144, R295
+#[test]
+fn a_worker_that_exits_during_maintenance_is_restarted_when_the_maintenance_ends() {
+    let mut scene = Scene::new(1, QUICK, QUICK);
+    let toggle_maintenance = |scene: &mut Scene| {
+        let Host { daemon, daemon_files, .. } = &mut scene.world.hosts[scene.first];
+        daemon.as_mut().unwrap().toggle_maintenance(daemon_files, &mut scene.world.bus);
+        scene.run_for(seconds(2));
+    };
+
+    toggle_maintenance(&mut scene);
+    scene.exit_four_times(FailureCause::CleanExit, seconds(11));
+    assert_eq!(scene.host().steps.resources.starts.len(), 0);
+
+    toggle_maintenance(&mut scene);
+    assert_eq!(scene.host().steps.resources.starts.len(), 1);
+    assert_eq!(scene.report("web").state, ServiceState::Running);
+}
+
+/// R297
+#[test]
+fn the_address_is_served_while_a_worker_drains() {
+    let outage = |seed, end| {
+        let mut scene = Scene::new(seed, SLOW, QUICK);
+        scene.begin(end);
+        scene.outage_of_address()
+    };
+
+    for end in ENDS {
+        for seed in SEEDS {
+            assert!(outage(seed, end) <= HANDOVER_MAX, "{end:?}, seed {seed}");
+        }
+
+        DISABLED.set(Some(RunnerRule::AddressesStopLast));
+        assert!(outage(1, end) >= SLOW, "{end:?}");
+        DISABLED.set(None);
+    }
+}
+
+/// R297
+#[test]
+fn a_service_that_has_waited_still_gets_its_whole_stop_time() {
+    for end in ENDS {
+        let mut scene = Scene::new(1, SLOW, SLOW);
+        scene.begin(end);
+
+        // A forced stop would remove the address at once.
+        scene.run_for(SLOW * 2);
+        assert!(has_address(scene.host()), "{end:?}");
+        scene.run_for(seconds(2));
+        assert!(scene.has_moved() && !scene.host().steps.holds(Resource::Disk), "{end:?}");
+    }
+}
+
+/// R297
+#[test]
+fn a_service_that_fails_while_it_waits_stops_at_once_and_marks_nothing() {
+    for defect in [Defect::Check, Defect::Health] {
+        let mut scene = Scene::new(1, SLOW, QUICK);
+        scene.begin(End::Transfer);
+        scene.run_for(seconds(5));
+        assert_eq!(scene.report("disk").state, ServiceState::Running);
+
+        scene.world.hosts[scene.first].set_defect(Workload::Disk, Some(defect), &scene.world.bus);
+        scene.run_for(seconds(1));
+        assert!(!has_address(scene.host()) && scene.host().steps.holds(Resource::Command));
+
+        scene.run_for(SLOW);
+        assert!(scene.has_moved());
+        assert_eq!(scene.report("disk").last_failure, None);
+    }
+}
+
+/// R297
+#[test]
+fn all_steps_stop_side_by_side_if_a_service_has_failed() {
+    for (failed, name, other) in [(Workload::Disk, "disk", "web"), (Workload::Web, "web", "disk")] {
+        let mut scene = Scene::new(1, SLOW, SLOW);
+        scene.world.hosts[scene.first].set_defect(failed, Some(Defect::Health), &scene.world.bus);
+        scene.run_for(seconds(10));
+        assert!(scene.report(name).has_failed_before_stop);
+        assert!(!scene.report(other).has_failed_before_stop);
+
+        scene.run_for(SLOW - seconds(5));
+        assert!(scene.has_moved() && !scene.report(name).has_failed_before_stop, "{name}");
+    }
+}
+
+/// R297
+#[test]
+fn all_steps_stop_side_by_side_if_the_node_is_unhealthy() {
+    let mut scene = Scene::new(1, SLOW, SLOW);
+    set_sick(&mut scene.world.hosts[scene.first], true, &mut scene.world.bus);
+    scene.run_for(SLOW + seconds(5));
+    assert!(scene.has_moved());
+}
+
+/// R298
+#[test]
+fn a_raised_stop_time_applies_to_the_worker_that_is_running() {
+    let mut scene = Scene::new(1, STOP_LIMIT * 2, QUICK);
+    let host = &mut scene.world.hosts[scene.first];
+    host.runner_files.services.get_mut("web").unwrap().stop = STOP_LIMIT * 3;
+    host.runner.as_mut().unwrap().handle(Input::Reload, &scene.world.bus);
+    scene.run_for(seconds(1));
+
+    scene.begin(End::Transfer);
+    scene.run_for(STOP_LIMIT * 2);
+    assert!(scene.host().steps.holds(Resource::Command));
+}
+
+/// R297
+#[test]
+fn a_lease_that_is_lost_during_the_wait_ends_all_services_in_time() {
+    for seed in SEEDS {
+        let mut scene = Scene::new(seed, SLOW, QUICK);
+        scene.begin(End::Transfer);
+        scene.run_for(seconds(2));
+
+        scene.host().is_isolated = true;
+        scene.run_for(Plan::plain(QUICK).settings.timing.dead_after());
+        assert!(!has_address(scene.host()) && !scene.host().steps.holds(Resource::Disk));
+
+        scene.run_for(seconds(30));
+        assert!(scene.has_moved(), "seed {seed}");
+    }
+}
+
+/// R298
+#[test]
+fn a_stop_is_reported_for_a_while_if_it_uses_up_its_time() {
+    for (takes, reported) in [(SLOW, None), (STOP_LIMIT * 9, Some(20_000))] {
+        let mut scene = Scene::new(1, takes, QUICK);
+        scene.begin(End::Transfer);
+        scene.run_for(STOP_LIMIT + seconds(5));
+        assert!(scene.has_moved());
+        assert_eq!(scene.report("web").overrun_stop_ms, reported);
+        assert_eq!(scene.report("disk").overrun_stop_ms, None);
+
+        scene.run_for(seconds(10));
+        assert_eq!(scene.report("web").overrun_stop_ms, None);
+    }
+}

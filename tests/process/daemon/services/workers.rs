@@ -1,0 +1,142 @@
+//! Tests of `command` steps that behave like queue workers: their variables and log, their planned
+//! exit, and their slow stop.
+
+use std::fs;
+
+use quorate_config::wire::services::ServiceState;
+use rustix::process::Signal;
+
+use super::ServiceCluster;
+use crate::support::cluster::Cluster;
+use crate::support::command::make_executable;
+use crate::support::growing_file::whole_lines;
+use crate::support::polling::eventually;
+
+/// Starts a single node with the service `web`, whose file is `text`. In that text, `WORKER` stands
+/// for the keys of a step that runs `script` in the cluster's directory, which is `PLACE`.
+fn with_worker(script: &str, text: &str) -> ServiceCluster {
+    let mut scene = ServiceCluster::of(Cluster::founded(1));
+    fs::write(scene.file("worker"), format!("#!/bin/sh\n{script}\n")).unwrap();
+    make_executable(scene.file("worker"));
+    fs::write(scene.file("env"), "TOKEN='first $one'\n").unwrap();
+    make_executable(scene.file("env"));
+
+    let keys = "command: [PLACE/worker], dir: PLACE, log: PLACE/output";
+    let place = scene.cluster.place().to_str().unwrap();
+    scene.define(0, "web", &text.replace("WORKER", keys).replace("PLACE", place));
+    scene.cluster.start();
+    scene
+}
+
+/// Waits until the worker's log has at least `count` lines, and returns them.
+fn output(scene: &ServiceCluster, count: usize) -> String {
+    eventually("the worker has written its output", || {
+        whole_lines(scene.file("output")).ok().filter(|text| text.lines().count() >= count)
+    })
+}
+
+fn events(scene: &ServiceCluster) -> String {
+    scene.node(0).ask(&["events", "--json"]).printed()
+}
+
+/// R299
+#[test]
+fn each_start_reads_the_variables_again_and_only_the_program_gets_them() {
+    let script = "echo $QUEUE $TOKEN $(grep -c QUEUE /proc/$PPID/environ) >&2\nexec sleep 1000";
+    let text = "run: {WORKER, env: {QUEUE: orders, TOKEN: overridden}, env_file: PLACE/env}";
+    let scene = with_worker(script, text);
+    output(&scene, 1);
+
+    fs::write(scene.file("env"), "TOKEN=hunter2\nhunter2\n").unwrap();
+    scene.node(0).ask(&["service", "restart", "web"]).printed();
+    assert_eq!(output(&scene, 2), "orders first $one 0\norders hunter2 0\n");
+
+    let log = scene.node(0).log();
+    assert!(log.contains("env:2: the line is ignored") && !log.contains("hunter2"), "{log}");
+}
+
+/// R265
+#[test]
+fn a_file_of_variables_that_disappears_is_a_finding() {
+    let scene = with_worker("echo; exec sleep 1000", "run: {WORKER, env_file: PLACE/env}");
+    output(&scene, 1);
+
+    fs::remove_file(scene.file("env")).unwrap();
+    eventually("the start would fail", || {
+        let status = scene.node(0).ask(&["status", "--json"]).stdout;
+        (status.contains("start-would-fail") && status.contains("env does not exist")).then_some(())
+    });
+}
+
+/// R295
+#[test]
+fn a_planned_exit_restarts_only_the_worker_and_gives_its_check_a_new_grace_period() {
+    // The probe passes while the first run lives, and later only when the test says so. Each
+    // failure after the first run logs a line.
+    let script = "[ -e pid ] && exec sleep 1000; echo $$ >new; mv new pid; exec sleep 15";
+    let probe = "cd PLACE; read pid <pid || exit; kill -0 $pid || [ -e ready ] || ! echo >>output";
+    let text = format!(
+        "run: [{{command: [STEP, a, stay]}}, {{WORKER}}]\ngrace: 10m\n\
+         check: {{command: [/bin/sh, -c, '{probe}'], every: 1s, fails: 3}}"
+    );
+    let scene = with_worker(script, &text);
+
+    output(&scene, 5);
+    scene.order("ready");
+    scene.until(0, "the worker is ready", |web| web.state == ServiceState::Running);
+    assert!(!events(&scene).contains("service-failed"));
+    assert_eq!(scene.take_steps(0, 1), ["A a start"]);
+}
+
+/// R295
+#[test]
+fn a_helper_may_outlive_a_planned_exit_for_a_moment_but_not_stay_in_the_background() {
+    let script = "echo; sleep 11; if mkdir first 2>&-; then sleep 0.05 & else sleep 1000 & fi";
+    let scene = with_worker(script, "run: {WORKER}");
+    output(&scene, 2);
+    assert!(!events(&scene).contains("service-failed"));
+
+    eventually("the second exit is a failure", || {
+        events(&scene).contains("went into the background").then_some(())
+    });
+}
+
+/// R295
+#[test]
+fn planned_exits_do_not_hide_a_check_that_never_passes() {
+    let text = "run: {WORKER}\ngrace: 15s\ncheck: {command: [/bin/false], every: 100ms}";
+    let scene = with_worker("exec sleep 12", text);
+    scene.until(0, "the check fails", |web| web.reason.iter().any(|why| why.contains("check")));
+}
+
+/// R298
+#[test]
+fn a_worker_gets_its_signal_alone_and_is_stopping_until_its_child_has_finished() {
+    let script = "trap 'echo asked; wait; exit' USR1\n\
+                  sh -c 'echo working; until [ -e done ]; do sleep 0.1; done; echo finished' &\n\
+                  wait";
+    let scene = with_worker(script, "run: {WORKER, signal: USR1, signal_to: first}\nstop: 10m");
+    output(&scene, 1);
+
+    scene.define(0, "web", "run: {command: [STEP, a, stay]}");
+    scene.node(0).signal(Signal::HUP);
+    output(&scene, 2);
+    scene.until(0, "the worker drains", |web| web.state == ServiceState::Stopping);
+
+    scene.order("done");
+    assert_eq!(scene.take_steps(0, 1), ["A a start"]);
+    assert_eq!(output(&scene, 3), "working\nasked\nfinished\n");
+    assert!(!events(&scene).contains("service-stop-forced"));
+}
+
+/// R298
+#[test]
+fn a_child_that_got_no_signal_is_killed_at_the_deadline_and_that_is_an_event() {
+    let scene =
+        with_worker("sleep 1000 & echo $!; wait", "run: {WORKER, signal_to: first}\nstop: 1s");
+    let child = output(&scene, 1);
+
+    scene.node(0).ask(&["service", "stop", "web"]).printed();
+    assert!(!fs::exists(format!("/proc/{}", child.trim())).unwrap());
+    assert!(events(&scene).contains("service web did not stop within 1s"));
+}
