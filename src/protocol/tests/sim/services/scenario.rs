@@ -557,7 +557,7 @@ impl Scenario {
     /// up by hand.
     fn follow_advice(&mut self, hosts: &mut [Host], bus: &mut Bus) {
         if self.repairs.is_empty() {
-            transfer_to_failed_node(hosts, bus);
+            self.may_kill_job |= transfer_to_failed_node(hosts, bus);
         }
 
         if let Some(Typo { node, replaces_step }) = self.typo
@@ -612,20 +612,23 @@ fn confirm_one_node(cleaned_by_hand: &[NodeId], hosts: &mut [Host], bus: &mut Bu
 /// as failed until the service has run there again.
 ///
 /// Does nothing unless all services are running. The simulated operator must not end an outage,
-/// because the test is whether the cluster ends it by itself.
-fn transfer_to_failed_node(hosts: &mut [Host], bus: &mut Bus) {
+/// because the test is whether the cluster ends it by itself. Returns whether a transfer was
+/// requested.
+fn transfer_to_failed_node(hosts: &mut [Host], bus: &mut Bus) -> bool {
     let has_failed = |host: &Host| {
         let report = host.daemon.as_ref().and_then(Daemon::report);
         report.is_some_and(|report| {
             report.services.values().any(|service| service.last_failure.is_some())
         })
     };
-    let Some(failed) = hosts.iter().position(has_failed) else { return };
+    let Some(failed) = hosts.iter().position(has_failed) else { return false };
+    let Some(master) = hosts.iter_mut().find(|it| serves_all(it) && !has_failed(it)) else {
+        return false;
+    };
 
-    if let Some(master) = hosts.iter_mut().find(|it| serves_all(it) && !has_failed(it)) {
-        bus.count("a transfer to a repaired node");
-        transfer(master, failed, bus);
-    }
+    bus.count("a transfer to a repaired node");
+    transfer(master, failed, bus);
+    true
 }
 
 /// Returns whether a misspelled `stop` keeps failing on `host`, and only a manual cleanup can help.
