@@ -43,7 +43,7 @@ pub(crate) enum Workload {
 /// | field | entries are added by | entries are removed by |
 /// |---|---|---|
 /// | `open` | `note_master`, when a workload is down | `close_recovered`, when it has worked for long enough since `last_doubt` |
-/// | `failures` | `note_try`, for the master or an intended successor | `note_follower` (repaired), `note_renewal` (second chance), `prune` (all but each voter's last) |
+/// | `failures` | `note_try`, for the master or an intended successor | `note_follower` (repaired), `give_second_chance`, `prune` (all but each voter's last) |
 /// | `seen_failing`, `seen_leading` | `note_master` | `prune`, when no outage is left |
 #[derive(Clone, Hash, Debug, Default)]
 pub(crate) struct OutageHistory {
@@ -307,14 +307,22 @@ impl OutageHistory {
             failed.has_surely_reached(outage.began) && !outage.second_chances.contains(node)
         });
         if deserves_chance {
-            self.failures.remove(node);
-            self.note_second_chance(node, down);
+            self.give_second_chance(node, down);
         }
     }
 
-    /// Records that `node` has used its second chance in the outages of the workloads in `down`. A
-    /// second chance is one extra try after a restart or a new service file.
-    pub(crate) fn note_second_chance(&mut self, node: &NodeId, down: &BTreeSet<Workload>) {
+    /// Adopts the master's report that `node` has got its second chance. The report can arrive
+    /// before this node has seen the restart, and must not use up the chance without granting it.
+    pub(crate) fn adopt_second_chance(&mut self, node: &NodeId, down: &BTreeSet<Workload>) {
+        if !down.is_empty() && !self.had_second_chance(node, down) {
+            self.give_second_chance(node, down);
+        }
+    }
+
+    /// Forgets the failures of `node`, and records that as its second chance in the outages of the
+    /// workloads in `down`.
+    fn give_second_chance(&mut self, node: &NodeId, down: &BTreeSet<Workload>) {
+        self.failures.remove(node);
         for (_, outage) in self.open.iter_mut().filter(|(workload, _)| down.contains(workload)) {
             outage.second_chances.insert(node.clone());
         }

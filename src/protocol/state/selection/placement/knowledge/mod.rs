@@ -217,7 +217,7 @@ impl NodeState {
         // Bit `i` of the mask stands for `voters[i]`.
         for (index, voter) in voters.iter().enumerate() {
             if report.second_chances & (1 << index) != 0 {
-                self.placement.history.note_second_chance(voter, down);
+                self.placement.history.adopt_second_chance(voter, down);
             }
         }
 
