@@ -33,6 +33,7 @@ mod members;
 mod move_causes;
 mod one_way_links;
 mod placement;
+mod second_chances;
 mod shared_failures;
 mod policies;
 mod preference;

@@ -123,10 +123,3 @@ fn a_quick_stop_ends_the_lease_only_after_the_daemon_acknowledges_both_cleanup_r
     assert!(!ends_lease(acknowledge(RunnerUndo::Pending(1)), false));
     assert!(ends_lease(acknowledge(RunnerUndo::Done), false));
 }
-
-/// R200: in this seed, mastership moves just as a third node returns from a restart. The next
-/// master learns of that restart from its predecessor first.
-#[test]
-fn a_node_that_restarts_just_before_a_move_still_gets_its_try() {
-    assert_eq!(World::new(16_969, false).run(), Ok(()));
-}
